@@ -56,7 +56,14 @@ async function runVitest(projects: readonly ProjectName[], args: readonly string
     }
     const { exitCode, signal } = await vitest;
     const reported = existsSync(tallyFile) ? parseTally(readFileSync(tallyFile, "utf8")) : undefined;
-    return withFailures(withExit(reported, exitCode ?? signal), [...scanSecrets(outputs), ...auditLedger(outputs)]);
+    const tally = withExit(reported, exitCode ?? signal);
+    // Another part of the run may pass, and must not hide that this one failed before its first test.
+    const isUnexplained = exitCode !== 0 && tally.failures.length === 0 && args.includes("--passWithNoTests");
+    return withFailures(tally, [
+      ...(isUnexplained ? ["Vitest failed before it ran a test"] : []),
+      ...scanSecrets(outputs),
+      ...auditLedger(outputs),
+    ]);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

@@ -15,11 +15,11 @@ import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts"
 import { MintAnswer, type MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { readOrCreateKey, writePrivate } from "../../shared/identity/keys/folder.ts";
-import type { CredentialView } from "../../shared/profiles/jwt.ts";
 import { type SigningKey, keyFromSeed } from "../../shared/core/keys/keys.ts";
 import { agentsFolder, withCredentialLock, pendingFolder } from "./stored-credentials.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
+import type { CredentialView } from "../../shared/identity/keys/user-jwt.ts";
 
 /** The owner of credentials that the CLI mints on first use of `--as ACTOR`: the user of this state directory. */
 export const LOCAL_OWNER = "here";

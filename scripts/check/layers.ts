@@ -1,142 +1,146 @@
 /**
- * Checks that imports go down the layers, never up or sideways.
+ * Checks the direction of imports in shipped code. Tests, scripts and examples may import anything.
  *
- * Every source file under `shared/`, `services/`, `launcher/` and `cli/` must belong to a layer. Tests, scripts and
- * examples may import anything, and the product may not import them.
+ * Invariants
+ * 1. A folder imports only those before it in `ORDER`. A daemon imports no other daemon.
+ * 2. A feature's `contract`, `rows` and `permissions` do no I/O: they import only each other and `PURE_PACKAGES`.
+ * 3. A feature's `client` imports no feature's `server`, directly or through other files.
  */
 import { type Import, importsOf, isProductSource, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
-type Module = {
-  readonly path: string;
-  readonly layer: number;
-  /** Modules of the same layer that this one may import. */
-  readonly beside?: readonly string[];
-  /** If set, the only files of other modules that this one may import. */
-  readonly only?: readonly string[];
-  /** If set, the only packages that this one may import, with the allowed names (`*` for all). */
-  readonly packages?: Readonly<Record<string, readonly string[] | "*">>;
-};
-
-const MODULES: readonly Module[] = [
-  {
-    // The package list keeps the protocol free of I/O and randomness.
-    path: "shared/protocol",
-    layer: 0,
-    packages: {
-      zod: "*",
-      canonicalize: "*",
-      "node:crypto": ["createHash", "hash"],
-      ajv: ["Ajv2020", "ErrorObject", "KeywordCxt", "_"],
-      re2js: ["RE2Set"],
-      "lru-cache": ["LRUCache"],
-    },
-  },
-  { path: "shared/core/async", layer: 0 },
-  { path: "shared/grants", layer: 1 },
-  {
-    // The package list keeps the workflow language free of I/O.
-    path: "shared/workflows/language",
-    layer: 1,
-    packages: {
-      acorn: "*",
-      "@sveltejs/acorn-typescript": "*",
-      re2js: "*",
-      "node:path": ["posix"],
-      zod: "*",
-      "node:crypto": ["hash"],
-    },
-  },
-  { path: "shared/files", layer: 1 },
-  { path: "shared/core", layer: 1 },
-  { path: "shared/core/tracing", layer: 1 },
-  { path: "shared/agents/files", layer: 2 },
-  { path: "shared/trust", layer: 2 },
-  { path: "shared/broker", layer: 2, beside: ["shared/trust"] },
-  { path: "shared/ledger", layer: 3 },
-  { path: "shared/client", layer: 3 },
-  { path: "shared/serve", layer: 3 },
-  { path: "shared/backup", layer: 4 },
-  { path: "shared/endpoint", layer: 4 },
-  { path: "shared/serving", layer: 4 },
-  { path: "shared/mcp", layer: 4 },
-  {
-    // Process concerns only: this module must not depend on subjects or permission profiles.
-    path: "shared/daemon/process",
-    layer: 4,
-    only: [
-      "shared/core/async/backoff.ts",
-      "shared/core/async/deferred.ts",
-      "shared/core/async/timings.ts",
-      "shared/core/async/wait.ts",
-      "shared/core/contract/errors.ts",
-      "shared/core/broker/connection/connect.ts",
-      "shared/core/broker/leases/lease.ts",
-      "shared/core/keys/lifetimes.ts",
-    ],
-  },
-  { path: "shared/daemon", layer: 5 },
-  { path: "launcher", layer: 7 },
-  { path: "cli", layer: 8 },
-  { path: "console", layer: 9 },
+const FEATURES = [
+  "core",
+  "endpoints",
+  "identity",
+  "messaging",
+  "checkpoints",
+  "actions",
+  "pools",
+  "spaces",
+  "user-services",
+  "delegation",
+  "agents",
+  "workflows",
+  "serving",
+];
+/** These combine the features. */
+const COMBINING = ["profiles", "sdk", "mcp", "backup", "daemon"];
+const ORDER = [
+  ...[...FEATURES, ...COMBINING].map((name) => `shared/${name}`),
+  "services",
+  "launcher",
+  "cli",
+  "console",
 ];
 
-/** Each folder of `services/` is a separate module in this layer. */
-const SERVICE_LAYER = 6;
+/** A feature's client takes the session, and its permissions belong to a profile. Only the types may be imported. */
+const TYPES_FOR_ALL = new Set([
+  "shared/sdk/session/types.ts",
+  "shared/sdk/session/options.ts",
+  "shared/profiles/matrix.ts",
+]);
 
-function moduleOf(file: string): Module | undefined {
-  const service = /^services\/[^/]+(?=\/)/.exec(file)?.[0];
-  if (service !== undefined) return { path: service, layer: SERVICE_LAYER };
-  return MODULES.find(({ path }) => file.startsWith(`${path}/`));
-}
+/** Files that may import the contracts and rows of later features, with the reason. */
+const EXCEPTIONS: Readonly<Record<string, string>> = {
+  "shared/endpoints/client/builtin-digests.ts": "every caller needs the digests of the core daemons' commands",
+  "shared/endpoints/server/answer.ts": "any request may present a capability handle",
+  "shared/identity/contract/exchange.ts": "the token exchange also accepts the grant of an attach session",
+  "shared/identity/permissions.ts": "the workflow host prunes identities",
+  "shared/core/contract/command-names.ts": "it groups the commands of all features",
+  "shared/actions/permissions.ts": "the canonicalizer also owns the pools",
+  "shared/actions/server/consumers.ts": "pools have the same kind of consumer as actions",
+  "shared/actions/server/facts.ts": "a goal can be an item of a pool",
+};
+
+type Packages = Readonly<Record<string, readonly string[] | "*">>;
+
+/** With the allowed names. None of them does I/O or generates random values. */
+const PURE_PACKAGES: Packages = {
+  zod: "*",
+  canonicalize: "*",
+  "node:crypto": ["createHash", "hash"],
+  ajv: ["Ajv2020", "ErrorObject", "KeywordCxt", "_"],
+  re2js: ["RE2Set"],
+  "lru-cache": ["LRUCache"],
+};
+
+/** The workflow language does no I/O either. */
+const LANGUAGE = "shared/workflows/language/";
+const LANGUAGE_PACKAGES: Packages = {
+  acorn: "*",
+  "@sveltejs/acorn-typescript": "*",
+  re2js: "*",
+  "node:path": ["posix"],
+  zod: "*",
+  "node:crypto": ["hash"],
+};
+
+const folderOf = (file: string): string => /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
+const rankOf = (file: string): number => ORDER.indexOf(file.startsWith("services/") ? "services" : folderOf(file));
+/** The file or folder directly under a feature, such as `client` for both `client.ts` and `client/inbox.ts`. */
+const partOf = (file: string): string => /^shared\/[^/]+\/([^/.]+)/.exec(file)?.[1] ?? "";
+const isPure = (file: string): boolean => ["contract", "rows", "permissions"].includes(partOf(file));
 
 export function checkLayers(tree: Tree): Finding {
   const problems: string[] = [];
+  const graph = new Map<string, string[]>();
   for (const file of tree.files.filter(isProductSource)) {
-    const module = moduleOf(file);
-    if (module === undefined) {
+    if (rankOf(file) < 0) {
       problems.push(`${file}: has no layer; add its folder to scripts/check/layers.ts`);
       continue;
     }
-    for (const imported of importsOf(parseSource(file, tree.read(file)))) {
-      const problem = checkImport(file, module, imported);
+    const imports = importsOf(parseSource(file, tree.read(file)));
+    for (const imported of imports) {
+      const problem = checkImport(file, imported);
       if (problem !== undefined) problems.push(`${file}:${imported.line}: ${problem}`);
     }
+    graph.set(
+      file,
+      imports.flatMap(({ specifier = "", isType }) => (isType ? [] : (resolveImport(file, specifier) ?? []))),
+    );
   }
-  return { problems };
+  return { problems: [...problems, ...serverCodeInClients(graph)] };
 }
 
-function checkImport(file: string, from: Module, { specifier, names }: Import): string | undefined {
+function checkImport(file: string, { specifier, names, isType }: Import): string | undefined {
   if (specifier === undefined) return "a computed import path cannot be checked";
   const target = resolveImport(file, specifier);
-  return target === undefined ? checkPackageImport(from, specifier, names) : checkFileImport(from, target);
-}
-
-function checkFileImport(from: Module, target: string): string | undefined {
+  const isLanguage = file.startsWith(LANGUAGE);
+  if (target === undefined) {
+    if (isLanguage) return checkPackage(LANGUAGE_PACKAGES, specifier, names);
+    return isPure(file) ? checkPackage(PURE_PACKAGES, specifier, names) : undefined;
+  }
   if (target === "package.json") return undefined;
-  const to = moduleOf(target);
-  if (to === undefined) return `imports ${target}, which is outside the layers`;
-  if (to.path === from.path) return undefined;
-  if (from.only !== undefined) {
-    return from.only.includes(target)
-      ? undefined
-      : `${from.path} may import only ${from.only.join(", ")}; not ${target}`;
-  }
-  if (to.layer < from.layer || (from.beside?.includes(to.path) ?? false)) return undefined;
-  const direction = to.layer === from.layer ? "sideways" : "upwards";
-  return `imports ${direction}: ${from.path} (layer ${from.layer}) uses ${target} (layer ${to.layer})`;
+  if (rankOf(target) < 0) return `imports ${target}, which is outside the layers`;
+  const mayImport = isPure(target) || (isLanguage && (target.startsWith(LANGUAGE) || partOf(target) === "async"));
+  if ((isPure(file) || isLanguage) && !mayImport) return `must do no I/O, so it may not import ${target}`;
+  if (folderOf(target) === folderOf(file) || rankOf(target) < rankOf(file)) return undefined;
+  if ((isType && TYPES_FOR_ALL.has(target)) || (file in EXCEPTIONS && isPure(target))) return undefined;
+  return `imports ${rankOf(target) === rankOf(file) ? "sideways" : "upwards"}: ${folderOf(file)} uses ${target}`;
 }
 
-function checkPackageImport(from: Module, specifier: string, names: readonly string[] | undefined): string | undefined {
-  if (from.packages === undefined) return undefined;
-  const allowed = from.packages[packageOf(specifier)];
-  if (allowed === undefined) {
-    return `${from.path} may import only the packages ${Object.keys(from.packages).join(", ")}; not ${specifier}`;
-  }
+function checkPackage(packages: Packages, specifier: string, names: readonly string[] | undefined): string | undefined {
+  const allowed = packages[packageOf(specifier)];
+  if (allowed === undefined)
+    return `may import only the packages ${Object.keys(packages).join(", ")}; not ${specifier}`;
   if (allowed === "*") return undefined;
   const forbidden = names?.filter((name) => !allowed.includes(name)) ?? ["everything"];
   if (forbidden.length === 0) return undefined;
-  return `${from.path} may import only ${allowed.join(", ")} from ${specifier}; not ${forbidden.join(", ")}`;
+  return `may import only ${allowed.join(", ")} from ${specifier}; not ${forbidden.join(", ")}`;
+}
+
+function serverCodeInClients(graph: ReadonlyMap<string, readonly string[]>): string[] {
+  // A map's iterator also visits the entries that are added on the way.
+  const reached = new Map([...graph.keys()].filter((file) => partOf(file) === "client").map((file) => [file, file]));
+  const problems: string[] = [];
+  for (const [file, path] of reached) {
+    for (const target of graph.get(file) ?? []) {
+      if (partOf(target) === "server") problems.push(`${path}: a client imports server code: ${target}`);
+      else if (!reached.has(target)) reached.set(target, `${path} -> ${target}`);
+    }
+  }
+  return problems;
 }
 
 function packageOf(specifier: string): string {

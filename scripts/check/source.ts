@@ -73,6 +73,8 @@ export type Import = {
   readonly specifier: string | undefined;
   /** The imported names; undefined for everything (`* as x`, `export *`, a dynamic or bare import). */
   readonly names: readonly string[] | undefined;
+  /** Whether the whole import is erased at run time. */
+  readonly isType: boolean;
   readonly line: number;
 };
 
@@ -91,7 +93,8 @@ export function importsOf(source: Source): Import[] {
     if (!IMPORT_NODES.has(node.type)) continue;
     const from = node["source"];
     if (!isNode(from)) continue; // `export { local }` imports nothing
-    found.push({ specifier: literalText(from), names: importedNames(node), line: source.lineOf(node) });
+    const isType = node.type === "TSImportType" || (node["importKind"] ?? node["exportKind"]) === "type";
+    found.push({ specifier: literalText(from), names: importedNames(node), isType, line: source.lineOf(node) });
   }
   return found;
 }

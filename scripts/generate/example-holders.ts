@@ -1,6 +1,6 @@
 /** An example holder for each implemented profile, used by the profiles page and the permission tests. */
 import type { BuiltProfile, ScopeOf } from "../../shared/profiles/matrix.ts";
-import type { HolderScope } from "../../shared/profiles/client-profiles.ts";
+import type { HolderScope } from "../../shared/core/contract/permission-row.ts";
 
 const SPACE = "main";
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";

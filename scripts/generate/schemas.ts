@@ -11,7 +11,7 @@ import { ChannelConfig, ChannelDefaults } from "../../shared/messaging/contract/
 import { EndpointEvent, EndpointReply, EndpointRequest } from "../../shared/endpoints/contract/wire/envelope.ts";
 import { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { LivenessAnswer } from "../../shared/messaging/contract/liveness.ts";
-import { CotalMessage, EndpointRef } from "../../shared/messaging/contract/message.ts";
+import { CotalMessage } from "../../shared/messaging/contract/message.ts";
 import { ArtifactPart, DataPart, ExtensionPart, Part, TextPart } from "../../shared/messaging/contract/parts.ts";
 import {
   AgentCard,
@@ -21,6 +21,7 @@ import {
   PresenceRuntime,
 } from "../../shared/messaging/contract/presence.ts";
 import { type Generated } from "./generated.ts";
+import { EndpointRef } from "../../shared/core/contract/principals.ts";
 
 export const SCHEMA_FOLDER = "docs/schema";
 

@@ -30,10 +30,10 @@ import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { Header } from "../../shared/core/contract/headers.ts";
 import { parseSubject } from "../../shared/core/contract/subjects.ts";
-import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type ReadAcl, storedAcl } from "./mediator/read-list.ts";
 import { maxReplyBytes } from "./mediator/reply-limits.ts";
 import { type ConsumerLocation, copiesLocation } from "./status/tiers.ts";
+import type { Caller } from "../../shared/core/contract/principals.ts";
 
 /** The first nats-server version that can reset a consumer. */
 const RESET_VERSION: Version = [2, 14];

@@ -8,12 +8,13 @@ import { allRows } from "../../shared/core/broker/storage/rows.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
-import { type Caller, EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/agents/rows.ts";
 import { AuthorityRow, authorityKey } from "../../shared/identity/rows/authorities.ts";
 import { parseRecordKey, recordFilter, recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
+import type { Caller } from "../../shared/core/contract/principals.ts";
 
 export type SharedRow<T> = {
   readonly read: () => Promise<T | undefined>;

@@ -1,8 +1,8 @@
 /** Settings of the provisioner. */
 import { setting } from "../../shared/daemon/process/config.ts";
 import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
-import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
 import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 32 };
 

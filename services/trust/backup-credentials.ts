@@ -17,7 +17,6 @@ import { join } from "node:path";
 import { z } from "zod";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
-import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { formatCreds } from "../../shared/identity/keys/creds.ts";
@@ -36,6 +35,7 @@ import { KeyFile, parseSecret } from "../../shared/identity/keys/daemon-folder.t
 import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { type SpaceTrust, appendIssued } from "./space-trust.ts";
+import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 /** File names in a backup folder; see `shared/backup/format.ts`. */
 const OWNER_SECRET = "owner.secret";

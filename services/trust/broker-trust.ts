@@ -13,14 +13,14 @@ import { type SigningKey, newKey, type KeyKind } from "../../shared/core/keys/ke
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
-import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
-import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { existsSync } from "node:fs";
 import { z } from "zod";
 import { nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
+import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 /** `operator` signs accounts. `system` is the system account's identity key, and `systemSigner` signs its users. */
 export type BrokerTrust = {

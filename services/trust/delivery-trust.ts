@@ -8,9 +8,8 @@
  */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import type { HolderScope } from "../../shared/profiles/client-profiles.ts";
-import { CredentialLifetime, type ScopeOf } from "../../shared/profiles/matrix.ts";
-import { Account } from "../../shared/core/contract/permission-row.ts";
+import type { ScopeOf } from "../../shared/profiles/matrix.ts";
+import { Account, type HolderScope } from "../../shared/core/contract/permission-row.ts";
 import { generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { formatCreds } from "../../shared/identity/keys/creds.ts";
 import { DeliveryFile } from "../../shared/identity/keys/delivery-folder.ts";
@@ -20,7 +19,7 @@ import { newKey } from "../../shared/core/keys/keys.ts";
 import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import type { BrokerTrust } from "./broker-trust.ts";
 import { type SpaceTrust, existingCredential, appendIssued, isCurrent } from "./space-trust.ts";
-import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
+import { limitLifetime, CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 type SystemProfile = "connection-evictor" | "membership-observer";
 type SystemTrust = Pick<BrokerTrust, "system" | "systemSigner">;

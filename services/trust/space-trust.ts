@@ -13,7 +13,7 @@ import { z } from "zod";
 import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import { permissionsOf } from "../../shared/profiles/permissions.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
-import { CredentialLifetime, profileRows } from "../../shared/profiles/matrix.ts";
+import { profileRows } from "../../shared/profiles/matrix.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
 import { type SpaceKeys } from "../../shared/profiles/accounts.ts";
@@ -30,11 +30,12 @@ import {
 } from "../../shared/identity/keys/folder.ts";
 import { IssuedList } from "../../shared/identity/keys/issued.ts";
 import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
-import { type CredentialView, mintUser, publishSubjects } from "../../shared/profiles/jwt.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey, type SigningKey } from "../../shared/core/keys/keys.ts";
 import { systemOwner } from "../../shared/identity/keys/owner.ts";
-import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
+import { limitLifetime, CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
+import { type CredentialView, publishSubjects } from "../../shared/identity/keys/user-jwt.ts";
 
 export type SpaceTrust = {
   readonly space: string;

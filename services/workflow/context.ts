@@ -2,7 +2,7 @@
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import type { Checkpoints } from "../../shared/checkpoints/client/checkpoints.ts";
 import type { Program } from "../../shared/workflows/language/index.ts";
-import type { Caller, Incarnation } from "../../shared/endpoints/contract/wire/grammar.ts";
+import type { Incarnation } from "../../shared/endpoints/contract/wire/grammar.ts";
 import type { RunIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
@@ -11,6 +11,7 @@ import type { Store } from "./store/store.ts";
 import type { Watcher } from "./store/watcher.ts";
 import type { Telemetry } from "./telemetry.ts";
 import type { RunQuota } from "./store/run-quota.ts";
+import type { Caller } from "../../shared/core/contract/principals.ts";
 
 export type HostSettings = {
   /** Maximum runs that this host has in memory at once. Further runs are queued. */

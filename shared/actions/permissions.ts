@@ -6,13 +6,14 @@
  */
 import { inboxGrant, jsAck, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
-import { type Caller, EndpointName, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { EndpointName, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { planeGrants } from "../endpoints/contract/wire/planes.ts";
 import * as journal from "./contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { ReadCommand } from "../core/contract/command-names.ts";
 import { Account, type Row, pub, queueSub, sub } from "../core/contract/permission-row.ts";
 import { poolOwnerRows } from "../pools/permissions.ts";
+import type { Caller } from "../core/contract/principals.ts";
 
 const { Front: front, Store: store } = Account;
 

@@ -10,7 +10,6 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { ensureConsumer } from "../core/broker/streams/ensure.ts";
-import { dlvConsumer, dmConsumer } from "../core/broker/streams/resources.ts";
 import { activate } from "../identity/server/lifecycle/activation.ts";
 import { rootCredentialId } from "../identity/server/credentials/root.ts";
 import type { LedgerStore } from "../identity/server/store.ts";
@@ -32,6 +31,7 @@ import { readLines } from "./lines.ts";
 import { type Enrolment, type Plan, rowOf } from "./plan.ts";
 import { inParallel } from "./parallel.ts";
 import { restoredRow } from "./endpoint-state.ts";
+import { dlvConsumer, dmConsumer } from "../core/broker/consumers/durables.ts";
 
 export type AuthorityOptions = {
   readonly nc: NatsConnection;

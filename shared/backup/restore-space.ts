@@ -14,7 +14,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { ensureConsumer, ensureStreams } from "../core/broker/streams/ensure.ts";
 import { deleteStream, type RestoredMessage, recreateStream } from "../core/broker/streams/recreate.ts";
-import { roleConsumer, spaceStreams } from "../core/broker/streams/resources.ts";
+import { spaceStreams } from "../core/broker/streams/resources.ts";
 import { type Writer, createWriter } from "../core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../identity/server/broker-store.ts";
 import { Header } from "../core/contract/headers.ts";
@@ -52,6 +52,7 @@ import { type Plan, planRestore, rowOf, successor } from "./plan.ts";
 import { verifyRestore } from "./verify.ts";
 import { restoreServing } from "./serving.ts";
 import { restoreWorkflows } from "./workflows.ts";
+import { roleConsumer } from "../core/broker/consumers/durables.ts";
 
 export type RestoreOptions = {
   readonly nc: NatsConnection;

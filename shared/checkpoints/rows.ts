@@ -1,7 +1,7 @@
 /** The stored forms of a checkpoint (§13.6), and the subjects and consumers of its timer. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { CallingInstance, type CheckpointRef, CheckpointResponse, CheckpointTerms } from "./contract/shapes.ts";
+import { type CheckpointRef, CheckpointResponse, CheckpointTerms } from "./contract/shapes.ts";
 import { canonicalJson } from "../core/contract/canonical.ts";
 import { ID_TOKEN } from "../core/contract/grammar.ts";
 import { ROOT, spaceToken } from "../core/contract/subjects.ts";
@@ -9,6 +9,7 @@ import { joinSubject } from "../endpoints/contract/wire/forms.ts";
 import { endpointToken } from "../endpoints/contract/wire/names.ts";
 import { planeSubject } from "../endpoints/contract/wire/planes.ts";
 import { factTopic } from "../endpoints/contract/wire/topics.ts";
+import { CallingInstance } from "../endpoints/contract/records.ts";
 
 const v = z.literal(1);
 const id = z.string().regex(ID_TOKEN);

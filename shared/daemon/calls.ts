@@ -3,10 +3,10 @@ import { randomBytes } from "node:crypto";
 import type { Connection } from "../core/broker/connection/connect.ts";
 import { type Call, createCaller } from "../endpoints/client/caller.ts";
 import { watchDenials } from "../core/broker/connection/denials.ts";
-import { CredentialLifetime } from "../profiles/matrix.ts";
-import type { Caller } from "../endpoints/contract/wire/grammar.ts";
 import type { Identity } from "./identity.ts";
 import type { SpaceScope } from "./scope.ts";
+import type { Caller } from "../core/contract/principals.ts";
+import { CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 /** Makes calls over an existing connection in the front account. */
 export function daemonCalls(

@@ -9,15 +9,14 @@
  */
 import { randomBytes } from "node:crypto";
 import { type OwnCredential, ownCredential } from "../profiles/self-minted-credential.ts";
-import type { HolderScope } from "../profiles/client-profiles.ts";
-import { type BuiltProfile, CredentialLifetime, type ScopeOf } from "../profiles/matrix.ts";
-import { Account } from "../core/contract/permission-row.ts";
+import type { BuiltProfile, ScopeOf } from "../profiles/matrix.ts";
+import { Account, type HolderScope } from "../core/contract/permission-row.ts";
 import { type Holder, daemonPrincipal } from "../identity/server/lifecycle/daemon-lifecycle.ts";
 import { generateNonce } from "../core/contract/principals.ts";
 import type { SigningKey } from "../core/keys/keys.ts";
 import type { DaemonKeys } from "./keys.ts";
 import type { SpaceScope } from "./scope.ts";
-import { limitLifetime } from "../core/keys/lifetimes.ts";
+import { limitLifetime, CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 /** A NATS user, with the account and signing key that issue its JWTs. */
 export type ServiceUser = {

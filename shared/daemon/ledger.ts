@@ -4,7 +4,7 @@
  */
 import type { Connection } from "../core/broker/connection/connect.ts";
 import { AuthCommand, ProvisionerCommand } from "../core/contract/command-names.ts";
-import { type BuiltProfile, CredentialLifetime } from "../profiles/matrix.ts";
+import type { BuiltProfile } from "../profiles/matrix.ts";
 import { createBootstrapRecorder } from "../identity/server/credentials/bootstrap.ts";
 import { recordRootCredential } from "../identity/server/credentials/record.ts";
 import { createKeyedTaskQueue } from "../identity/server/keyed-queue.ts";
@@ -22,6 +22,7 @@ import type { OneShotCall } from "./calls.ts";
 import { type DaemonLedger, type Identity, type LedgerEntry, type ProfileArgs, nowSeconds } from "./identity.ts";
 import type { Reconnect, SpaceScope } from "./scope.ts";
 import { type Wait, isUnreachable, waitFor } from "./wait.ts";
+import { CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 const DEADLINE_MS = 5_000;
 

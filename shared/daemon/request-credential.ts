@@ -16,8 +16,7 @@ import { readRequesterKeys } from "./keys.ts";
 import { LEDGER_WRITERS, ledgerWriterWait } from "./ledger.ts";
 import type { SpaceScope } from "./scope.ts";
 import { waitFor } from "./wait.ts";
-import { limitLifetime } from "../core/keys/lifetimes.ts";
-import { CredentialLifetime } from "../profiles/matrix.ts";
+import { limitLifetime, CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 const DEADLINE_MS = 5_000;
 

@@ -3,10 +3,10 @@ import { inboxGrant, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
 import { EndpointName, Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
-import { sessionKey } from "./rows.ts";
 import type { LentCommand } from "./contract/handle-rights.ts";
 import { submitterRows } from "../actions/permissions.ts";
 import { Account, type HolderScope, type Row, pub, sub } from "../core/contract/permission-row.ts";
+import { sessionKey } from "../identity/rows/sources.ts";
 
 export type SessionServerScope = HolderScope & {
   readonly session: { readonly endpoint: string; readonly sessionId: string; readonly epoch: number };

@@ -28,8 +28,6 @@ export const SessionRow = z.strictObject({
 });
 export type SessionRow = z.infer<typeof SessionRow>;
 
-export const sessionKey = (sessionId: string): string => `session.${sessionId}`;
-
 /** The fields of a `SessionGrant` that the token exchange checks. `sig` must equal the row's `grantSig`. */
 export const PresentedGrant = z.looseObject({
   endpoint: z.string().refine(isEndpointName),

@@ -15,11 +15,9 @@ import { canonicalDigest, digestHex } from "../core/contract/canonical.ts";
 import { isChannel, isFamily } from "../core/contract/channels.ts";
 import { LIFECYCLE_UID } from "../core/contract/grammar.ts";
 import { type Principal, parseDotForm } from "../core/contract/principals.ts";
+import { groupCount } from "../core/contract/space-settings.ts";
 
 const count = z.number().int().nonnegative().max(Number.MAX_SAFE_INTEGER);
-
-export const MAX_GROUPS = 64;
-export const groupCount = z.number().int().min(1).max(MAX_GROUPS);
 
 /** A membership covers a concrete channel or a family (§7). `*` and a bare `>` are not allowed. */
 export const isMembershipPattern = (text: string): boolean => isChannel(text) || isFamily(text);

@@ -11,9 +11,8 @@
 import { inboxGrant, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, spaceNames } from "../core/contract/names.ts";
 import { spaceSubjects } from "../core/contract/subjects.ts";
-import type { HolderScope } from "./client-profiles.ts";
 import { goalBackupRows, goalRestoreRows } from "../actions/permissions.ts";
-import { Account, type Row, pub, sub } from "../core/contract/permission-row.ts";
+import { Account, type Row, pub, sub, type HolderScope } from "../core/contract/permission-row.ts";
 import { stateRecordRows } from "../checkpoints/permissions.ts";
 import { runBackupRows, runRestoreRows } from "../workflows/permissions/host.ts";
 

@@ -51,20 +51,7 @@ import { delegationOperatorRows, handleCallerRows } from "../delegation/permissi
 import { authorityOperatorRows } from "../agents/permissions/remote-manager.ts";
 import { workerRows } from "../pools/permissions.ts";
 import { RetentionCommand } from "../spaces/contract/retention.ts";
-
-export type { HolderScope };
-
-/** A command that one of the agent's capabilities allows, as its endpoint currently registers it. */
-export type GrantedCommand = {
-  readonly endpoint: string;
-  readonly command: string;
-  /** Absent if the command takes no target. */
-  readonly modes?: readonly AuthzMode[];
-  /** Whether the holder may call all instances at once. */
-  readonly scatter: boolean;
-  /** Whether the command is submitted instead of called. */
-  readonly journal?: boolean;
-};
+import type { GrantedCommand } from "../endpoints/permissions.ts";
 
 /** The `AgentScope` fields of an agent that may neither call nor serve user-defined endpoints. */
 export const NO_COMMANDS: Pick<AgentScope, "commands" | "serves"> = { commands: [], serves: false };

@@ -8,12 +8,12 @@
  * Streams: `task` holds role requests, `dlv` members' copies of posts, `epj` submissions, `epf` facts, `epw` pool
  * items, `epr` instances' status reports and `epc` contracts.
  */
-import { DESCRIBE, EndpointName, Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { DESCRIBE, EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/names.ts";
 import { planeGrants } from "../endpoints/contract/wire/planes.ts";
 import { forAnyCommand } from "../endpoints/contract/wire/rail-grants.ts";
 import { badRequest } from "../core/contract/errors.ts";
-import { inboxGrant, jsAck, jsApi, kvAll, kvKey, sys } from "../core/contract/broker-subjects.ts";
+import { jsAck, jsApi, kvAll, kvKey, sys } from "../core/contract/broker-subjects.ts";
 import {
   type BucketKey,
   bucketStream,
@@ -49,17 +49,14 @@ import {
   POOLS_COMMAND,
   TransferCommand,
 } from "../core/contract/command-names.ts";
-import type { HolderScope } from "./client-profiles.ts";
 import { executorRows, obligationDrainRows } from "../actions/permissions.ts";
-import { Account, type Row, pub, queueSub, sub } from "../core/contract/permission-row.ts";
+import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
 import { StateCommand } from "../checkpoints/contract/commands.ts";
 import { watchRows } from "../checkpoints/permissions.ts";
 import { DELEGATION_COMMANDS, delegationRecordRows } from "../delegation/permissions.ts";
 import { AUTHORITY_COMMANDS, authorityEdgeRows } from "../agents/permissions/remote-manager.ts";
 import { RetentionCommand } from "../spaces/contract/retention.ts";
-
-/** A serving daemon's instance id and process epoch (§13.1). */
-export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
+import { type ServeScope, serveRows } from "../endpoints/permissions.ts";
 
 /** An instance of a user-defined endpoint and its registered commands. */
 export type ServiceScope = ServeScope & { readonly endpoint: string; readonly commands: readonly string[] };
@@ -74,33 +71,6 @@ const { Front: front, Store: store, Auth: auth } = Account;
 
 /** Queue group shared by the auth callout responders (§10). */
 export const CALLOUT_QUEUE = "callout";
-
-export function inbox(account: Account, scope: HolderScope): Row {
-  return sub(account, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");
-}
-
-const SERVE_REASONS: Readonly<Record<Route, string>> = {
-  [Route.One]: "§13.9 serve, class rail",
-  [Route.All]: "§13.9 serve, scatter",
-  [Route.Inst]: "§13.9 serve, own instance",
-};
-
-/** Allows receiving each command, whether sent to any, all or this instance, and replying. */
-export function serveRows(scope: ServeScope, endpoint: string, commands: readonly string[]): Row[] {
-  const ep = endpointSubjects(scope.space);
-  return [
-    ...commands
-      .flatMap((command) => ep.serve(endpoint, scope.instanceId, command))
-      .map(({ route, subject, queue }) =>
-        queue === undefined
-          ? sub(front, subject, SERVE_REASONS[route])
-          : queueSub(front, subject, queue, SERVE_REASONS[route]),
-      ),
-    ...ep
-      .serveReplies(endpoint, scope.instanceId, scope.epoch)
-      .map((subject) => pub(front, subject, "§13.9 serve, derived replies")),
-  ];
-}
 
 /**
  * Grants for an instance of a user-defined endpoint. It can serve requests but cannot make calls or read data; its

@@ -8,16 +8,8 @@
 import { type ObserverScope, membershipObserverRows, membershipRwRows } from "../messaging/permissions/feed.ts";
 import { credentialRequesterRows } from "../identity/permissions.ts";
 import { canonicalizerRows } from "../actions/permissions.ts";
-import { Account, type Row } from "../core/contract/permission-row.ts";
-import {
-  type AgentScope,
-  type HolderScope,
-  adminRows,
-  agentRows,
-  observerRows,
-  operatorRows,
-  probeRows,
-} from "./client-profiles.ts";
+import { Account, type Row, type HolderScope } from "../core/contract/permission-row.ts";
+import { type AgentScope, adminRows, agentRows, observerRows, operatorRows, probeRows } from "./client-profiles.ts";
 import {
   type ManagerCallerScope,
   type SessionCallerScope,
@@ -34,7 +26,6 @@ import {
 import {
   type EvictorScope,
   type ScannerScope,
-  type ServeScope,
   type ServiceScope,
   type TargetScope,
   authCalloutRows,
@@ -77,18 +68,11 @@ import {
   remoteManagerRows,
 } from "../agents/permissions/remote-manager.ts";
 import { type TransferBucketScope, transferCreatorRows, transferReaderRows } from "../agents/permissions/transfer.ts";
+import type { ServeScope } from "../endpoints/permissions.ts";
+import { CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
-
-/** Credential lifetimes in seconds, by use. */
-export const CredentialLifetime = {
-  OneShot: 300,
-  Service: 600,
-  Task: 6 * HOUR,
-  Static: 30 * DAY,
-  Host: DAY,
-} as const;
 
 /** An implemented profile. `Scope` is the input that its permissions depend on, such as the space and the holder. */
 type Built<Scope> = {

@@ -9,11 +9,12 @@
  */
 import type { Authenticator } from "../core/broker/connection/connect.ts";
 import type { Account } from "../core/contract/permission-row.ts";
-import { type BuiltProfile, CredentialLifetime, type ScopeOf } from "./matrix.ts";
+import type { BuiltProfile, ScopeOf } from "./matrix.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
-import type { Caller } from "../endpoints/contract/wire/grammar.ts";
 import { mintUser } from "./jwt.ts";
 import { type SigningKey, newKey } from "../core/keys/keys.ts";
+import type { Caller } from "../core/contract/principals.ts";
+import { CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 export type OwnCredential = {
   readonly holder: Caller;

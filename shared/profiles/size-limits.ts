@@ -6,9 +6,7 @@ import { type CotalError, ErrorCode, notExecuted } from "../core/contract/errors
 import { type AgentScope, agentRows } from "./client-profiles.ts";
 import { type Permissions, permissionsOf } from "./permissions.ts";
 import { Account } from "../core/contract/permission-row.ts";
-
-/** Maximum size of a user JWT. It leaves room in the CONNECT line for the signature and options. */
-export const MAX_JWT_BYTES = 60 * 1024;
+import { MAX_JWT_BYTES } from "../identity/keys/user-jwt.ts";
 
 /**
  * Maximum total size of the subjects that a grant adds for its channels and for commands of user-defined endpoints.

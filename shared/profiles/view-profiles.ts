@@ -12,7 +12,6 @@
 import { inboxGrant, jsAck, jsApi, objectChunks, objectMeta } from "../core/contract/broker-subjects.ts";
 import { dmDurable, spaceNames, transferBucket, transferObject } from "../core/contract/names.ts";
 import { EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
-import type { HolderScope } from "./client-profiles.ts";
 import {
   DEPLOYER_COMMANDS,
   DEPLOYER_READS,
@@ -21,7 +20,7 @@ import {
   ProvisionerCommand,
   ReadCommand,
 } from "../core/contract/command-names.ts";
-import { Account, type Row, pub, sub } from "../core/contract/permission-row.ts";
+import { Account, type Row, pub, sub, type HolderScope } from "../core/contract/permission-row.ts";
 
 export type ManagerCallerScope = HolderScope & {
   readonly managerInstanceId: string;

@@ -26,7 +26,7 @@ export type {
   Trace,
   Waiting,
 } from "./session/types.ts";
-export { DEFAULT_LIMITS, type Limits, type SessionOptions } from "./session/options.ts";
+export type { SessionOptions } from "./session/options.ts";
 export type {
   AgentCredentials,
   BearerCredentials,
@@ -84,3 +84,4 @@ export type { AnycastStatus } from "../messaging/contract/anycast.ts";
 export type { TakeCause } from "../messaging/client/tasks/take-causes.ts";
 export type { LivenessGrade } from "../messaging/contract/liveness.ts";
 export type { SpaceSettings } from "../core/contract/space-settings.ts";
+export { DEFAULT_LIMITS, type Limits } from "../messaging/client/limits.ts";

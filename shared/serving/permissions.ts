@@ -10,11 +10,10 @@ import { bucketStream, leaseGrant, spaceNames } from "../core/contract/names.ts"
 import { spaceSubjects } from "../core/contract/subjects.ts";
 import { DESCRIBE, EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { servingSubjects } from "./contract/subjects.ts";
-import type { HolderScope } from "../profiles/client-profiles.ts";
 import { ProvisionerCommand } from "../core/contract/command-names.ts";
-import { type ServeScope, inbox, serveRows } from "../profiles/daemon-profiles.ts";
-import { Account, type Row, pub, sub } from "../core/contract/permission-row.ts";
+import { Account, type Row, pub, sub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
 import { ApplicationCommand, ServingCommand } from "./contract/command-names.ts";
+import { type ServeScope, serveRows } from "../endpoints/permissions.ts";
 
 const { Front: front, Store: store } = Account;
 

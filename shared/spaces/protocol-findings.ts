@@ -1,7 +1,7 @@
 /** Reports running instances with a different discovery protocol version, which callers reject (§11). */
 import { PROTOCOL_VERSION } from "../endpoints/contract/schema/descriptor.ts";
 import type { Finding } from "./contract/provisioner-shapes.ts";
-import type { ListedEndpoint } from "../messaging/contract/reads-shapes.ts";
+import type { ListedEndpoint } from "../endpoints/contract/registry.ts";
 
 const STOPPED = "stopped";
 

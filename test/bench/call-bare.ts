@@ -7,8 +7,8 @@
  */
 import { createInbox, type Msg, type NatsConnection, type Subscription } from "@nats-io/transport-node";
 import { pooledRandom } from "../../shared/core/random.ts";
-import { dotForm, generateNonce } from "../../shared/core/contract/principals.ts";
-import { type Caller, Route, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, generateNonce, type Caller } from "../../shared/core/contract/principals.ts";
+import { Route, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type Args, BARE_ALL, BARE_ONE, COMMAND, EPOCH, FLOOR, SPACE, TEXT } from "./call-contract.ts";
 import { complete } from "./jobs.ts";
 

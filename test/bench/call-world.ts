@@ -16,8 +16,13 @@ import { serviceRows } from "../../shared/profiles/daemon-profiles.ts";
 import { permissionsOf } from "../../shared/profiles/permissions.ts";
 import { Account, type Row } from "../../shared/core/contract/permission-row.ts";
 import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
-import { OPEN_OWNER, generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
-import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
+import {
+  OPEN_OWNER,
+  generateLifecycleUid,
+  generateNonce,
+  principal,
+  type Caller,
+} from "../../shared/core/contract/principals.ts";
 import { startBroker } from "../support/nats-server.ts";
 import { COMMAND, type CallServerSetup, ENDPOINT, EPOCH, FLOOR, SILENT, SPACE } from "./call-contract.ts";
 import { ask, endChild } from "./child.ts";

@@ -9,17 +9,12 @@ import {
   verifyConsumer,
   verifyStreams,
 } from "../../shared/core/broker/streams/ensure.ts";
-import {
-  type StreamSpec,
-  dlvConsumer,
-  dmConsumer,
-  roleConsumer,
-  spaceStreams,
-} from "../../shared/core/broker/streams/resources.ts";
+import { type StreamSpec, spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { dlvConsumer, dmConsumer, roleConsumer } from "../../shared/core/broker/consumers/durables.ts";
 
 const UID = "abcdefghijklmnopqrstuvwx23";
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };

@@ -7,13 +7,14 @@ import { createCopyBatcher } from "../../services/delivery/fanout/batching.ts";
 import { apiRequest } from "../../shared/core/broker/api.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { creationConfig, ensureConsumer, streamState } from "../../shared/core/broker/streams/ensure.ts";
-import { dmConsumer, spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import type { MarkerRow } from "../../shared/messaging/rows.ts";
 import { cli, startPlane } from "../support/cli.ts";
 import { startFanoutRig } from "../support/fanout-rig.ts";
 import { sessionsOf, take } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";
+import { dmConsumer } from "../../shared/core/broker/consumers/durables.ts";
 
 const STREAM_FIELDS_OF_2_12 = `name subjects retention storage discard discard_new_per_subject max_age max_msgs
   max_msgs_per_subject max_bytes max_msg_size max_consumers duplicate_window num_replicas allow_direct deny_delete

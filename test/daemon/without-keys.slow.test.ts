@@ -17,10 +17,10 @@ import { joinWithoutKeys } from "../../shared/daemon/join.ts";
 import { agentIdentities, newAgentSecret, runIdentities } from "../../shared/daemon/managed-identities.ts";
 import { openScope } from "../../shared/daemon/scope.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { type TestPlane, startPlane } from "../support/cli.ts";
 import { scopeOptions } from "../support/scope.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

@@ -15,13 +15,19 @@ import { trustedView } from "../../shared/sdk/endpoint/trusted-view.ts";
 import { jsApi, kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import type { CotalError } from "../../shared/core/contract/errors.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
-import { type Principal, OPEN_OWNER, generateLifecycleUid, principal } from "../../shared/core/contract/principals.ts";
+import {
+  type Principal,
+  OPEN_OWNER,
+  generateLifecycleUid,
+  principal,
+  type Caller,
+} from "../../shared/core/contract/principals.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
 import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
 import { readDescriptor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
 import { CallerViewArgs } from "../../shared/endpoints/contract/caller-view.ts";
-import { type Caller, EndpointName, endpointToken } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName, endpointToken } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type ServedEndpoint, handlersOf, serveEndpoint } from "../../shared/endpoints/server/serve.ts";
 import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";

@@ -10,7 +10,6 @@ import { generateLifecycleUid, generateNonce } from "../../shared/core/contract/
 import { EndpointName, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import type { MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { AclRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { ECHO, echoHead, headOf, putHead } from "../support/heads.ts";
@@ -21,6 +20,7 @@ import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { mintWorstAgent, mintWorstService, worstUser } from "../support/worst-credentials.ts";
 import { type Person, caller } from "../profiles/expected/kit.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 
 const SPACE = "main";
 const JOB = "com.example.job";

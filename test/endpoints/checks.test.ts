@@ -7,8 +7,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { PROVENANCE_HEADERS } from "../../shared/core/contract/headers.ts";
-import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
-import { type CallAddress, type Caller, Route } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { generateLifecycleUid, type Caller } from "../../shared/core/contract/principals.ts";
+import { type CallAddress, Route } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import {
   type Counts,

@@ -22,13 +22,13 @@ import { createValidators } from "../../shared/endpoints/contract/schema/validat
 import { EndpointReply } from "../../shared/endpoints/contract/wire/envelope.ts";
 import { EndpointName, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { ArtifactsAnswer, EndpointsAnswer } from "../../shared/messaging/contract/reads-shapes.ts";
 import { RegistrationSpec, RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
 import { failure } from "../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { unlimitedBuckets } from "../support/unpaced.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { ArtifactsAnswer, EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
 
 const names = spaceNames("main");
 const contract = builtinContract(EndpointName.Provisioner);

@@ -6,10 +6,9 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { principal } from "../../shared/core/contract/principals.ts";
+import { principal, type Caller } from "../../shared/core/contract/principals.ts";
 import {
   type CallAddress,
-  type Caller,
   Route,
   type TargetBlock,
   endpointSubjects,

@@ -10,7 +10,6 @@ import {
 } from "../../services/provisioner/endpoints/record-writer.ts";
 import { writeStatus } from "../../services/provisioner/endpoints/instance-records.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
-import { recordWriterConsumer } from "../../shared/core/broker/consumers/durables.ts";
 import {
   deleteConsumer,
   ensureConsumer,
@@ -34,6 +33,7 @@ import { raw } from "./support/raw-publish.ts";
 import { connectToBroker } from "../support/serve-rig.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
 
 const ENDPOINT = "com.example.echo";
 let broker: TestBroker;

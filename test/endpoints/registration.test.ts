@@ -10,13 +10,13 @@ import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { type Closure, documentClosure, schemaClosure } from "../../shared/endpoints/contract/schema/closure.ts";
 import { VOID } from "../../shared/endpoints/contract/schema/zod-schema.ts";
 import { RegisterAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { EndpointsAnswer } from "../../shared/messaging/contract/reads-shapes.ts";
 import { GovernRow } from "../../shared/endpoints/rows/instances.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { headKey } from "../support/heads.ts";
 import { tap } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
 
 const records = spaceNames("main").bucket.records;
 let space: TestSpace;

@@ -2,13 +2,11 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { recordWriterConsumer } from "../../shared/core/broker/consumers/durables.ts";
 import { verifyConsumer } from "../../shared/core/broker/streams/ensure.ts";
 import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
 import { CheckAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { EndpointsAnswer } from "../../shared/messaging/contract/reads-shapes.ts";
 import { statusSubject } from "../../shared/endpoints/contract/wire/status-rail.ts";
 import { daemonCredential, freshHolder } from "../support/holders.ts";
 import { createProber } from "../support/probe.ts";
@@ -16,6 +14,8 @@ import { failure } from "../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
+import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
 
 const ENDPOINT = "com.example.echo";
 const OWNER = `u_${"e".repeat(26)}`;

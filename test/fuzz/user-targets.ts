@@ -19,10 +19,10 @@ import { parseJoinLink } from "../../shared/identity/contract/join-link.ts";
 import { verifyBearer } from "../../shared/identity/keys/bearer.ts";
 import { readCalloutRequest } from "../../shared/identity/keys/callout.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
-import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nats-jwt.ts";
 import { fixedKey } from "../support/fixed-keys.ts";
 import type { Targets } from "./target.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 
 const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
 

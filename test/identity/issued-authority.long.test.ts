@@ -11,11 +11,10 @@ import { createPlaneDeps } from "../../services/auth/plane-dependencies.ts";
 import type { PlaneDeps } from "../../services/auth/plane/dependencies.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
-import { dotForm, principal } from "../../shared/core/contract/principals.ts";
+import { dotForm, principal, type Caller } from "../../shared/core/contract/principals.ts";
 import { RetireLifecycleAnswer } from "../../shared/identity/contract/shapes.ts";
 import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
 import {
-  type Caller,
   EndpointName,
   callerOf,
   deriveReply,

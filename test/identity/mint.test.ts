@@ -14,7 +14,6 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
 import type { MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { AclRow, CredentialRow, GateRow, HeadRow, UidRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import type { SpaceContext } from "../../services/provisioner/context.ts";
 import { deprovision, deprovisionComplete } from "../../services/provisioner/identity/deprovision.ts";
@@ -26,6 +25,7 @@ import { type TestSpace, startSpace } from "../support/space.ts";
 import { unlimitedBuckets } from "../support/unpaced.ts";
 import { join } from "node:path";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 
 let space: TestSpace;
 beforeAll(async () => {

@@ -12,12 +12,6 @@ import type { Connection } from "../../shared/core/broker/connection/connect.ts"
 import type { PrincipalConnections } from "../../shared/core/broker/cluster/principal-connections.ts";
 import { verifyConsumer } from "../../shared/core/broker/streams/ensure.ts";
 import { leaderLast, rowPage } from "../../shared/core/broker/storage/reads.ts";
-import {
-  type ConsumerSpec,
-  dlvConsumer,
-  dmConsumer,
-  roleConsumer,
-} from "../../shared/core/broker/streams/resources.ts";
 import { type WriteCrashPoint, SimulatedCrash, createWriter } from "../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { rootCredentialId } from "../../shared/identity/server/credentials/root.ts";
@@ -34,6 +28,12 @@ import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { storePlaneDeps } from "./support/store-plane.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import {
+  type ConsumerSpec,
+  dlvConsumer,
+  dmConsumer,
+  roleConsumer,
+} from "../../shared/core/broker/consumers/durables.ts";
 
 let space: TestSpace;
 let store: Connection;

@@ -6,7 +6,6 @@ import { openSpace } from "../../services/provisioner/open-space.ts";
 import { ensureOperatorCredential, ensureSpaceTrust } from "../../services/trust/space-trust.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
-import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
 import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
@@ -14,6 +13,7 @@ import { CredentialRow, HeadRow, ledgerKey } from "../../shared/identity/rows/le
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { NO_JOURNAL_HOOKS } from "../support/jobs-endpoint.ts";
+import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 

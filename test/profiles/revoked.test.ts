@@ -9,15 +9,15 @@ import {
 } from "@nats-io/transport-node";
 import { createAccount, createUser, decode, encodeUser } from "@nats-io/jwt";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
-import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { accountKeys, daemonCredential, freshHolder, frontRoot, personOf } from "../support/holders.ts";
 import { createProber, tap } from "../support/probe.ts";
 import { api, dump, put } from "../support/raw-jetstream.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
+import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 const S = "main";
 let space: TestSpace;

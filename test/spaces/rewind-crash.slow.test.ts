@@ -9,7 +9,6 @@ import {
   type ConsumerSpec,
   dlvConsumer,
   dmConsumer,
-  recordWriterConsumer,
   roleConsumer,
 } from "../../shared/core/broker/consumers/durables.ts";
 import { removeLifecycleResources } from "../../shared/messaging/server/lifecycle-cleanup.ts";
@@ -20,6 +19,7 @@ import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { startFanoutRig } from "../support/fanout-rig.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
 
 const AHEAD = 6;
 

@@ -16,8 +16,8 @@ import {
   parseRequestSubject,
 } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type RequestFrame, readRequest } from "../../shared/endpoints/contract/wire/read-envelope.ts";
-import type { ListedEndpoint } from "../../shared/messaging/contract/reads-shapes.ts";
 import { ROOT } from "../../shared/core/contract/subjects.ts";
+import type { ListedEndpoint } from "../../shared/endpoints/contract/registry.ts";
 
 export type Received = {
   readonly subject: EndpointRequestSubject;

@@ -11,10 +11,11 @@ import { type BuiltProfile, type ScopeOf } from "../../shared/profiles/matrix.ts
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { type Credential } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
-import { mintUser, readUserJwt } from "../../shared/profiles/jwt.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
 import { type SigningKey, newKey } from "../../shared/core/keys/keys.ts";
 import type { Person } from "../profiles/expected/kit.ts";
 import type { TestSpace } from "./space.ts";
+import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 
 export const personOf = ({ view }: Credential): Person => ({
   owner: view.principal.owner,

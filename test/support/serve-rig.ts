@@ -14,6 +14,7 @@ import {
   generateLifecycleUid,
   generateNonce,
   principal,
+  type Caller,
 } from "../../shared/core/contract/principals.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
 import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
@@ -21,7 +22,6 @@ import { createValidators } from "../../shared/endpoints/contract/schema/validat
 import { EndpointReply } from "../../shared/endpoints/contract/wire/envelope.ts";
 import {
   type CallAddress,
-  type Caller,
   type EndpointReplySubject,
   endpointSubjects,
   parseReplySubject,

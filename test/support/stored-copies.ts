@@ -4,11 +4,10 @@ import { leaderLast, leaderNext, rowPage } from "../../shared/core/broker/storag
 import { Header } from "../../shared/core/contract/headers.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { dlvDurable, spaceNames } from "../../shared/core/contract/names.ts";
-import { dotForm } from "../../shared/core/contract/principals.ts";
+import { dotForm, type Caller } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { MarkerRow, MemberRow } from "../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { LONG_TIMEOUT } from "./request-timeout.ts";
 
 export type StoredCopy = {

@@ -4,12 +4,12 @@
  *
  * Every byte is reproducible, because the keys are fixed and Ed25519 is deterministic.
  */
-import type { GrantedCommand } from "../../shared/profiles/client-profiles.ts";
 import type { ScopeOf } from "../../shared/profiles/matrix.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { type MintRequest, type MintedJwt, mintUser } from "../../shared/profiles/jwt.ts";
 import type { SigningKey } from "../../shared/core/keys/keys.ts";
 import { fixedKey } from "./fixed-keys.ts";
+import type { GrantedCommand } from "../../shared/endpoints/permissions.ts";
 
 /** The signing account's keys. */
 export type Issuer = { readonly accountKey: string; readonly signer: SigningKey };

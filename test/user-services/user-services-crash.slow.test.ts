@@ -12,14 +12,13 @@ import { serviceCommand } from "../../services/provisioner/user-services/command
 import type { ServiceContext } from "../../services/provisioner/user-services/store.ts";
 import { changeJson } from "../../shared/core/broker/storage/json-rows.ts";
 import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
-import { bindAuthority } from "../../shared/identity/server/authority/records.ts";
+import { bindAuthority } from "../../shared/identity/server/authorities.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { servingLedger } from "../../shared/identity/server/instances/serving.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
-import { dotForm, generateLifecycleUid } from "../../shared/core/contract/principals.ts";
+import { dotForm, generateLifecycleUid, type Caller } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
-import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { AuthorityFamily, endpointKey } from "../../shared/identity/rows/endpoints.ts";
 import { type ServiceArgs, ServiceStatus } from "../../shared/user-services/contract.ts";
 import { SERVICE_FAMILY } from "../../shared/user-services/rows.ts";

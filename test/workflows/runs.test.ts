@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, test, vi, onTestFinished } from "vitest";
 import { z } from "zod";
 import { setSchedule } from "../../services/workflow/commands/schedules.ts";
-import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
@@ -16,6 +15,7 @@ import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflow-host.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
+import type { Caller } from "../../shared/core/contract/principals.ts";
 
 vi.setConfig({ testTimeout: 60_000 });
 

@@ -3,13 +3,13 @@ import type { Command } from "commander";
 import type { SchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
 import type { CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { endpointToken } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import type { ListedEndpoint } from "../../../shared/messaging/contract/reads-shapes.ts";
 import { argument } from "../../core/exit.ts";
 import { adminCredentials } from "../../identity/identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { indented, oneLine, table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
+import type { ListedEndpoint } from "../../../shared/endpoints/contract/registry.ts";
 
 export function registerEndpoints(program: Command): void {
   handle(

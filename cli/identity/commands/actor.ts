@@ -3,9 +3,14 @@ import type { Command } from "commander";
 import type { z } from "zod";
 import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { type Principal, dotForm, parseDotForm, principal } from "../../../shared/core/contract/principals.ts";
+import {
+  type Principal,
+  dotForm,
+  parseDotForm,
+  principal,
+  checkName,
+} from "../../../shared/core/contract/principals.ts";
 import { roleDurable } from "../../../shared/core/contract/names.ts";
-import { checkName } from "../../../shared/messaging/contract/presence.ts";
 import {
   CAPABILITY_WORDS,
   grantedCapabilities,

@@ -2,9 +2,8 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { principal } from "../../../shared/core/contract/principals.ts";
+import { principal, checkName } from "../../../shared/core/contract/principals.ts";
 import { roleDurable } from "../../../shared/core/contract/names.ts";
-import { checkName } from "../../../shared/messaging/contract/presence.ts";
 import { grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { patternArgument } from "../../messaging/channel-names.ts";

@@ -3,12 +3,12 @@ import type { Command } from "commander";
 import { DeliveryCommand, ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { GroupsShowAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { GroupsSetAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import { MAX_GROUPS } from "../../../shared/messaging/rows.ts";
 import { wholeNumber } from "../../core/exit.ts";
 import { adminCredentials } from "../../identity/identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { plural } from "../../core/output/text.ts";
+import { MAX_GROUPS } from "../../../shared/core/contract/space-settings.ts";
 
 export function registerGroups(program: Command): void {
   const groups = program

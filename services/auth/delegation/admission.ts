@@ -12,12 +12,13 @@ import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { connId } from "../../../shared/core/contract/principals.ts";
 import { View, type ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
-import { SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import { SessionRow } from "../../../shared/delegation/rows.ts";
 import { callerOf } from "../../../shared/delegation/contract/handles.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
 import type { MintRequest } from "../../../shared/profiles/jwt.ts";
 import type { ClaimedIdentity, KeyAdmissionOptions, KeyLogin } from "../edge/key-admission.ts";
 import { authorizeChain, requireCredential } from "./parties.ts";
+import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 type Login = Pick<MintRequest<BuiltProfile>, "profile" | "scope"> & {
   /** The actor whose grant is checked, and under whom the connection is recorded. */

@@ -6,7 +6,7 @@ import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { DELEGATION_CLUSTER } from "../../../shared/delegation/contract/commands.ts";
 import { fullIdOf, leafOf, parseChain } from "../../../shared/delegation/contract/handles.ts";
 import { MAX_SESSION_SECONDS } from "../../../shared/delegation/contract/sessions.ts";
@@ -19,6 +19,7 @@ import { issue, list, redeem, revoke } from "./handles.ts";
 import { closeSession, openSession, sweepSessions } from "./sessions.ts";
 import { certifyKey, createHandleKeys } from "./signers.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const SWEEP_MS = pollInterval(15_000);
 /** Per actor and command. Most of these commands write permanent rows. */

@@ -4,11 +4,12 @@ import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
-import { type SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import type { AuthKeys } from "../keys.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 /** Marks a sentinel as that of a session or a redeemed handle. */
 export const DELEGATED_PROFILE = "delegated";

@@ -6,8 +6,7 @@ import { requireLiveHandle, requireOpenGate } from "../../../shared/identity/ser
 import { type VerifiedChain, verifyChain } from "../../../shared/delegation/server/verify-handle.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type Chain, sourceOf } from "../../../shared/delegation/contract/handles.ts";
 import { denied } from "../managed/delegator.ts";

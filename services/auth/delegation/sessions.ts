@@ -23,9 +23,8 @@ import {
 import { readRow } from "../../../shared/identity/server/store.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import { SessionRow } from "../../../shared/delegation/rows.ts";
 import type { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/delegation/contract/commands.ts";
 import { callerOf } from "../../../shared/delegation/contract/handles.ts";
 import { artifactRefused } from "../../../shared/delegation/contract/refusals.ts";
@@ -37,6 +36,8 @@ import { disconnectHolders } from "../plane/disconnect.ts";
 import { mayServeSessions } from "../plane/managers.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { requireCredential } from "./parties.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 type FinalState = Exclude<SessionRow["state"], "issuing" | "active">;
 

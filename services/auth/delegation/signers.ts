@@ -1,8 +1,7 @@
 /** Registers the keys that sign handles and session grants. Their private halves exist only in a process's memory. */
 import { LRUCache } from "lru-cache";
 import { addAnchor, readAnchor } from "../../../shared/delegation/server/anchors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { Anchor, AnchorRole } from "../../../shared/delegation/contract/anchors.ts";
 import { keyIdOf } from "../../../shared/delegation/client/artifacts.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";

@@ -10,9 +10,8 @@
  * 3. The JWT expires with the bearer (or its manager session), or with the root credential if that is sooner.
  * 4. Admission fails closed: any ledger error is a denial with a reason.
  */
-import type { HolderScope } from "../../../shared/profiles/client-profiles.ts";
 import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
-import { Account } from "../../../shared/core/contract/permission-row.ts";
+import { Account, type HolderScope } from "../../../shared/core/contract/permission-row.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { CONN_ID } from "../../../shared/core/contract/grammar.ts";
 import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
@@ -33,8 +32,8 @@ import type { Authority, BearerCheck } from "../plane/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type Denial, denials } from "./denials.ts";
 import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
-import { sessionKey } from "../../../shared/delegation/rows.ts";
 import type { FullStore } from "./full-store.ts";
+import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 export type AdmissionOptions = {
   readonly space: string;

@@ -5,7 +5,7 @@
  * 1. An instance may connect only while the actor that hosts it could connect, with the required capability.
  * 2. An instance that has an instance authority may connect only until that authority expires or is revoked.
  */
-import { requireAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { requireAuthority } from "../../../shared/identity/server/authorities.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import { isOpenFor, readLogin } from "../../../shared/identity/server/instances/login.ts";
 import { type Row, readRow } from "../../../shared/identity/server/store.ts";

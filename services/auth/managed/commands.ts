@@ -11,8 +11,8 @@ import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
 import type { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
 import { issueDaemonCredential } from "../../../shared/daemon/issue-credential.ts";
 import { nowSeconds } from "../../../shared/daemon/identity.ts";

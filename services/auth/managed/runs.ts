@@ -7,7 +7,6 @@
  * 3. A login checks the run again after recording its credential, so no credential is returned after a retirement.
  */
 import { UNLIMITED } from "../../../shared/profiles/self-minted-credential.ts";
-import { CredentialLifetime } from "../../../shared/profiles/matrix.ts";
 import type { HolderScope } from "../../../shared/core/contract/permission-row.ts";
 import { resolveCapabilities } from "../../../shared/identity/server/capabilities.ts";
 import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
@@ -37,7 +36,7 @@ import { intersectChannelLists, normalisePermissions } from "../plane/envelope.t
 import { finishActorRetirement } from "../plane/retire.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
-import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
+import { limitLifetime, CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 export type RunDeps = PlaneDeps & { readonly keys: AuthKeys; readonly limits: () => ConnectionLimits };
 

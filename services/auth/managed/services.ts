@@ -2,13 +2,8 @@
  * Serves `service-authority`, which runs one step on a user-owned service's instance authority (§13.1; see
  * `AuthorityStep`). Only the provisioner may call, and it is trusted to have checked the owner's approval.
  */
-import {
-  activateInstance,
-  renewInstance,
-  revokeAuthority,
-  stageInstance,
-} from "../../../shared/identity/server/authority/operations.ts";
-import { bindAuthority, readAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { activateInstance, renewInstance, revokeAuthority, stageInstance } from "../managers/operations.ts";
+import { bindAuthority, readAuthority } from "../../../shared/identity/server/authorities.ts";
 import { requireName } from "../../../shared/identity/server/instances/gate.ts";
 import type { ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";

@@ -4,10 +4,10 @@
  */
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
-import { revokeAuthority } from "../../../shared/identity/server/authority/operations.ts";
+import { revokeAuthority } from "./operations.ts";
 import { readLogin } from "../../../shared/identity/server/instances/login.ts";
 import { instanceReplacedError } from "../../../shared/identity/server/instances/keys.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { AUTHORITY_CLUSTER, type CheckArgs } from "../../../shared/identity/contract/authorities.ts";
@@ -26,6 +26,7 @@ import { servingDeps } from "../plane/instances.ts";
 import type { AuthoritySample } from "../telemetry/authorities.ts";
 import { admitEnvironment, bindAgent } from "./environments.ts";
 import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 type CheckDeps = PlaneDeps & { readonly authority: Pick<Authority, "check"> };
 

@@ -13,7 +13,7 @@ import {
   bindAuthority,
   readAuthority,
   requireAuthority,
-} from "../../../shared/identity/server/authority/records.ts";
+} from "../../../shared/identity/server/authorities.ts";
 import type { LedgerStore, Row } from "../../../shared/identity/server/store.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";

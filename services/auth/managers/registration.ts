@@ -6,18 +6,14 @@
  * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
  * an instance of another.
  */
-import {
-  activateInstance,
-  renewInstance,
-  stageInstance,
-} from "../../../shared/identity/server/authority/operations.ts";
+import { activateInstance, renewInstance, stageInstance } from "./operations.ts";
 import {
   type AuthorityRef,
   authorityInstanceId,
   bindAuthority,
   readAuthority,
   requireAuthority,
-} from "../../../shared/identity/server/authority/records.ts";
+} from "../../../shared/identity/server/authorities.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";

@@ -15,8 +15,13 @@ import { readReservation } from "../../../shared/identity/server/lifecycle/reser
 import type { Row } from "../../../shared/identity/server/store.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
-import { checkName } from "../../../shared/messaging/contract/presence.ts";
+import {
+  type Principal,
+  dotForm,
+  generateLifecycleUid,
+  principal,
+  checkName,
+} from "../../../shared/core/contract/principals.ts";
 import { CapabilityName, grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { narrowAcl } from "./acl.ts";

@@ -8,7 +8,7 @@
  * 3. A rejection reason is one line without secrets, suitable for logs and responses.
  */
 import type { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import type { Principal } from "../../../shared/core/contract/principals.ts";
+import type { Principal, Caller } from "../../../shared/core/contract/principals.ts";
 import type {
   CopyCleanupState,
   DaemonEnterArgs,
@@ -16,7 +16,6 @@ import type {
   ServingAnswer,
   ServingArgs,
 } from "../../../shared/identity/contract/shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { PLAIN_VIEWS, View, ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { PresentedGrant } from "../../../shared/delegation/rows.ts";
 import type { BearerAct as Bearer } from "../../../shared/identity/keys/bearer.ts";

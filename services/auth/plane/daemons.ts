@@ -5,9 +5,8 @@
  */
 import { recordDaemonRows } from "../../../shared/identity/server/credentials/daemon-credentials.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { DaemonEnterArgs } from "../../../shared/identity/contract/shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 
 const ALLOWED_DAEMONS: ReadonlySet<string> = new Set(["provisioner", "delivery"]);

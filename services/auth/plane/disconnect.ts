@@ -9,7 +9,7 @@ import { instancePrincipal } from "../../../shared/identity/rows/endpoints.ts";
 import { delegationViolation } from "./actor-reads.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { delegatedConnections } from "../../../shared/delegation/server/delegations.ts";
-import { readAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { readAuthority } from "../../../shared/identity/server/authorities.ts";
 import { rulesOf } from "../../../shared/identity/rows/authorities.ts";
 
 /**

@@ -19,8 +19,13 @@ import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/identity/se
 import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow } from "../../../shared/identity/server/store.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
-import { checkName } from "../../../shared/messaging/contract/presence.ts";
+import {
+  type Principal,
+  dotForm,
+  generateLifecycleUid,
+  principal,
+  checkName,
+} from "../../../shared/core/contract/principals.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { AclRow, GateRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";

@@ -15,9 +15,9 @@ import { isNoRespondersError } from "../../../shared/endpoints/client/call-error
 import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm, principal } from "../../../shared/core/contract/principals.ts";
+import { dotForm, principal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { ChatOpenAnswer, type ChatOpenArgs, type EnrolArgs } from "../../../shared/identity/contract/shapes.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { ChatSession } from "../../../shared/identity/rows/chat-sessions.ts";
 import { openChat } from "./chat/open.ts";
 import type { ChatDeps } from "./chat/dependencies.ts";

@@ -13,9 +13,9 @@ import type { ServingLedger, ServingLedgerDeps } from "../../../shared/identity/
 import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
 import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm, principal } from "../../../shared/core/contract/principals.ts";
+import { dotForm, principal, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { ServingAnswer, ServingArgs } from "../../../shared/identity/contract/shapes.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 

@@ -14,8 +14,7 @@ import { type IssueRequest, issue, renew } from "../../../shared/identity/server
 import { retireIssuance, revokeHandle } from "../../../shared/identity/server/issuance/revoke.ts";
 import { type ResolvedAuthority, callerAuthority } from "../../../shared/identity/server/issuance/resolve.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm, principal, samePrincipal } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, principal, samePrincipal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { isSameRef } from "../../../shared/identity/rows/issuances.ts";
 import type { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
 import type { HandleSource, IssuedRef } from "../../../shared/identity/rows/sources.ts";

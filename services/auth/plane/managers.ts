@@ -11,7 +11,7 @@
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */
-import { readAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { readAuthority } from "../../../shared/identity/server/authorities.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";

@@ -5,9 +5,10 @@
  */
 import { readRow } from "../../../shared/identity/server/store.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import { SessionRow } from "../../../shared/delegation/rows.ts";
 import { mayServeSessions } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";
+import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 /** The session that the actor asks for. `epoch` is that of the manager instance that serves it. */
 export type SessionClaim = {

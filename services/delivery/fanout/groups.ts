@@ -29,7 +29,6 @@ import {
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { type Membership, WRITER_DETAIL } from "../../../shared/messaging/contract/delivery-shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type Lifecycle, groupOf } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { HandledReports } from "../handled/reports.ts";
@@ -37,6 +36,7 @@ import { type WakeSignal, createWakeSignal } from "./wake-signal.ts";
 import { type GroupLeaseEvent, type GroupLeases, noWriterError, holdGroups } from "./group-leases.ts";
 import { regroup } from "./regroup.ts";
 import type { Change } from "./requests.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export type GroupsOptions = {
   readonly nc: NatsConnection;

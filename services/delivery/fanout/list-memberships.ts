@@ -4,10 +4,10 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { DurableListAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { MemberRow } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { membershipOf } from "./membership-steps.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 /** Small enough to fit one reply even with channel names of 4,096 characters. */
 const PAGE = 48;

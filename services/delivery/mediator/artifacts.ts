@@ -7,9 +7,9 @@
 import type { z } from "zod";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
-import type { ArtifactsAnswer, ArtifactsArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { maxReplyBytes } from "./reply-limits.ts";
+import type { ArtifactsAnswer, ArtifactsArgs } from "../../../shared/endpoints/contract/registry.ts";
 
 const MAX_BYTES = 600_000;
 

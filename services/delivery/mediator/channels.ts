@@ -12,10 +12,10 @@ import {
   SPACE_KEY,
   registryKey,
 } from "../../../shared/messaging/contract/channel-config.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { ChannelsArgs, FrontierArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const PAGE = 1000;
 

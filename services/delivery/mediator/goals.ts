@@ -18,7 +18,6 @@ import type {
   GoalsAnswer,
   GoalsArgs,
 } from "../../../shared/actions/contract/goal-shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { readEvent } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import { DecisionFact, QuarantineFact } from "../../../shared/actions/contract/facts.ts";
 import { MAX_PROGRESS_BYTES } from "../../../shared/actions/contract/goal.ts";
@@ -33,6 +32,7 @@ import {
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import { isPruned } from "../../../shared/core/broker/storage/stored-headers.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const PAGE_SIZE = 100;
 const READ_CONCURRENCY = 16;

@@ -12,10 +12,10 @@ import { durableState } from "../../../shared/core/broker/consumers/durable-stat
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { type StoredEntry, directPage, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
 import { dmDurable } from "../../../shared/core/contract/names.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { DmHistoryArgs, HistoryAnswer, HistoryArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { maxReplyBytes } from "./reply-limits.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 type Reply = z.infer<typeof HistoryAnswer>;
 type ReplyMessage = Reply["messages"][number];

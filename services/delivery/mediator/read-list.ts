@@ -10,8 +10,8 @@ import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/er
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { containedIn, covers } from "../../../shared/core/contract/channels.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export type ReadAcl = {
   readonly list: readonly string[];

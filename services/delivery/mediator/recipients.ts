@@ -22,9 +22,14 @@ import { covers } from "../../../shared/core/contract/channels.ts";
 import { PRINCIPAL_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { dmDurable, roleDurable } from "../../../shared/core/contract/names.ts";
-import { type Principal, dotForm, isLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
+import {
+  type Principal,
+  dotForm,
+  isLifecycleUid,
+  principal,
+  type Caller,
+} from "../../../shared/core/contract/principals.ts";
 import { effectiveConfig } from "../../../shared/messaging/contract/channel-config.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type ActorInbox, parseActorInbox } from "../status/pending.ts";
 import { readConfig, readDefaults } from "./channels.ts";

@@ -24,7 +24,6 @@ import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { SERVE_CAPABILITY, containsCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { EndpointEvent } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { parseEventTopic } from "../../../shared/endpoints/contract/wire/topics.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
@@ -40,6 +39,7 @@ import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import { hasRedeemedHandle } from "../../../shared/delegation/server/handle-access.ts";
 import { isInSubtree } from "../../../shared/delegation/contract/handle-rights.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const PAGE_ENTRIES = 200;
 

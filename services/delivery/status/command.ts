@@ -3,8 +3,7 @@
  *
  * Only subjects that the caller publishes on are searched. `trace.ts` limits what is revealed about recipients.
  */
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type {
   SearchedRange,
   DeliveryStatusAnswer,

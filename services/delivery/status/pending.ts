@@ -10,8 +10,7 @@ import { leaderLast, isKvTombstone, rowPage } from "../../../shared/core/broker/
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type {
   MemberPending,
   PendingAnswer,

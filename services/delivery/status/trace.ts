@@ -31,7 +31,6 @@ import {
   registryKey,
 } from "../../../shared/messaging/contract/channel-config.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { TracedMessage } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { AnycastRow, boundedRequestId } from "../anycast/row.ts";
@@ -41,6 +40,7 @@ import { findCandidateRecipients } from "./audience.ts";
 import { readInboxOwner, parseActorInbox } from "./pending.ts";
 import { postRecipientStatus, dmRecipientStatus } from "./recipients.ts";
 import { type DeliveryStatusDeps, readGroupPositions, roleLocation } from "./tiers.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export type TraceDeps = DeliveryStatusDeps & {
   /** The status of a role request (§8.1). `from` is the caller, as `owner.actor`. */

@@ -1,7 +1,7 @@
 /** Metrics and logs for the fan-out to member groups. */
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
-import { MAX_GROUPS } from "../../../shared/messaging/rows.ts";
 import type { GroupEvent } from "../fanout/groups.ts";
+import { MAX_GROUPS } from "../../../shared/core/contract/space-settings.ts";
 
 export function groupTelemetry({
   log,

@@ -3,11 +3,11 @@
  */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import { ATTACH_CLUSTER } from "../../../shared/agents/contract/attach.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { type RoutingContext, locate } from "../routing/access.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export function attachHandlers(context: RoutingContext): HandlerTable {
   return handlersOf(ATTACH_CLUSTER, {

@@ -11,8 +11,7 @@
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import type { AgentRef } from "../../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { NameRow } from "../../../shared/agents/rows.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";

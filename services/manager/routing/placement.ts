@@ -3,9 +3,9 @@
  * already `settled`, so that no agent can be started for it.
  */
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import type { RoutingContext } from "./access.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export type Placed = Omit<SpawnGoal, "args">;
 

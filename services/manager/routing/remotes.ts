@@ -1,8 +1,7 @@
 /** Finds, lists and removes remote managers. A user sees only their own, and the operator sees all. */
 import { LIFECYCLE_UID } from "../../../shared/core/contract/grammar.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import type { RemoteManager, RemoveAnswer } from "../../../shared/agents/contract/remote.ts";
 import { retireAndReleaseName } from "../host/claims.ts";

@@ -16,7 +16,6 @@ import {
 } from "../../../shared/agents/contract/workspace.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { isInForce } from "../../../shared/identity/rows/authorities.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
@@ -29,6 +28,7 @@ import type { Gathered } from "./fleet.ts";
 import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "./goals.ts";
 import { type Placed, place, placedWorktree, readPlacement } from "./placement.ts";
 import { resolveManager } from "./remotes.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const PREFERENCE: readonly HostResult<"offerJob">[] = ["has-worktree", "has-run", "able"];
 

@@ -1,6 +1,6 @@
 /** Runs the provisioner's checks for `cotal doctor`. Each finding includes a next step. */
 import { type Drift, streamState, verifyConsumer, verifyStreams } from "../../../shared/core/broker/streams/ensure.ts";
-import { recordWriterConsumer, spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
 import { isUpgrade } from "../../../shared/core/broker/streams/upgrade.ts";
 import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
@@ -19,6 +19,7 @@ import { rollbacks } from "./rollbacks.ts";
 import { overdueTimers } from "./timers.ts";
 import { pools } from "./pools.ts";
 import { retention } from "./retention.ts";
+import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
 
 /** With more skew, the timestamps in a conversation can appear out of order. */
 const MAX_SKEW_MS = 2000;

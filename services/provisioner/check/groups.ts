@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { LEASE_TTL_MS, groupLease, readLease } from "../../../shared/core/broker/leases/lease.ts";
 import { type Finding, GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import { MAX_GROUPS } from "../../../shared/messaging/rows.ts";
 import type { SpaceContext } from "../context.ts";
 import { readCurrentSettings } from "../messaging/groups.ts";
 import { error, warning } from "./finding.ts";
+import { MAX_GROUPS } from "../../../shared/core/contract/space-settings.ts";
 
 /** Retries allow for a service that is starting or taking over. */
 const RETRY_MS = 400;

@@ -6,18 +6,18 @@ import { type ConsumerState, consumersOf } from "../../../shared/core/broker/con
 import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
 import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
-import {
-  type ConsumerSpec,
-  dlvConsumer,
-  dmConsumer,
-  roleConsumer,
-} from "../../../shared/core/broker/streams/resources.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { AclRow, GateRow } from "../../../shared/identity/rows/ledger.ts";
 import type { GateReader, SpaceContext } from "../context.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { MAX_FINDINGS, differs, error, warning } from "./finding.ts";
+import {
+  type ConsumerSpec,
+  dlvConsumer,
+  dmConsumer,
+  roleConsumer,
+} from "../../../shared/core/broker/consumers/durables.ts";
 
 const PAGE = 500;
 const GATE_CONCURRENCY = 64;

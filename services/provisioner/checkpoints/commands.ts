@@ -13,8 +13,7 @@ import type {
 } from "../../../shared/checkpoints/contract/shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
 import { CheckpointSpec, settlementFilter } from "../../../shared/checkpoints/rows.ts";
 import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";

@@ -6,7 +6,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/core/broker/consumers/drain.ts";
-import { type ConsumerSpec, timerConsumers } from "../../../shared/core/broker/consumers/durables.ts";
+import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { STATE_CLUSTER } from "../../../shared/checkpoints/contract/commands.ts";
@@ -20,6 +20,7 @@ import { NO_TIMER_HOOKS, type TimerHooks } from "./telemetry.ts";
 import { type TimerResult, handleFire, handleScheduleRequest } from "./timers.ts";
 import { createWaitingList } from "./waiting.ts";
 import { serviceHandlers } from "../user-services/command.ts";
+import { timerConsumers } from "../../../shared/checkpoints/server/consumers.ts";
 
 const RECONCILE_MS = pollInterval(5000);
 /** A checkpoint that ends and is pruned between two passes stays in the waiting list until that is rebuilt. */

@@ -13,12 +13,13 @@
 import type { PulledMessage } from "../../../shared/core/broker/consumers/drain.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import type { CallingInstance, CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";
+import type { CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";
 import { Header, hasProvenance } from "../../../shared/core/contract/headers.ts";
 import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { TimerMessage, timerSubject } from "../../../shared/checkpoints/rows.ts";
 import { type CheckpointStore, type StoredCheckpoint, findCheckpoint, settle, unlessConflict } from "./store.ts";
+import type { CallingInstance } from "../../../shared/endpoints/contract/records.ts";
 
 /**
  * `stale`: the checkpoint is missing, settled or at another generation. `early`: the schedule fired before the deadline

@@ -1,10 +1,10 @@
 /** The `endpoint-assign` command: the operator permanently assigns an endpoint name to an owner (§13.2). */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { EndpointAssignAnswer, EndpointAssignArgs } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { z } from "zod";
 import type { SpaceContext } from "../context.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export async function endpointAssign(
   { serving }: Pick<SpaceContext, "serving">,

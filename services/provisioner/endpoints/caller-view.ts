@@ -13,11 +13,11 @@ import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/er
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { CallerViewAnswer, CallerViewArgs } from "../../../shared/endpoints/contract/caller-view.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { endpointOwner } from "../../../shared/endpoints/server/records.ts";
 import type { SpaceContext } from "../context.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 type Store = Pick<SpaceContext, "store" | "names"> & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 

@@ -1,14 +1,13 @@
 /** Authorizes the commands with which an endpoint process changes its own durable state. */
-import type { CallingInstance } from "../../../shared/checkpoints/contract/shapes.ts";
 import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { samePrincipal } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { samePrincipal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { EndpointName, isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import type { SpaceContext } from "../context.ts";
 import { readSpec } from "./instance-records.ts";
+import type { CallingInstance } from "../../../shared/endpoints/contract/records.ts";
 
 type Store = Pick<SpaceContext, "store" | "names" | "daemon">;
 

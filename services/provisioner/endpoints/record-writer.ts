@@ -14,7 +14,6 @@ import {
   type PulledMessage,
   drain,
 } from "../../../shared/core/broker/consumers/drain.ts";
-import { recordWriterConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
@@ -29,6 +28,7 @@ import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts"
 import type { SpaceContext } from "../context.ts";
 import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
+import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
 
 export const RecordResult = {
   Written: "written",

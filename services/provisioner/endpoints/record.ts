@@ -17,7 +17,6 @@ import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../sh
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { RecordHalf } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   INSTANCE_KIND,
@@ -30,6 +29,7 @@ import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";
 import { type CustomHalves, mergeHalves, readHalves } from "../../../shared/endpoints/server/records.ts";
 import type { SpaceContext } from "../context.ts";
 import { assertCurrentInstance } from "./current-instance.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export async function recordCommand(context: SpaceContext, caller: Caller, args: RecordArgs): Promise<RecordAnswer> {
   await assertCurrentInstance(context, caller, args);

@@ -5,8 +5,8 @@
  */
 import type { z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { samePrincipal } from "../../../shared/core/contract/principals.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { samePrincipal, type Caller } from "../../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
 import { isBuiltinEndpoint } from "../../../shared/profiles/builtin-contracts.ts";
 import type {

@@ -21,9 +21,8 @@ import {
   withOutcome,
   RETRY_AFTER,
 } from "../../../shared/core/contract/errors.ts";
-import { generateLifecycleUid, encodeToken } from "../../../shared/core/contract/principals.ts";
+import { generateLifecycleUid, encodeToken, type Caller } from "../../../shared/core/contract/principals.ts";
 import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { governedBindings } from "../../../shared/endpoints/contract/schema/traits.ts";
 import type {
   RegisterAnswer,

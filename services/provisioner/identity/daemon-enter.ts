@@ -1,9 +1,8 @@
 /** `daemon-enter`: records another daemon's credentials as it starts or renews them. Used only in static spaces. */
 import { recordDaemonRows } from "../../../shared/identity/server/credentials/daemon-credentials.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { DaemonEnterArgs } from "../../../shared/identity/contract/shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type SpaceContext, staticAuthority } from "../context.ts";
 

@@ -9,12 +9,12 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { apiRequest, numberIn, objectIn } from "../../../shared/core/broker/api.ts";
-import { recordWriterConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import type { SpaceContext } from "../context.ts";
+import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
 
 export type SpaceStore = Pick<SpaceContext, "space" | "store" | "names" | "subjects">;
 

@@ -7,8 +7,8 @@
  * 2. Changing a service's callers or revoking it needs the capability `approve`, like approving it.
  */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   SERVICE_CLUSTER,

@@ -5,7 +5,6 @@
 import { z } from "zod";
 import type { RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import {
@@ -20,6 +19,7 @@ import { writeStatus } from "../endpoints/instance-records.ts";
 import { registerService, renewService } from "../endpoints/registration.ts";
 import { hasContract } from "./propose.ts";
 import { type ServiceContext, isSameInstance, proposalsOf, readRow, runStep, statusOf, withdraw } from "./store.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const denied = (message: string) =>
   notExecuted(ErrorCode.PermissionDenied, message, "start the service to propose it again");

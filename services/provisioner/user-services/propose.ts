@@ -7,12 +7,12 @@
  * 3. An endpoint and instance name have at most one waiting proposal.
  */
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
-import { authorityInstanceId } from "../../../shared/identity/server/authority/records.ts";
+import { authorityInstanceId } from "../../../shared/identity/server/authorities.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { generateNonce } from "../../../shared/core/contract/principals.ts";
+import { generateNonce, type Caller } from "../../../shared/core/contract/principals.ts";
 import { contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
 import { isGoverned } from "../../../shared/endpoints/contract/schema/traits.ts";
-import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { AUTHORITIES } from "../../../shared/identity/rows/authorities.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { type ServiceArgs, type ServiceStatus, isApproved } from "../../../shared/user-services/contract.ts";

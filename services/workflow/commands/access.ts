@@ -3,9 +3,8 @@
  * `approve`, and everyone's if it is an admin or the operator. Access is this narrow because a run's steps can contain
  * anything that its starter can read.
  */
-import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";

@@ -2,8 +2,7 @@
 import { pause } from "../../../shared/core/async/wait.ts";
 import { type JournalEntry, foldJournal } from "../../../shared/workflows/language/index.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { AnswerArgs, Answered, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";

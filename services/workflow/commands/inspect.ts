@@ -3,7 +3,6 @@ import { z } from "zod";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { type StepView, describeSteps, timelineOf } from "../../../shared/workflows/language/index.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type * as shape from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
@@ -14,6 +13,7 @@ import { readProgram, readRunState } from "../store/programs.ts";
 import { runNotFound, waitForRow } from "../store/run-table.ts";
 import { readRunUsage, readStepUsage } from "../store/usage.ts";
 import { accessOf, requireRun } from "./access.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const DEFAULT_PAGE = 50;
 const READ_CONCURRENCY = 16;

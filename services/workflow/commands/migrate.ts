@@ -14,7 +14,6 @@ import {
   planMigration,
 } from "../../../shared/workflows/language/index.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
 import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
@@ -26,6 +25,7 @@ import { waitForRow } from "../store/run-table.ts";
 import { requireRun } from "./access.ts";
 import { assertUnfinished } from "./control.ts";
 import { assertNoRepeats } from "./repeats.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const HOLD_MS = 20_000;
 

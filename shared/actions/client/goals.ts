@@ -4,7 +4,7 @@ import { ReadCommand } from "../../core/contract/command-names.ts";
 import { GoalAnswer, GoalsAnswer } from "../contract/goal-shapes.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
-import { type Caller, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { submitterOf } from "../contract/subjects.ts";
 import { builtinDigests } from "../../endpoints/client/builtin-digests.ts";
 import { callOn } from "../../endpoints/client/caller.ts";
@@ -15,6 +15,7 @@ import { type GoalDeps, openGoal } from "./handle.ts";
 import { type Notices, subscribeToNotices } from "./notices.ts";
 import { type SubmittedCommand, encodeSubmission, sendSubmission } from "./submit.ts";
 import type { Goals } from "./types.ts";
+import type { Caller } from "../../core/contract/principals.ts";
 
 export type GoalsOptions = {
   readonly nc: NatsConnection;

@@ -10,9 +10,10 @@ import { ROOT, spaceToken } from "../../core/contract/subjects.ts";
 import { type Values, form, splitSubject, writeToken } from "../../endpoints/contract/wire/forms.ts";
 import { type TargetBlock, grantBlockTokens } from "../../endpoints/contract/wire/modes.ts";
 import { endpointName, endpointToken, isEndpointName } from "../../endpoints/contract/wire/names.ts";
-import { type Caller, Rail, railPrefix } from "../../endpoints/contract/wire/rails.ts";
+import { Rail, railPrefix } from "../../endpoints/contract/wire/rails.ts";
 import { type FactTopic, factTopic } from "../../endpoints/contract/wire/topics.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
+import type { Caller } from "../../core/contract/principals.ts";
 
 export type Submitter = Values<"owner" | "actor" | "uid">;
 /** Identifies a submission. Ids are scoped to one caller's lifecycle and one endpoint. */

@@ -14,7 +14,7 @@ import { assertExactJson } from "../../core/contract/exact-json.ts";
 import { type BodyTarget, ENVELOPE_VERSION } from "../../endpoints/contract/wire/envelope.ts";
 import { writeToken } from "../../endpoints/contract/wire/forms.ts";
 import { planeSubject } from "../../endpoints/contract/wire/planes.ts";
-import { type Caller, callerOf } from "../../endpoints/contract/wire/rails.ts";
+import { callerOf } from "../../endpoints/contract/wire/rails.ts";
 import { type Instruction, MAX_PROMPT_LENGTH, type Work } from "../contract/executor.ts";
 import type { AcceptanceFact } from "../contract/facts.ts";
 import { type GoalOutcome, MAX_PROGRESS_BYTES } from "../contract/goal.ts";
@@ -26,6 +26,7 @@ import type { ActionContext, Guard, WaitReason } from "../../endpoints/server/ha
 import { type CheckpointClient, awaitCheckpoint } from "./checkpoint.ts";
 import type { Link } from "./link.ts";
 import { ENVELOPE_DEPTH, failed, succeeded } from "./outcome.ts";
+import type { Caller } from "../../core/contract/principals.ts";
 
 export type AttemptDeps = Executor & {
   readonly space: string;

@@ -7,14 +7,14 @@ import { DESCRIBE, EndpointName, endpointSubjects } from "../../endpoints/contra
 import { anyInstanceGrant } from "../../endpoints/contract/wire/rail-grants.ts";
 import { recordFilter } from "../../endpoints/rows/record-kinds.ts";
 import { ProvisionerCommand, POOLS_COMMAND, TransferCommand } from "../../core/contract/command-names.ts";
-import { type ServeScope, inbox, serveRows } from "../../profiles/daemon-profiles.ts";
 import { agentIdentityRows } from "../../identity/permissions.ts";
 import { executorRows } from "../../actions/permissions.ts";
 import { SPAWNER_COMMANDS } from "./callers.ts";
-import { Account, type Row, pub, queueSub, sub } from "../../core/contract/permission-row.ts";
+import { Account, type Row, pub, queueSub, sub, inbox } from "../../core/contract/permission-row.ts";
 import { sessionOpenerRows } from "../../delegation/permissions.ts";
 import { REMOTE_COMMANDS, authorityCheckRows } from "./remote-manager.ts";
 import { transferManagerRows } from "./transfer.ts";
+import { type ServeScope, serveRows } from "../../endpoints/permissions.ts";
 
 const { Front: front, Store: store } = Account;
 

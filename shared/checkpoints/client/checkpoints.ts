@@ -5,7 +5,6 @@
 import { setMaxListeners } from "node:events";
 import pLimit from "p-limit";
 import {
-  type CallingInstance,
   Checkpoint,
   CheckpointAnswer,
   type CheckpointResponse,
@@ -15,12 +14,13 @@ import {
 import { StateCommand } from "../contract/commands.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
-import { dotForm } from "../../core/contract/principals.ts";
-import { type Caller, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { dotForm, type Caller } from "../../core/contract/principals.ts";
+import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { derivedId } from "../rows.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
 import { LONG_POLL_DEADLINE_MS, retryTransient } from "../../endpoints/client/transient.ts";
 import { createWaiters } from "./waiters.ts";
+import type { CallingInstance } from "../../endpoints/contract/records.ts";
 
 /** A new checkpoint. */
 export type CheckpointRequest = CheckpointTerms & {

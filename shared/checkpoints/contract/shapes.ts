@@ -7,6 +7,7 @@ import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
+import { CallingInstance } from "../../endpoints/contract/records.ts";
 
 /** Maximum size of a request to either command. */
 export const MAX_CHECKPOINT_BYTES = 65_536;
@@ -82,9 +83,6 @@ export const Checkpoint = z.object({
 export type Checkpoint = z.infer<typeof Checkpoint>;
 export type CheckpointRef = Pick<Checkpoint, "endpoint" | "token">;
 
-/** The endpoint process that makes a request. */
-export const CallingInstance = z.object({ endpoint, instanceId: z.string().regex(LIFECYCLE_UID), epoch: count });
-export type CallingInstance = z.infer<typeof CallingInstance>;
 const instance = CallingInstance.shape;
 
 export const CheckpointArgs = z.discriminatedUnion("op", [

@@ -17,3 +17,9 @@ export function headerTextOf(message: Msg): string {
   const raw: unknown = Reflect.get(message, "_rdata");
   return raw instanceof Uint8Array ? utf8.decode(raw.subarray(0, raw.length - message.data.length)) : "";
 }
+
+/** The code of a broker status message, or `undefined` for any other message. */
+export function statusOf(message: Msg): number | undefined {
+  const headers = headersOf(message);
+  return headers === undefined || headers === "unreadable" || headers.code === 0 ? undefined : headers.code;
+}

@@ -143,3 +143,6 @@ export function leaseKey(service: string, duty: string, n?: number): string {
     throw badRequest("a lease number must be a non-negative integer");
   return n === undefined ? `lease.${service}.${duty}` : `lease.${service}.${duty}.${n}`;
 }
+
+/** Maximum size of a value in the membership feed's bucket, including headers (§8). */
+export const MAX_FEED_BYTES = 262_144;

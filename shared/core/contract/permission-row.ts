@@ -3,7 +3,8 @@
  *
  * Credentials, the manual's profile reference and the permission tests are all generated from these rows.
  */
-import type { Caller } from "../../endpoints/contract/wire/grammar.ts";
+import type { Caller } from "./principals.ts";
+import { inboxGrant } from "./broker-subjects.ts";
 
 /** The holder of a credential and its reply inbox. */
 export type HolderScope = {
@@ -44,3 +45,7 @@ export const queueSub = (account: Account, subject: string, queue: string, why: 
   queue,
   why,
 });
+
+export function inbox(account: Account, scope: HolderScope): Row {
+  return sub(account, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");
+}

@@ -7,8 +7,9 @@
  *    names use the dash form, `owner-actor`.
  * 3. A connection's nkey is never a principal.
  */
-import { INBOX_NONCE, LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN } from "./grammar.ts";
+import { INBOX_NONCE, LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN, MAX_NAME_LENGTH, NOT_ONE_LINE } from "./grammar.ts";
 import { badRequest } from "./errors.ts";
+import { z } from "zod";
 
 export type Principal = { readonly owner: string; readonly actor: string };
 
@@ -111,4 +112,34 @@ export function generateLifecycleUid(random: RandomBytes): string {
 /** A fresh nonce for an inbox or a request: 26 characters, 130 random bits. */
 export function generateNonce(random: RandomBytes): string {
   return encodeToken(random(17), 26);
+}
+
+/** The caller of a request. It is part of the subject, so broker permissions prevent forgery. */
+export type Caller = {
+  readonly principal: Principal;
+  readonly uid: string;
+  readonly generation?: string;
+};
+
+/** A message's sender, which can be any actor. `id` is `owner.actor`. */
+export const EndpointRef = z.looseObject({
+  id: z.string(),
+  name: z.string(),
+  role: z.string().optional(),
+});
+
+export type EndpointRef = { id: string; name: string; role?: string | undefined };
+
+/** Validates a display name at mint and connect time: one line of 1 to 128 characters (§6). */
+export function checkName(name: string): string {
+  if (name.length === 0 || name.length > MAX_NAME_LENGTH) {
+    throw badRequest(
+      `a name must have 1 to ${MAX_NAME_LENGTH} characters, but this has ${name.length}`,
+      "choose a name within that range",
+    );
+  }
+  if (NOT_ONE_LINE.test(name) || !name.isWellFormed()) {
+    throw badRequest("a name must be one line of well-formed text without control characters");
+  }
+  return name;
 }

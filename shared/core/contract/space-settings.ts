@@ -1,6 +1,9 @@
 /** Space settings, stored under `=space` in the channels bucket. The provisioner writes them; anyone may read them. */
 import { z } from "zod";
-import { groupCount } from "../../messaging/rows.ts";
+
+export const MAX_GROUPS = 64;
+
+export const groupCount = z.number().int().min(1).max(MAX_GROUPS);
 
 export const AuthMode = z.enum(["static", "user", "open"]);
 export type AuthMode = z.infer<typeof AuthMode>;
@@ -31,3 +34,5 @@ export const SpaceSettings = z.strictObject({
 export type SpaceSettings = z.infer<typeof SpaceSettings>;
 
 export const DEFAULT_LIMITS: SpaceSettings["limits"] = { agent: { subs: 1000, payload: 262_144 } };
+
+export const SpaceAnswer = z.looseObject({ settings: SpaceSettings });

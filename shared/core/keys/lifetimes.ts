@@ -27,3 +27,12 @@ export const renewalInterval = (ms: number): number =>
 
 /** True if a credential file's renewal must have failed: less than a week, or a quarter of a shorter limit, remains. */
 export const isRenewalOverdue = (secondsLeft: number): boolean => secondsLeft < limitLifetime(28 * 86_400) / 4;
+
+/** Credential lifetimes in seconds, by use. */
+export const CredentialLifetime = {
+  OneShot: 300,
+  Service: 600,
+  Task: 6 * 3600,
+  Static: 30 * 86_400,
+  Host: 86_400,
+} as const;

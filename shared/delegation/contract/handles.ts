@@ -12,9 +12,8 @@ import {
   SPACE_TOKEN,
 } from "../../core/contract/grammar.ts";
 import { isObject, parseJson } from "../../core/contract/json.ts";
-import { principal } from "../../core/contract/principals.ts";
+import { principal, type Caller } from "../../core/contract/principals.ts";
 import { isCoreEndpoint, isEndpointName } from "../../endpoints/contract/wire/names.ts";
-import type { Caller } from "../../endpoints/contract/wire/rails.ts";
 import type { HandleSource } from "../../identity/rows/sources.ts";
 import { KeyId, Signature, UnixSeconds } from "./anchors.ts";
 import { artifactRefused } from "./refusals.ts";

@@ -1,6 +1,5 @@
 /** Checks requests against handles, where the broker's permissions are not enough. */
 import { blockTokens } from "../../endpoints/contract/wire/modes.ts";
-import type { Caller } from "../../endpoints/contract/wire/rails.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import type { PresentedHandle } from "../contract/commands.ts";
 import type { Rights } from "../contract/handle-rights.ts";
@@ -9,6 +8,7 @@ import { artifactRefused, refusalReason } from "../contract/refusals.ts";
 import { readDelegations } from "./delegations.ts";
 import { readRow } from "../../identity/server/store.ts";
 import { type Verifier, verifyChain } from "./verify-handle.ts";
+import type { Caller } from "../../core/contract/principals.ts";
 
 /** Reads a stored handle's chain: the handle and those that it derives from. `source` is `handle.<keyId>.<id>`. */
 export async function readChain(ledger: Verifier["ledger"], source: string): Promise<Chain | undefined> {

@@ -8,8 +8,7 @@
  * 4. Only the records and ACL buckets are read, so daemons other than the auth service can verify too.
  */
 import { canonicalDigest } from "../../core/contract/canonical.ts";
-import { dotForm } from "../../core/contract/principals.ts";
-import type { Caller } from "../../endpoints/contract/wire/rails.ts";
+import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import { AclRow, ledgerKey } from "../../identity/rows/ledger.ts";
 import { GovernRow } from "../../endpoints/rows/instances.ts";

@@ -13,8 +13,8 @@ import { digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import type { FetchArtifact } from "../contract/schema/closure.ts";
 import { EndpointName } from "../contract/wire/grammar.ts";
-import { ArtifactsAnswer } from "../../messaging/contract/reads-shapes.ts";
 import type { Call } from "./caller.ts";
+import { ArtifactsAnswer } from "../contract/registry.ts";
 
 const PER_CALL = 32;
 const CACHE_BYTES = 16 * 1024 * 1024;

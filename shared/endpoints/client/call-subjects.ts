@@ -6,7 +6,8 @@
  * 1. Results and errors are identical to those of the protocol's subject builders.
  * 2. Nonces are never cached. The cache is cleared when it is full.
  */
-import { type CallAddress, type Caller, Route, endpointSubjects } from "../contract/wire/grammar.ts";
+import { type CallAddress, Route, endpointSubjects } from "../contract/wire/grammar.ts";
+import type { Caller } from "../../core/contract/principals.ts";
 
 const MAX_CACHED = 256;
 

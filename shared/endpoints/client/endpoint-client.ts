@@ -19,7 +19,6 @@ import { type Bind, DEFAULT_DEADLINE_MS, DeliveryClass } from "../contract/wire/
 import { DetailKind } from "../contract/wire/error-codes.ts";
 import { DESCRIBE, Route } from "../contract/wire/grammar.ts";
 import type { RouteTo } from "../contract/wire/request-subject.ts";
-import type { ListedEndpoint } from "../../messaging/contract/reads-shapes.ts";
 import { createArtifacts } from "./artifacts.ts";
 import { askBound } from "./bound-call.ts";
 import { type Call, type CallResult, callOn, resultOf } from "./caller.ts";
@@ -31,6 +30,7 @@ import { readEndpoints, assertSameProtocol } from "./registry.ts";
 import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, createResolver } from "./resolve.ts";
 import { type RetryClock, mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
+import type { ListedEndpoint } from "../contract/registry.ts";
 
 export type EndpointClientOptions = {
   readonly transport: RequestTransport;

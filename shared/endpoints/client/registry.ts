@@ -3,8 +3,8 @@ import { ReadCommand } from "../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
 import { PROTOCOL_VERSION } from "../contract/schema/descriptor.ts";
 import { EndpointName } from "../contract/wire/grammar.ts";
-import { EndpointsAnswer, type ListedEndpoint } from "../../messaging/contract/reads-shapes.ts";
 import type { Call } from "./caller.ts";
+import { EndpointsAnswer, type ListedEndpoint } from "../contract/registry.ts";
 
 /** Lists registered instances sorted by endpoint and id, optionally for one endpoint only. */
 export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: string): Promise<ListedEndpoint[]> {

@@ -1,7 +1,7 @@
 /** Encodes the request envelope (§13.3). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { badRequest } from "../../core/contract/errors.ts";
-import { dotForm } from "../../core/contract/principals.ts";
+import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import {
   type Bind,
   type BodyTarget,
@@ -9,7 +9,7 @@ import {
   ENVELOPE_VERSION,
   MAX_DEADLINE_MS,
 } from "../contract/wire/envelope.ts";
-import type { CallAddress, Caller } from "../contract/wire/grammar.ts";
+import type { CallAddress } from "../contract/wire/grammar.ts";
 import { notSerialisableError, tooLarge } from "./call-errors.ts";
 
 export type Digests = { readonly inputDigest: string; readonly outputDigest: string };

@@ -13,10 +13,10 @@ import { CotalError, ErrorCode, Outcome, toCotalError } from "../../core/contrac
 import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
 import { replyError } from "../contract/wire/envelope.ts";
 import { type Incarnation, parseReplySubject } from "../contract/wire/grammar.ts";
-import type { ListedEndpoint } from "../../messaging/contract/reads-shapes.ts";
 import type { RequestTransport } from "./transport.ts";
 import type { TransportRequest } from "./request.ts";
 import { isLive } from "./registry.ts";
+import type { ListedEndpoint } from "../contract/registry.ts";
 
 /** An instance that was registered and live when the scatter started. */
 export type Expected = Incarnation & { readonly registrationRevision: number };

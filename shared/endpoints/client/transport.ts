@@ -17,10 +17,10 @@ import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node"
 import { LRUCache } from "lru-cache";
 import { TransientMap } from "../../core/async/transient-map.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
-import { type RandomBytes, generateNonce } from "../../core/contract/principals.ts";
+import { type RandomBytes, generateNonce, type Caller } from "../../core/contract/principals.ts";
 import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
 import type { EndpointReply } from "../contract/wire/envelope.ts";
-import type { Caller, Incarnation } from "../contract/wire/grammar.ts";
+import type { Incarnation } from "../contract/wire/grammar.ts";
 import { outcomeOf } from "../contract/wire/outcome.ts";
 import { tailOf } from "../contract/wire/rails.ts";
 import { type CallSubjects, createCallSubjects } from "./call-subjects.ts";
@@ -40,7 +40,7 @@ import {
 } from "./call-errors.ts";
 import { waitForDenials } from "./flush.ts";
 import { type TransportRequest, checkDeadline, encodeRequest } from "./request.ts";
-import { statusOf } from "../../messaging/client/read-wire.ts";
+import { statusOf } from "../../core/broker/headers.ts";
 
 export type TransportOptions = {
   readonly nc: NatsConnection;

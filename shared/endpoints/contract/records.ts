@@ -1,15 +1,20 @@
 /** Schemas of the provisioner's `record` command, which writes an endpoint's records, and of the `watch` read. */
 import { z } from "zod";
-import { COMMAND_TOKEN, ID_TOKEN } from "../../core/contract/grammar.ts";
-import { CallingInstance } from "../../checkpoints/contract/shapes.ts";
+import { COMMAND_TOKEN, ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
+import { isEndpointName } from "./wire/names.ts";
 
 /** Maximum size of a record write, and of an event. */
 export const MAX_RECORD_BYTES = 65_536;
 
-const { endpoint } = CallingInstance.shape;
+const endpoint = z.string().refine(isEndpointName, "not an endpoint name");
 const name = z.string().regex(COMMAND_TOKEN);
 const id = z.string().regex(ID_TOKEN);
 const count = z.int().nonnegative();
+
+/** The endpoint process that makes a request. */
+export const CallingInstance = z.object({ endpoint, instanceId: z.string().regex(LIFECYCLE_UID), epoch: count });
+
+export type CallingInstance = z.infer<typeof CallingInstance>;
 
 /** A record's desired state (`spec`) and observed state (`status`), each with its own revision (§13.4). */
 export const EndpointRecord = z.object({

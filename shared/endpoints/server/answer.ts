@@ -11,7 +11,7 @@
  * 4. A result that violates the contract is replaced by an `internal` error with outcome `executed`.
  */
 import { CotalError, ErrorCode, Outcome, badRequest, toCotalError, withOutcome } from "../../core/contract/errors.ts";
-import { dotForm } from "../../core/contract/principals.ts";
+import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import { type TrustedView, describeFor } from "../contract/schema/descriptor.ts";
 import { type CheckedRequest, checkRequest } from "../contract/wire/check-request.ts";
 import {
@@ -22,7 +22,7 @@ import {
   errorReply,
 } from "../contract/wire/envelope.ts";
 import { BUSY_DETAIL } from "../contract/wire/error-codes.ts";
-import { type Caller, DESCRIBE, type EndpointRequestSubject, type Incarnation } from "../contract/wire/grammar.ts";
+import { DESCRIBE, type EndpointRequestSubject, type Incarnation } from "../contract/wire/grammar.ts";
 import { DispatchStage, responderOutcome } from "../contract/wire/outcome.ts";
 import { readRequest } from "../contract/wire/read-envelope.ts";
 import type { Contract } from "../contract/schema/contract.ts";

@@ -2,7 +2,7 @@
 import type { z } from "zod";
 import type { Args, ClusterDeclaration, Command, CommandName, Result } from "../contract/schema/declare.ts";
 import type { BodyTarget } from "../contract/wire/envelope.ts";
-import type { Caller } from "../contract/wire/grammar.ts";
+import type { Caller } from "../../core/contract/principals.ts";
 
 /** The second argument of a command's handler. */
 export type CallContext = {

@@ -8,9 +8,9 @@ import { parseJson } from "../../core/contract/json.ts";
 import { leaderLast, rowPage } from "../../core/broker/storage/reads.ts";
 import { kvKey } from "../../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../core/contract/names.ts";
-import type { ListedEndpoint } from "../../messaging/contract/reads-shapes.ts";
 import { parseRecordKey, recordFilter, recordKey } from "../rows/record-kinds.ts";
 import { RegistrationSpec, RegistrationStatus } from "../rows/instances.ts";
+import type { ListedEndpoint } from "../contract/registry.ts";
 
 /** `store` is a connection to the space's store account. */
 type Registry = { readonly store: NatsConnection; readonly space: string };

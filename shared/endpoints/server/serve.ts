@@ -14,12 +14,11 @@
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { enablePooledWrites } from "../../core/broker/connection/pooled-writes.ts";
 import { hasProvenance } from "../../core/contract/headers.ts";
-import { dotForm } from "../../core/contract/principals.ts";
+import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../contract/schema/contract.ts";
 import type { TrustedView } from "../contract/schema/descriptor.ts";
 import type { BodyTarget } from "../contract/wire/envelope.ts";
 import {
-  type Caller,
   DESCRIBE,
   type EndpointRequestSubject,
   endpointSubjects,

@@ -19,11 +19,11 @@ import {
   generateNonce,
   isLifecycleUid,
   principal,
+  checkName,
 } from "../../core/contract/principals.ts";
 import { inboxPrefix } from "../../core/contract/broker-subjects.ts";
 import { spaceToken } from "../../core/contract/subjects.ts";
 import { roleDurable } from "../../core/contract/names.ts";
-import { checkName } from "../../messaging/contract/presence.ts";
 import type { LinkSecret } from "../contract/join-link.ts";
 import type { CredentialProvider } from "../../core/broker/connection/credential-provider.ts";
 import type { AgentView, AskedView } from "../contract/exchange.ts";

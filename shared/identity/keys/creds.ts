@@ -7,7 +7,7 @@
 import { readTextFile } from "../../core/text-file.ts";
 import { CotalError, ErrorCode, badRequest } from "../../core/contract/errors.ts";
 import { type SigningKey, keyFromSeed } from "../../core/keys/keys.ts";
-import { type CredentialView, readUserJwt } from "../../profiles/jwt.ts";
+import { type CredentialView, readUserJwt } from "./user-jwt.ts";
 
 const JWT_BLOCK = /---BEGIN NATS USER JWT-{3,}\s+(\S+)\s+-{3,}END NATS USER JWT-{3,}/;
 const SEED_BLOCK = /---BEGIN USER NKEY SEED-{3,}\s+(\S+)\s+-{3,}END USER NKEY SEED-{3,}/;

@@ -2,9 +2,9 @@
  * The table of daemons. It drives the launcher, key folders, common settings and generated docs, and a test checks the
  * deploy files against it. Permissions and lists of allowed callers are deliberately not derived from it.
  */
-import type { ServeScope } from "../../profiles/daemon-profiles.ts";
 import type { BuiltProfile, ScopeOf } from "../../profiles/matrix.ts";
 import type { AuthMode } from "../../core/contract/space-settings.ts";
+import type { ServeScope } from "../../endpoints/permissions.ts";
 
 /** A profile whose permission template can be filled in from a `ServeScope`, which identifies one daemon instance. */
 export type InstanceProfile = { [Name in BuiltProfile]: ServeScope extends ScopeOf<Name> ? Name : never }[BuiltProfile];

@@ -114,3 +114,5 @@ export function parseSourceIndexKey(
   const isValid = rest.length === 0 && LIFECYCLE_UID.test(lifecycleUid) && CredentialId.safeParse(credentialId).success;
   return isValid ? { uid: lifecycleUid, credentialId } : undefined;
 }
+
+export const sessionKey = (sessionId: string): string => `session.${sessionId}`;

@@ -6,7 +6,6 @@
  * 2. An unregistered endpoint allows nothing and is listed in the result. A corrupt head is an error.
  * 3. Several capabilities for one endpoint allow the union of their commands, without duplicates.
  */
-import type { GrantedCommand } from "../../profiles/client-profiles.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import {
   type Capability,
@@ -17,6 +16,7 @@ import {
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import { GovernRow } from "../../endpoints/rows/instances.ts";
 import { type LedgerStore, readRow } from "./store.ts";
+import type { GrantedCommand } from "../../endpoints/permissions.ts";
 
 export type ResolvedCapabilities = {
   readonly commands: readonly GrantedCommand[];

@@ -7,12 +7,6 @@ import { headersOf } from "../../core/broker/headers.ts";
 import { Header } from "../../core/contract/headers.ts";
 import { type ReadResult, RejectReason, readDelivery } from "../contract/message.ts";
 
-/** The code of a broker status message, or `undefined` for any other message. */
-export function statusOf(message: Msg): number | undefined {
-  const headers = headersOf(message);
-  return headers === undefined || headers === "unreadable" || headers.code === 0 ? undefined : headers.code;
-}
-
 /** Parses and validates a received message. Never throws. */
 export function readWire(message: Msg): ReadResult {
   if (hasOnlyMessageId(message)) return readDelivery(message.subject, message.data);

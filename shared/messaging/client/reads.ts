@@ -8,7 +8,6 @@ import type { z } from "zod";
 import { ProvisionerCommand, ReadCommand } from "../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
-import { SpaceAnswer } from "../../spaces/contract/provisioner-shapes.ts";
 import {
   ChannelsAnswer,
   FrontierAnswer,
@@ -18,6 +17,7 @@ import {
   RosterAnswer,
 } from "../contract/reads-shapes.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
+import { SpaceAnswer } from "../../core/contract/space-settings.ts";
 
 type Channels = z.infer<typeof ChannelsAnswer>;
 

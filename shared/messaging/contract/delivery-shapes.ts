@@ -3,10 +3,10 @@
  * connection checks and eviction (§13.1).
  */
 import { z } from "zod";
-import { groupCount } from "../rows.ts";
 import { LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
 import { isChannelPattern } from "../../core/contract/channels.ts";
 import { isMembershipPattern } from "../rows.ts";
+import { groupCount } from "../../core/contract/space-settings.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
 const count = z.int().nonnegative();

@@ -9,9 +9,7 @@
 import { z } from "zod";
 import { isChannelPattern } from "../../core/contract/channels.ts";
 import { spaceSubjects } from "../../core/contract/subjects.ts";
-
-/** Maximum size of a bucket value, including headers (§8). */
-export const MAX_FEED_BYTES = 262_144;
+import { MAX_FEED_BYTES } from "../../core/contract/names.ts";
 
 const RESERVED_HEADER_BYTES = 1024;
 

@@ -16,14 +16,7 @@ import { hasProvenance } from "../../core/contract/headers.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import { type DeliverySubject, isSurfaceable, parseSubject } from "../../core/contract/subjects.ts";
 import { type Part, Part as PartSchema, checkParts, isPart } from "./parts.ts";
-
-/** A message's sender, which can be any actor. `id` is `owner.actor`. */
-export const EndpointRef = z.looseObject({
-  id: z.string(),
-  name: z.string(),
-  role: z.string().optional(),
-});
-export type EndpointRef = { id: string; name: string; role?: string | undefined };
+import { EndpointRef } from "../../core/contract/principals.ts";
 
 const base = {
   id: z.string(),

@@ -7,7 +7,7 @@
  * 3. An offline entry has no `statusSince`, and a live entry never has the status `offline`.
  */
 import { z } from "zod";
-import { MAX_NAME_LENGTH, NOT_ONE_LINE, REVERSE_DNS } from "../../core/contract/grammar.ts";
+import { MAX_NAME_LENGTH, REVERSE_DNS } from "../../core/contract/grammar.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 
 /** Default heartbeat interval and liveness window, in milliseconds (§6). */
@@ -232,20 +232,6 @@ function stringField<K extends string>(record: Record<string, unknown>, field: K
 function numberField<K extends string>(record: Record<string, unknown>, field: K): { [key in K]?: number } {
   const value = record[field];
   return typeof value === "number" && Number.isFinite(value) ? ({ [field]: value } as { [key in K]: number }) : {};
-}
-
-/** Validates a display name at mint and connect time: one line of 1 to 128 characters (§6). */
-export function checkName(name: string): string {
-  if (name.length === 0 || name.length > MAX_NAME_LENGTH) {
-    throw badRequest(
-      `a name must have 1 to ${MAX_NAME_LENGTH} characters, but this has ${name.length}`,
-      "choose a name within that range",
-    );
-  }
-  if (NOT_ONE_LINE.test(name) || !name.isWellFormed()) {
-    throw badRequest("a name must be one line of well-formed text without control characters");
-  }
-  return name;
 }
 
 /** Validates outgoing card metadata. Reserved keys need string values; others must be reverse-DNS names (§11). */

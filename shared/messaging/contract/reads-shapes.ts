@@ -3,14 +3,12 @@
  * response fits in one message and says where the next page starts.
  */
 import { z } from "zod";
-import { DIGEST, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
 import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
 import { ChannelConfig, ChannelDefaults } from "./channel-config.ts";
 import { MEMBER_KINDS } from "../../endpoints/rows/record-kinds.ts";
 
 const channel = z.string().refine(isChannel, "not a concrete channel");
 const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
-const digest = z.string().regex(DIGEST);
 const count = z.int().nonnegative();
 const sequence = z.number().int().nonnegative();
 
@@ -76,38 +74,6 @@ export const HistoryAnswer = z.looseObject({
 export const DmHistoryArgs = z.looseObject({
   fromSeq: sequence.optional(),
   limit: z.number().int().min(1).max(500).optional(),
-});
-
-/** Requests published contract artifacts. The caller verifies their digests. */
-export const ArtifactsArgs = z.strictObject({ digests: z.array(digest).min(1).max(32) });
-export const ArtifactsAnswer = z.looseObject({
-  /** `text` is the canonical JSON. The digest covers its UTF-8 bytes. */
-  artifacts: z.array(z.looseObject({ digest, text: z.string() })),
-  /** Digests with no published artifact. */
-  missing: z.array(digest),
-  /** Digests that did not fit in this response. Request them again. */
-  left: z.array(digest).optional(),
-});
-
-/** Requests a page of registered endpoint instances. */
-export const EndpointsArgs = z.looseObject({ cursor: sequence.optional() });
-export const ListedEndpoint = z.looseObject({
-  endpoint: z.string(),
-  instanceId: z.string().regex(LIFECYCLE_UID),
-  /** The owner that registered the instance. */
-  owner: z.string(),
-  registrationRevision: count,
-  clusterDigests: z.array(digest),
-  protocol: z.looseObject({ v: count }),
-  /** From the latest status report. Absent before the first. */
-  epoch: count.optional(),
-  state: z.string().optional(),
-});
-export type ListedEndpoint = z.infer<typeof ListedEndpoint>;
-export const EndpointsAnswer = z.looseObject({
-  endpoints: z.array(ListedEndpoint),
-  /** Absent on the last page. */
-  cursor: sequence.optional(),
 });
 
 /** Requests a page of raw records of a kind that every client may read. */

@@ -4,8 +4,7 @@
  */
 import { inboxGrant, jsApi, kvKey, sys } from "../../core/contract/broker-subjects.ts";
 import { FEED_DUTY, bucketStream, leaseKey, spaceNames } from "../../core/contract/names.ts";
-import type { HolderScope } from "../../profiles/client-profiles.ts";
-import { Account, type Row, pub, sub } from "../../core/contract/permission-row.ts";
+import { Account, type Row, pub, sub, type HolderScope } from "../../core/contract/permission-row.ts";
 
 /** Names the front account whose subscriptions the holder may list. Unrelated to the `observer` client profile. */
 export type ObserverScope = HolderScope & { readonly frontAccount: string };

@@ -12,9 +12,10 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
 import { spaceNames } from "../../core/contract/names.ts";
 import { spaceSubjects } from "../../core/contract/subjects.ts";
-import { MAX_GROUPS, MarkerRow } from "../rows.ts";
+import { MarkerRow } from "../rows.ts";
 import { parseJson } from "../../core/contract/json.ts";
 import { leaderLast } from "../../core/broker/storage/reads.ts";
+import { MAX_GROUPS } from "../../core/contract/space-settings.ts";
 
 export type MarkerLocation = { readonly space: string; readonly group: number };
 

@@ -7,7 +7,7 @@
  *    discarded.
  */
 import type { z } from "zod";
-import type { Session } from "../../sdk/index.ts";
+import type { Session } from "../../sdk/session/types.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../core/contract/errors.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import type { CommandDeclaration } from "../../endpoints/contract/schema/declare.ts";

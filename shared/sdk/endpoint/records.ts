@@ -1,8 +1,7 @@
 /** A hosted endpoint's records (§13.4). Each kind is declared as an attribute of one of its clusters. */
 import { z } from "zod";
 import type { Call } from "../../endpoints/client/caller.ts";
-import type { CallingInstance } from "../../checkpoints/contract/shapes.ts";
-import { EndpointRecord, RecordAnswer } from "../../endpoints/contract/records.ts";
+import { EndpointRecord, RecordAnswer, type CallingInstance } from "../../endpoints/contract/records.ts";
 import { StateCommand } from "../../checkpoints/contract/commands.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";

@@ -11,12 +11,12 @@ import { LRUCache } from "lru-cache";
 import type { Call } from "../../endpoints/client/caller.ts";
 import { ProvisionerCommand } from "../../core/contract/command-names.ts";
 import { type CotalError, toCotalError } from "../../core/contract/errors.ts";
-import { dotForm } from "../../core/contract/principals.ts";
+import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
 import type { TrustedView } from "../../endpoints/contract/schema/descriptor.ts";
 import { type Capability, grantsCommand, parseCapability } from "../../endpoints/contract/wire/capabilities.ts";
 import { CallerViewAnswer, type CallerViewArgs } from "../../endpoints/contract/caller-view.ts";
-import { AuthzMode, type Caller, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { AuthzMode, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import type { ServiceView } from "../../user-services/contract.ts";
 
 export type TrustedViewOptions = {

@@ -28,7 +28,7 @@ import type { InboxItem } from "../../messaging/client/inbox/item.ts";
 import { createInboxConsumers } from "../../messaging/client/inbox/consumers.ts";
 import { createMemberships } from "../../messaging/client/channels/memberships.ts";
 import { createMailbox } from "../../messaging/client/inbox/mailbox.ts";
-import { type Limits, type SessionOptions, resolveLimits, resolveTarget } from "./options.ts";
+import { type SessionOptions, resolveTarget } from "./options.ts";
 import { createPresence } from "../../messaging/client/presence/presence.ts";
 import { probePlane } from "../../messaging/client/presence/liveness-probe.ts";
 import { createDeliveryStatus } from "../../messaging/client/publish/delivery-status.ts";
@@ -50,6 +50,7 @@ import { isOptionalDenial } from "./optional-requests.ts";
 import { shutDown } from "../../messaging/client/shutdown.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
+import { type Limits, resolveLimits } from "../../messaging/client/limits.ts";
 
 /**
  * Authenticates, connects to a space and returns the session. Throws a `CotalError` on failure.

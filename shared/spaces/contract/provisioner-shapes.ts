@@ -1,6 +1,5 @@
 /** Request and response schemas of the `provisioner` endpoint. */
 import { z } from "zod";
-import { groupCount } from "../../messaging/rows.ts";
 import {
   DIGEST,
   LIFECYCLE_UID,
@@ -11,7 +10,7 @@ import {
 } from "../../core/contract/grammar.ts";
 import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
 import { ChannelConfig } from "../../messaging/contract/channel-config.ts";
-import { SpaceSettings } from "../../core/contract/space-settings.ts";
+import { groupCount } from "../../core/contract/space-settings.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 
 const channel = z.string().refine(isChannel, "not a concrete channel");
@@ -20,8 +19,6 @@ const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
 /** Arguments may be omitted, `null`, or an object whose fields are ignored. */
 export const NoArgs = z.looseObject({}).nullable();
 export const Done = z.looseObject({});
-
-export const SpaceAnswer = z.looseObject({ settings: SpaceSettings });
 
 export const MintArgs = z.strictObject({
   profile: z.enum(["agent", "observer", "admin", "channel-writer", "probe"]),

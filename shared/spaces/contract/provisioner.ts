@@ -2,6 +2,7 @@
 import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
 import { DaemonEnterAnswer, DaemonEnterArgs } from "../../identity/contract/shapes.ts";
 import { DaemonCredentialAnswer, DaemonCredentialArgs } from "../../identity/contract/managed-identities.ts";
+import { SpaceAnswer } from "../../core/contract/space-settings.ts";
 import * as view from "../../endpoints/contract/caller-view.ts";
 import * as shape from "./provisioner-shapes.ts";
 
@@ -13,7 +14,7 @@ export const PROVISIONER_CLUSTER = defineCluster({
   urn: "ai.cotal.provisioner.v2",
   revision: 1,
   commands: [
-    { name: "space", ...read, input: shape.NoArgs, output: shape.SpaceAnswer },
+    { name: "space", ...read, input: shape.NoArgs, output: SpaceAnswer },
     { name: "mint", ...write, input: shape.MintArgs, output: shape.MintAnswer },
     { name: "deprovision", ...write, input: shape.DeprovisionArgs, output: shape.DeprovisionAnswer },
     { name: "deprovision-complete", ...write, input: shape.DeprovisionCompleteArgs, output: shape.Done },

@@ -7,6 +7,7 @@ import { GoalAnswer, GoalArgs, GoalsAnswer, GoalsArgs } from "../../actions/cont
 import * as shape from "../../messaging/contract/reads-shapes.ts";
 import { RecipientsAnswer, RecipientsArgs } from "../../messaging/contract/recipients-shapes.ts";
 import { WatchAnswer, WatchArgs } from "../../endpoints/contract/records.ts";
+import { ArtifactsArgs, ArtifactsAnswer, EndpointsArgs, EndpointsAnswer } from "../../endpoints/contract/registry.ts";
 
 // An `ephemeral` command is plain request-reply: the request is not stored.
 const read = { class: "ephemeral", effect: "read" } as const;
@@ -21,8 +22,8 @@ export const READS_CLUSTER = defineCluster({
     { name: "history", ...read, input: shape.HistoryArgs, output: shape.HistoryAnswer },
     { name: "dm-history", ...read, input: shape.DmHistoryArgs, output: shape.HistoryAnswer },
     { name: "own-dms", ...read, input: shape.DmHistoryArgs, output: shape.HistoryAnswer },
-    { name: "artifacts", ...read, input: shape.ArtifactsArgs, output: shape.ArtifactsAnswer },
-    { name: "endpoints", ...read, input: shape.EndpointsArgs, output: shape.EndpointsAnswer },
+    { name: "artifacts", ...read, input: ArtifactsArgs, output: ArtifactsAnswer },
+    { name: "endpoints", ...read, input: EndpointsArgs, output: EndpointsAnswer },
     { name: "records", ...read, input: shape.RecordsArgs, output: shape.RecordsAnswer },
     { name: "watch", ...read, input: WatchArgs, output: WatchAnswer },
     { name: "recipients", ...read, input: RecipientsArgs, output: RecipientsAnswer },

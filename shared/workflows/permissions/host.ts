@@ -9,14 +9,13 @@ import { bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.
 import { spaceSubjects } from "../../core/contract/subjects.ts";
 import { DESCRIBE, EndpointName, endpointSubjects } from "../../endpoints/contract/wire/grammar.ts";
 import { RUN_RECORD_KINDS, hostPingSubject, journalSubject, runRecordKey } from "../rows/records.ts";
-import type { HolderScope } from "../../profiles/client-profiles.ts";
 import { ProvisionerCommand } from "../../core/contract/command-names.ts";
-import { type ServeScope, inbox, serveRows } from "../../profiles/daemon-profiles.ts";
-import { Account, type Row, pub, sub } from "../../core/contract/permission-row.ts";
+import { Account, type Row, pub, sub, inbox, type HolderScope } from "../../core/contract/permission-row.ts";
 import { WORKFLOW_COMMANDS } from "./callers.ts";
 import { runIdentityRows } from "../../identity/permissions.ts";
 import { StateCommand } from "../../checkpoints/contract/commands.ts";
 import { RetentionCommand } from "../../spaces/contract/retention.ts";
+import { type ServeScope, serveRows } from "../../endpoints/permissions.ts";
 
 const { Front: front, Store: store } = Account;
 

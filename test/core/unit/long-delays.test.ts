@@ -1,7 +1,7 @@
 /** Node runs a timer of more than 24.8 days immediately, and so do the fake timers. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { setLongTimeout, waitAtMost, withTimeout } from "../../../shared/core/async/wait.ts";
-import { resolveLimits } from "../../../shared/sdk/session/options.ts";
+import { resolveLimits } from "../../../shared/messaging/client/limits.ts";
 
 const DAY_MS = 86_400_000;
 

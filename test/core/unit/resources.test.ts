@@ -1,14 +1,8 @@
 /** Compares a space's streams and buckets with a table from §8 that is independent of the source. */
 import { describe, expect, test } from "vitest";
-import {
-  type StreamSpec,
-  dlvConsumer,
-  dmConsumer,
-  roleConsumer,
-  spaceStreams,
-  transferStream,
-} from "../../../shared/core/broker/streams/resources.ts";
+import { type StreamSpec, spaceStreams, transferStream } from "../../../shared/core/broker/streams/resources.ts";
 import { refusal } from "../../support/refusal.ts";
+import { dlvConsumer, dmConsumer, roleConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 
 const UID = "abcdefghijklmnopqrstuvwx23";
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };

@@ -14,7 +14,7 @@ import { parseJoinLink } from "../../../shared/identity/contract/join-link.ts";
 import { gradeLiveness, LivenessAnswer } from "../../../shared/messaging/contract/liveness.ts";
 import { type CotalMessage, checkMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { checkParts } from "../../../shared/messaging/contract/parts.ts";
-import { checkMeta, checkName, Presence, readPresence } from "../../../shared/messaging/contract/presence.ts";
+import { checkMeta, Presence, readPresence } from "../../../shared/messaging/contract/presence.ts";
 import { SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
 import * as endpoint from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { EndpointEvent, EndpointReply, EndpointRequest } from "../../../shared/endpoints/contract/wire/envelope.ts";
@@ -22,6 +22,7 @@ import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/plane
 import * as shapes from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import * as rows from "../../../shared/identity/rows/ledger.ts";
 import { expectTotal, nearMiss, nearMissBytes, nearMissText } from "../../support/near-miss.ts";
+import { checkName } from "../../../shared/core/contract/principals.ts";
 
 const UID = "abcdefghijklmnopqrstuvwxyz";
 const NONCE = "0123456789abcdefghij_-";

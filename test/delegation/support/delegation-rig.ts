@@ -2,10 +2,10 @@
 import type { DelegationDeps } from "../../../services/auth/delegation/dependencies.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import type { LedgerBucket, LedgerStore } from "../../../shared/identity/server/store.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
 import { ECHO } from "./handle-grants.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export const MANAGER_INSTANCE = "m".repeat(26);
 

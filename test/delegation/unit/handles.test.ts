@@ -6,8 +6,7 @@ import { issue, redeem, revoke } from "../../../services/auth/delegation/handles
 import { createHandleKeys } from "../../../services/auth/delegation/signers.ts";
 import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
-import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { type Principal, dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { Anchor } from "../../../shared/delegation/contract/anchors.ts";
 import type { IssueArgs } from "../../../shared/delegation/contract/commands.ts";
 import { excessOverParent } from "../../../shared/delegation/contract/handle-rights.ts";

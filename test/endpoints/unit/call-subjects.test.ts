@@ -2,10 +2,9 @@
 import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { createCallSubjects } from "../../../shared/endpoints/client/call-subjects.ts";
-import { generateLifecycleUid, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { generateLifecycleUid, generateNonce, type Caller } from "../../../shared/core/contract/principals.ts";
 import {
   type CallAddress,
-  type Caller,
   endpointSubjects,
   parseReplySubject,
   parseRequestSubject,

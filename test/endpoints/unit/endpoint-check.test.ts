@@ -12,7 +12,6 @@ import { type CheckedRequest, checkRequest } from "../../../shared/endpoints/con
 import {
   type AuthzMode,
   type CallAddress,
-  type Caller,
   type EndpointRequestSubject,
   type TargetBlock,
   endpointSubjects,
@@ -22,6 +21,7 @@ import { type RequestFrame, readRequest } from "../../../shared/endpoints/contra
 import { MODES } from "../support/endpoint-subjects.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";
 const OTHER = "u_bbbbbbbbbbbbbbbbbbbbbbbbbb";

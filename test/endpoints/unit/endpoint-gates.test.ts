@@ -7,8 +7,8 @@ import {
   renewInstance,
   revokeAuthority,
   stageInstance,
-} from "../../../shared/identity/server/authority/operations.ts";
-import { bindAuthority } from "../../../shared/identity/server/authority/records.ts";
+} from "../../../services/auth/managers/operations.ts";
+import { bindAuthority } from "../../../shared/identity/server/authorities.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";

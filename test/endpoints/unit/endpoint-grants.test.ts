@@ -6,7 +6,6 @@ import { sub } from "../../../shared/core/contract/permission-row.ts";
 import { matches } from "../../../shared/core/contract/channels.ts";
 import {
   type CallAddress,
-  type Caller,
   Rail,
   type TargetBlock,
   endpointSubjects,
@@ -14,6 +13,7 @@ import {
 import { planeGrants, planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { MODES, addresses, callers, nonces } from "../support/endpoint-subjects.ts";
 import { refusal } from "../../support/refusal.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";
 const OTHER = "u_bbbbbbbbbbbbbbbbbbbbbbbbbb";

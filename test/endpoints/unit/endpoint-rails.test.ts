@@ -3,7 +3,6 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   type CallAddress,
-  type Caller,
   type EndpointRequestSubject,
   callerOf,
   deriveReply,
@@ -21,6 +20,7 @@ import { MODES, addresses, callers, endpoints, epochs, nonces, requestByTable } 
 import { nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";
 const TARGET_OWNER = "u_bbbbbbbbbbbbbbbbbbbbbbbbbb";

@@ -4,7 +4,6 @@ import { describe, expect, test } from "vitest";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {
   AuthzMode,
-  type Caller,
   RESERVED_COMMANDS,
   endpointName,
   endpointSubjects,
@@ -21,6 +20,7 @@ import {
 import { lifecycleUids, principals, spaces } from "../../support/arbitraries.ts";
 import { nearMiss, nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const UID = "abcdefghijklmnopqrstuvwxyz";
 const NONCE = "0123456789abcdefghij_-";

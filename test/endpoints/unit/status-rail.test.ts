@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 import { parsePlaneSubject, planeGrants } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
-import type { ListedEndpoint } from "../../../shared/messaging/contract/reads-shapes.ts";
 import {
   MAX_STATUS_BYTES,
   parseStatusSubject,
@@ -10,6 +9,7 @@ import {
   statusReportFilter,
   statusSubject,
 } from "../../../shared/endpoints/contract/wire/status-rail.ts";
+import type { ListedEndpoint } from "../../../shared/endpoints/contract/registry.ts";
 
 const UID = "i".repeat(26);
 const source = { endpoint: "com.example.echo", instanceId: UID, epoch: 4 };

@@ -8,8 +8,9 @@ import { compileContract } from "../../../shared/endpoints/contract/schema/contr
 import { defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { filterDescriptor, describeFor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
-import { AuthzMode, type Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { AuthzMode } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { failure, refusal } from "../../support/refusal.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const ENDPOINT = "com.example.echo";
 const contract = compileContract(

@@ -16,7 +16,6 @@ import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { verifyConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import { leaderLast, rowPage } from "../../../shared/core/broker/storage/reads.ts";
-import { dlvConsumer, dmConsumer } from "../../../shared/core/broker/streams/resources.ts";
 import { type WriteCrashPoint, SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
 import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
@@ -28,6 +27,7 @@ import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { storePlaneDeps } from "../support/store-plane.ts";
 import { expectWholeLedger } from "../support/ledger-audit.ts";
+import { dlvConsumer, dmConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 
 let space: TestSpace;
 let store: Connection;

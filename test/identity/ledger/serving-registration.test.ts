@@ -17,12 +17,16 @@ import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { inboxPrefix, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
-import { generateLifecycleUid, generateNonce, principal } from "../../../shared/core/contract/principals.ts";
+import {
+  generateLifecycleUid,
+  generateNonce,
+  principal,
+  type Caller,
+} from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { type ClusterDeclaration, type CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { type Contract, compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import type { RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";

@@ -10,7 +10,6 @@ import { createValidators } from "../../../shared/endpoints/contract/schema/vali
 import { deriveReply, endpointSubjects, parseRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { DeprovisionAnswer, RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { readUserJwt } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type BarrierCaller, barrierCaller } from "../../support/delivery-service.ts";
 import { CLOCK, ENDPOINT, clockService, expectTakenOver } from "../../support/clock-endpoint.ts";
@@ -23,6 +22,7 @@ import { until } from "../../support/until.ts";
 import { hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import { manyCommands } from "../../support/signed-in-hosts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { readUserJwt } from "../../../shared/identity/keys/user-jwt.ts";
 
 // The predecessor's credential must expire.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });

@@ -20,11 +20,12 @@ import {
 import { Face, Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { type SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { type BearerClaims, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type EdgeRig, type EdgeRigOptions, edgeRig } from "../../support/edge-rig.ts";
 import { SYSTEM } from "../../support/plane-dependencies.ts";
+import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 const ISSUER = "https://idp.test";
 export const AUDIENCE = "cotal";

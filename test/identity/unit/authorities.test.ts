@@ -15,12 +15,8 @@ import {
 } from "../../../services/auth/managers/registration.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import { servingDeps } from "../../../services/auth/plane/instances.ts";
-import {
-  activateInstance,
-  renewInstance,
-  stageInstance,
-} from "../../../shared/identity/server/authority/operations.ts";
-import { authorityInstanceId, bindAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { activateInstance, renewInstance, stageInstance } from "../../../services/auth/managers/operations.ts";
+import { authorityInstanceId, bindAuthority } from "../../../shared/identity/server/authorities.ts";
 import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
 import { AuthorityFamily } from "../../../shared/identity/rows/endpoints.ts";
 import { InstanceLoginRow } from "../../../shared/identity/rows/logins.ts";

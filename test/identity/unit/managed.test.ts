@@ -11,10 +11,10 @@ import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts"
 import { runActor } from "../../../shared/identity/rows/runs.ts";
 import type { CallContext } from "../../../shared/endpoints/server/handlers.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
-import { readUserJwt } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type MemoryLedger, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
 import { OWNER, SIGN_IN, STRANGER, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { readUserJwt } from "../../../shared/identity/keys/user-jwt.ts";
 
 const CLI = { owner: OWNER, actor: "cli" };
 const TEAM = { allowSubscribe: ["team.>"], allowPublish: ["team.>"] };

@@ -2,9 +2,8 @@
 import { describe, expect, test } from "vitest";
 import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
 import { createServing } from "../../../services/auth/plane/instances.ts";
-import { principal } from "../../../shared/core/contract/principals.ts";
+import { principal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { ServingAnswer, ServingArgs } from "../../../shared/identity/contract/shapes.ts";
-import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, STRANGER, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";

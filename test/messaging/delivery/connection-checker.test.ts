@@ -20,7 +20,6 @@ import {
 } from "../../../shared/core/contract/principals.ts";
 import { readDescriptor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { EndpointsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type BarrierCaller, type DeliveryService, barrierCaller } from "../../support/delivery-service.ts";
@@ -29,6 +28,7 @@ import { daemonCredential, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
+import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
 
 useProductionTimings();
 

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { DaemonSpaceFile } from "../../../shared/identity/keys/space-file.ts";
-import { type BuiltProfile, CredentialLifetime, type ScopeOf } from "../../../shared/profiles/matrix.ts";
+import type { BuiltProfile, ScopeOf } from "../../../shared/profiles/matrix.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { MembersAnswer, ReloadCredsAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -21,6 +21,7 @@ import {
 import { accountKeys, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 let space: TestSpace;
 let delivery: DeliveryService;

@@ -10,7 +10,6 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { ActorRevokeAnswer } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { EndpointsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import {
@@ -21,6 +20,7 @@ import {
 } from "../../support/delivery-service.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
 
 // An evicted user must be able to reconnect within the settle time.
 useProductionTimings();

@@ -11,12 +11,12 @@ import {
   RESERVED_META_KEYS,
   type RosterEntry,
   checkMeta,
-  checkName,
   readPresence,
 } from "../../../shared/messaging/contract/presence.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";
+import { checkName } from "../../../shared/core/contract/principals.ts";
 
 const KEY = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice";
 const NOW = 1_710_000_000_000;

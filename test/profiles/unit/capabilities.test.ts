@@ -2,13 +2,13 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
-import { type AgentScope, type GrantedCommand, NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
-import { MAX_GRANT_BYTES, MAX_JWT_BYTES, checkGrantSize } from "../../../shared/profiles/size-limits.ts";
+import { type AgentScope, NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
+import { MAX_GRANT_BYTES, checkGrantSize } from "../../../shared/profiles/size-limits.ts";
 import { PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
 import { permissionsOf } from "../../../shared/profiles/permissions.ts";
 import { Account } from "../../../shared/core/contract/permission-row.ts";
 import { AuthzMode } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { mintUser, readUserJwt } from "../../../shared/profiles/jwt.ts";
+import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 import {
@@ -19,6 +19,8 @@ import {
   worstService,
 } from "../../support/worst-credentials.ts";
 import { CAPABILITY_WORDS } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { readUserJwt, MAX_JWT_BYTES } from "../../../shared/identity/keys/user-jwt.ts";
+import type { GrantedCommand } from "../../../shared/endpoints/permissions.ts";
 
 const { commands: _, serves: __, ...ALICE } = EXAMPLE_HOLDERS.agent;
 const { principal, uid } = ALICE.holder;

@@ -9,7 +9,7 @@ import {
   OPERATOR_COMMANDS,
   ProvisionerCommand,
 } from "../../../shared/core/contract/command-names.ts";
-import { type BuiltProfile, CredentialLifetime, PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
+import { type BuiltProfile, PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
 import { permissionsOf } from "../../../shared/profiles/permissions.ts";
 import { Account, type Row } from "../../../shared/core/contract/permission-row.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
@@ -18,6 +18,7 @@ import { AuthzMode, RESERVED_COMMANDS } from "../../../shared/endpoints/contract
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { channels, lifecycleUids, principals, roles, spaces } from "../../support/arbitraries.ts";
+import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 const BUILT = Object.keys(EXAMPLE_HOLDERS) as BuiltProfile[];
 const UNTRUSTED = BUILT.filter((name) => !PROFILES[name].trusted);

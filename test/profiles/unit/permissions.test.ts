@@ -3,12 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
 import { storeExports } from "../../../shared/core/contract/exports.ts";
-import {
-  MAX_JWT_BYTES,
-  REQUIRED_CONTROL_LINE,
-  REQUIRED_PAYLOAD,
-  checkJwtSize,
-} from "../../../shared/profiles/size-limits.ts";
+import { REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD, checkJwtSize } from "../../../shared/profiles/size-limits.ts";
 import { pairedDeny, permissionsOf } from "../../../shared/profiles/permissions.ts";
 import { Account, type Row, pub, queueSub, sub } from "../../../shared/core/contract/permission-row.ts";
 import { profileRows } from "../../../shared/profiles/matrix.ts";
@@ -17,6 +12,7 @@ import { overlap } from "../../../shared/core/contract/channels.ts";
 import { matches } from "../../../shared/core/contract/channels.ts";
 import { patterns, smallChannels } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
+import { MAX_JWT_BYTES } from "../../../shared/identity/keys/user-jwt.ts";
 
 const front = Account.Front;
 const of = (rows: readonly Row[]) => permissionsOf(rows, front);

@@ -1,84 +1,125 @@
+import { posix } from "node:path";
 import { describe, expect, test } from "vitest";
 import { checkLayers } from "../../../scripts/check/layers.ts";
 import { memoryTree } from "../../../scripts/check/tree.ts";
 
-const problemsOf = (file: string, text: string): readonly string[] =>
-  checkLayers(memoryTree({ [file]: text })).problems;
+/** Makes each quoted path from the repository's root relative to the file. */
+const source = (file, text) =>
+  text.replaceAll(
+    /(?<=")(?:shared|services|launcher|test|scripts|package)[^"]+/g,
+    (path) => `./${posix.relative(posix.dirname(file), path)}`,
+  );
+const problemsIn = (files: Record<string, string>) =>
+  checkLayers(memoryTree(Object.fromEntries(Object.entries(files).map(([file, text]) => [file, source(file, text)]))))
+    .problems;
 
 describe("the layer check", () => {
   test.each([
-    ["a layer below", "shared/client/a.ts", `import { x } from "../protocol/base/names.ts";`],
-    ["its own module", "services/auth/main.ts", `import { x } from "./edge/a.ts";`],
-    ["broker importing trust", "shared/broker/a.ts", `import { x } from "../trust/jwt.ts";`],
+    ["an earlier feature", "shared/pools/client.ts", `import { x } from "shared/actions/client/a.ts";`],
+    ["its own daemon", "services/auth/main.ts", `import { x } from "./edge/a.ts";`],
+    ["a daemon importing shared code", "services/auth/a.ts", `import { x } from "shared/daemon/a.ts";`],
     [
-      "a service importing a library",
-      "services/auth/edge/a.ts",
-      `import { x } from "../../../shared/daemon/process/health.ts";`,
+      "the SDK importing both sides",
+      "shared/sdk/a.ts",
+      `import "shared/pools/client.ts"; import "shared/pools/server/a.ts";`,
     ],
-    ["the toolkit importing both sides", "shared/endpoint/a.ts", `import "../client/a.ts"; import "../serve/a.ts";`],
-    ["cli importing the launcher", "cli/up.ts", `import { x } from "../launcher/main.ts";`],
-    ["cli importing the package file", "cli/up.ts", `import about from "../package.json" with { type: "json" };`],
-    ["daemon importing the errors", "shared/daemon/a.ts", `import { x } from "../protocol/base/errors.ts";`],
+    ["cli importing the launcher", "cli/up.ts", `import { x } from "launcher/main.ts";`],
+    ["cli importing the package file", "cli/up.ts", `import about from "package.json" with { type: "json" };`],
+    ["a contract importing rows", "shared/pools/contract.ts", `import { x } from "shared/actions/rows/a.ts";`],
     [
-      "protocol importing its three packages",
-      "shared/protocol/a.ts",
+      "a contract importing pure packages",
+      "shared/core/contract/a.ts",
       `import { z } from "zod"; import { createHash } from "node:crypto";`,
     ],
-    ["an import in a comment", "shared/protocol/a.ts", `// import { x } from "../trust/jwt.ts";\nexport const a = 1;`],
-    ["any module importing a package", "shared/broker/a.ts", `import { connect } from "node:net";`],
+    ["an import in a comment", "shared/core/a.ts", `// import { x } from "shared/pools/a.ts";\nexport const a = 1;`],
+    ["other code importing any package", "shared/core/broker/a.ts", `import { connect } from "node:net";`],
+    ["the session's type", "shared/pools/client.ts", `import type { Session } from "shared/sdk/session/types.ts";`],
+    [
+      "a client importing a server's type",
+      "shared/pools/client.ts",
+      `import type { X } from "shared/actions/server/a.ts";`,
+    ],
+    ["a listed exception", "shared/actions/server/facts.ts", `import { x } from "shared/pools/rows.ts";`],
   ])("allows %s", (_what, file, text) => {
-    expect(problemsOf(file, text)).toEqual([]);
+    expect(problemsIn({ [file]: text })).toEqual([]);
   });
 
   test.each([
-    ["an import upwards", "shared/protocol/a.ts", `import { x } from "../trust/jwt.ts";`, /upwards.*layer 0.*layer 2/],
-    ["a type-only import upwards", "shared/grants/a.ts", `import { type X } from "../trust/jwt.ts";`, /upwards/],
-    ["a re-export upwards", "shared/grants/a.ts", `export * from "../client/index.ts";`, /upwards/],
-    ["a dynamic import upwards", "shared/trust/a.ts", `await import("../client/index.ts");`, /upwards/],
-    ["an import type upwards", "shared/trust/a.ts", `type X = import("../client/index.ts").X;`, /upwards/],
-    ["the package's own name upwards", "shared/trust/a.ts", `import { x } from "cotal";`, /upwards/],
-    ["trust importing broker", "shared/trust/a.ts", `import { x } from "../broker/connect.ts";`, /sideways/],
-    ["client importing serve", "shared/client/a.ts", `import { x } from "../serve/reply.ts";`, /sideways/],
-    ["client importing the toolkit", "shared/client/a.ts", `import { x } from "../endpoint/a.ts";`, /upwards/],
-    ["the toolkit importing daemon", "shared/endpoint/a.ts", `import { x } from "../daemon/a.ts";`, /sideways/],
-    ["a service importing another service", "services/auth/a.ts", `import { x } from "../delivery/a.ts";`, /sideways/],
     [
-      "daemon importing subjects",
-      "shared/daemon/a.ts",
-      `import { x } from "../protocol/base/subjects.ts";`,
-      /may import only/,
+      "a later feature",
+      "shared/actions/a.ts",
+      `import { x } from "shared/pools/rows.ts";`,
+      /upwards: shared.actions uses/,
     ],
-    ["a test", "shared/broker/a.ts", `import { x } from "../../test/support/nats.ts";`, /outside the layers/],
-    ["a script", "cli/a.ts", `import { x } from "../scripts/check.ts";`, /outside the layers/],
-    ["a computed import", "cli/a.ts", `const name = "x"; await import(name);`, /computed/],
+    ["a later feature's type", "shared/actions/a.ts", `import type { X } from "shared/pools/a.ts";`, /upwards/],
+    ["a re-export upwards", "shared/core/a.ts", `export * from "shared/sdk/index.ts";`, /upwards/],
+    ["a dynamic import upwards", "shared/core/a.ts", `await import("shared/sdk/index.ts");`, /upwards/],
+    ["an import type upwards", "shared/core/a.ts", `type X = import("shared/sdk/index.ts").X;`, /upwards/],
+    ["the package's own name upwards", "shared/core/a.ts", `import { x } from "cotal";`, /upwards/],
     [
-      "protocol importing the file system",
-      "shared/protocol/a.ts",
-      `import { readFileSync } from "node:fs";`,
+      "a value of the session",
+      "shared/pools/client.ts",
+      `import { x } from "shared/sdk/session/options.ts";`,
+      /upwards/,
+    ],
+    [
+      "I/O through an exception",
+      "shared/actions/server/facts.ts",
+      `import { x } from "shared/pools/client.ts";`,
+      /upwards/,
+    ],
+    ["a daemon importing another", "services/auth/a.ts", `import { x } from "../delivery/a.ts";`, /sideways/],
+    ["a client importing a server", "shared/pools/client.ts", `import { x } from "./server/a.ts";`, /server code/],
+    ["rows importing the broker", "shared/pools/rows.ts", `import { x } from "shared/core/broker/a.ts";`, /no I.O/],
+    [
+      "the language importing a client",
+      "shared/workflows/language/a.ts",
+      `import { x } from "../client/a.ts";`,
+      /no I.O/,
+    ],
+    [
+      "the language importing the file system",
+      "shared/workflows/language/a.ts",
+      `import "node:fs";`,
       /only the packages/,
     ],
+    ["a test", "shared/core/a.ts", `import { x } from "test/support/nats.ts";`, /outside the layers/],
+    ["a script", "cli/a.ts", `import { x } from "scripts/check.ts";`, /outside the layers/],
+    ["a computed import", "cli/a.ts", `const name = "x"; await import(name);`, /computed/],
+    ["a contract importing the file system", "shared/pools/contract/a.ts", `import "node:fs";`, /only the packages/],
     [
-      "protocol importing a random generator",
-      "shared/protocol/a.ts",
+      "a contract importing a random generator",
+      "shared/pools/contract.ts",
       `import { createHash, randomUUID } from "node:crypto";`,
       /not randomUUID/,
     ],
     [
-      "protocol importing all of crypto",
-      "shared/protocol/a.ts",
+      "a contract importing all of crypto",
+      "shared/pools/contract.ts",
       `import * as crypto from "node:crypto";`,
       /not everything/,
     ],
-    ["protocol importing another package", "shared/protocol/a.ts", `import pino from "pino";`, /only the packages/],
+    [
+      "permissions importing another package",
+      "shared/pools/permissions.ts",
+      `import pino from "pino";`,
+      /only the packages/,
+    ],
     ["a folder without a layer", "shared/attic/a.ts", `export const a = 1;`, /has no layer/],
-    ["a module without a layer", "shared/client/a.ts", `import { x } from "../attic/a.ts";`, /outside the layers/],
+    ["an import of such a folder", "shared/sdk/a.ts", `import { x } from "../attic/a.ts";`, /outside the layers/],
   ])("rejects %s", (_what, file, text, reason) => {
-    const problems = problemsOf(file, text);
-    expect(problems).toHaveLength(1);
-    expect(problems[0]).toMatch(reason);
+    expect(problemsIn({ [file]: text })).toEqual([expect.stringMatching(reason)]);
+  });
+
+  test("finds server code that a client imports through another file", () => {
+    const helper = { "shared/pools/a.ts": `import "./server/b.ts";` };
+    expect(problemsIn(helper)).toEqual([]);
+    expect(problemsIn({ ...helper, "shared/pools/client.ts": `import "./a.ts";` })).toEqual([
+      "shared/pools/client.ts -> shared/pools/a.ts: a client imports server code: shared/pools/server/b.ts",
+    ]);
   });
 
   test("reports the file and line", () => {
-    expect(problemsOf("cli/a.ts", `\n\nimport "../scripts/check.ts";`)[0]).toMatch(/^cli\/a\.ts:3: /);
+    expect(problemsIn({ "cli/a.ts": `\n\nimport "scripts/check.ts";` })[0]).toMatch(/^cli\/a\.ts:3: /);
   });
 });

@@ -16,8 +16,7 @@ import { type Row, createOrRead } from "../../../../shared/identity/server/store
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { MAX_NAME_LENGTH } from "../../../../shared/core/contract/grammar.ts";
-import { generateLifecycleUid, encodeToken } from "../../../../shared/core/contract/principals.ts";
-import { checkName } from "../../../../shared/messaging/contract/presence.ts";
+import { generateLifecycleUid, encodeToken, checkName } from "../../../../shared/core/contract/principals.ts";
 import {
   type ChatHolderRow,
   type ChatSession,

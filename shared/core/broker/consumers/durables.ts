@@ -9,11 +9,9 @@
  * 3. A lifecycle receives only messages stored after its activation, when it became the actor's current lifecycle.
  */
 import { badRequest } from "../../contract/errors.ts";
-import { dlvDurable, dmDurable, recordWriterDurable, roleDurable, spaceNames } from "../../contract/names.ts";
+import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../../contract/names.ts";
 import type { Principal } from "../../contract/principals.ts";
 import { spaceSubjects } from "../../contract/subjects.ts";
-import { statusReportFilter } from "../../../endpoints/contract/wire/status-rail.ts";
-import { timerDurables } from "../../../checkpoints/rows.ts";
 
 export type ConsumerConfig = {
   readonly durable_name: string;
@@ -84,38 +82,15 @@ export function roleConsumer(space: string, role: string): ConsumerSpec {
   return durable(spaceNames(space).task, roleDurable(role), spaceSubjects(space).svcTo(role), ALL, ROLE_WAITING);
 }
 
-/** Requests to schedule a timer (`eptRequest` stream), and fired timers (`ept` stream). Their order does not matter. */
-export function timerConsumers(space: string): { readonly requests: ConsumerSpec; readonly fires: ConsumerSpec } {
-  const { eptRequest, ept } = spaceNames(space);
-  const { eptSchedule, eptFire } = spaceSubjects(space);
-  const { requests, fires } = timerDurables(space);
-  const consumer = (stream: string, name: string, filter: string): ConsumerSpec => {
-    const { config } = durable(stream, name, filter, ALL, DEFAULT_WAITING);
-    const ackWait = DAEMON_ACK_SECONDS * SECOND_NS;
-    return { stream, name, config: { ...config, ack_wait: ackWait, max_batch: DAEMON_BATCH } };
-  };
-  return { requests: consumer(eptRequest, requests, eptSchedule), fires: consumer(ept, fires, eptFire) };
+/** A durable that a daemon reads in batches, from the start of the stream. */
+export function daemonDurable(stream: string, name: string, filter: string): ConsumerSpec {
+  const { config } = durable(stream, name, filter, ALL, DEFAULT_WAITING);
+  return { stream, name, config: { ...config, ack_wait: DAEMON_ACK_SECONDS * SECOND_NS, max_batch: DAEMON_BATCH } };
 }
 
 const DAEMON_BATCH = 64;
 /** Short, so that another writer takes over soon after a crash. */
 const DAEMON_ACK_SECONDS = 5;
-
-/** Instances' status reports (`epr` stream), to be written to the registry. `max_ack_pending` 1 keeps them in order. */
-export function recordWriterConsumer(space: string): ConsumerSpec {
-  const name = recordWriterDurable(space, "svc");
-  const { stream, config } = durable(spaceNames(space).epr, name, statusReportFilter(space), ALL, DEFAULT_WAITING);
-  return {
-    stream,
-    name,
-    config: {
-      ...config,
-      ack_wait: DAEMON_ACK_SECONDS * SECOND_NS,
-      max_ack_pending: 1,
-      max_batch: DAEMON_BATCH,
-    },
-  };
-}
 
 export function durable(stream: string, name: string, filter: string, start: Start, maxWaiting: number): ConsumerSpec {
   return {

@@ -9,9 +9,15 @@
  * 3. `adjustable` lists the fields that an operator may change. They are set at creation and never checked for drift.
  */
 import { kvAll, objectChunks, objectMeta } from "../../contract/broker-subjects.ts";
-import { type BucketKey, bucketStream, objectStream, spaceNames, transferBucket } from "../../contract/names.ts";
+import {
+  type BucketKey,
+  bucketStream,
+  objectStream,
+  spaceNames,
+  transferBucket,
+  MAX_FEED_BYTES,
+} from "../../contract/names.ts";
 import { spaceSubjects } from "../../contract/subjects.ts";
-import { MAX_FEED_BYTES } from "../../../messaging/contract/membership-feed.ts";
 
 /** Required settings, with JetStream's field names. Durations are in nanoseconds. */
 export type StreamSettings = {
@@ -45,14 +51,6 @@ export type StreamSpec = StreamSettings & {
   readonly subjects: readonly string[];
   readonly adjustable: readonly (keyof StreamSettings)[];
 };
-
-export {
-  type ConsumerSpec,
-  dlvConsumer,
-  dmConsumer,
-  recordWriterConsumer,
-  roleConsumer,
-} from "../consumers/durables.ts";
 
 export type SpaceOptions = { readonly replicas: number };
 

@@ -9,7 +9,7 @@
  * 3. The caller and its authority come from the subject. The body can never widen them.
  */
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../../core/contract/errors.ts";
-import { dotForm } from "../../../core/contract/principals.ts";
+import { dotForm, type Caller } from "../../../core/contract/principals.ts";
 import {
   type CommandContract,
   checkClass,
@@ -21,7 +21,7 @@ import { checkTarget } from "./check-target.ts";
 import { type BodyTarget, DeliveryClass, authDigest } from "./envelope.ts";
 import { DetailKind } from "./error-codes.ts";
 import { DESCRIBE } from "./names.ts";
-import { type Caller, callerOf } from "./rails.ts";
+import { callerOf } from "./rails.ts";
 import type { RequestFrame } from "./read-envelope.ts";
 import type { Incarnation } from "./reply-subject.ts";
 import { type EndpointRequestSubject, Route } from "./request-subject.ts";

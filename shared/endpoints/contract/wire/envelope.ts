@@ -20,8 +20,8 @@ import {
 } from "../../../core/contract/grammar.ts";
 import { digestOf } from "../../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, isErrorCode } from "../../../core/contract/errors.ts";
-import { EndpointRef } from "../../../messaging/contract/message.ts";
 import { isExtensionCode } from "./error-codes.ts";
+import { EndpointRef } from "../../../core/contract/principals.ts";
 
 export const ENVELOPE_VERSION = 1;
 

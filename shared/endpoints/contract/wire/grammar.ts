@@ -4,11 +4,12 @@
  * A request's route selects the instances that receive it. Its target, if any, is the actor that the command acts on.
  * A "grant" here is a subject pattern for a NATS permission, not an actor's grant.
  */
-import { Rail, type Caller, tailOf } from "./rails.ts";
+import { Rail, tailOf } from "./rails.ts";
 import { type Incarnation, replySubjectBuilder } from "./reply-subject.ts";
 import { type CallAddress, Route, requestSubject } from "./request-subject.ts";
 import { callGrant, callerReplyFilter, commandRequestFilter, serveReply, serveSubscriptions } from "./rail-grants.ts";
 import { planeSubject } from "./planes.ts";
+import type { Caller } from "../../../core/contract/principals.ts";
 
 export {
   DESCRIBE,
@@ -21,10 +22,11 @@ export {
   isDeclarableCommand,
 } from "./names.ts";
 export { AuthzMode, type TargetBlock } from "./modes.ts";
-export { Rail, callerOf, type Caller } from "./rails.ts";
+export { Rail, callerOf } from "./rails.ts";
 export { type CallAddress, type EndpointRequestSubject, Route, parseRequestSubject } from "./request-subject.ts";
 export { type EndpointReplySubject, type Incarnation, deriveReply, parseReplySubject } from "./reply-subject.ts";
 export type { ServeSubscription } from "./rail-grants.ts";
+export type { Caller } from "../../../core/contract/principals.ts";
 
 export function endpointSubjects(space: string) {
   const request = (address: CallAddress, from: Caller, nonce: string): string =>

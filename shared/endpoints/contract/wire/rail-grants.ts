@@ -13,9 +13,10 @@ import { badRequest } from "../../../core/contract/errors.ts";
 import { form, joinSubject, writeToken } from "./forms.ts";
 import { grantBlockTokens } from "./modes.ts";
 import { DESCRIBE, endpointToken } from "./names.ts";
-import { type Caller, Rail, callerTokens, railOf, railPrefix } from "./rails.ts";
+import { Rail, callerTokens, railOf, railPrefix } from "./rails.ts";
 import type { Incarnation } from "./reply-subject.ts";
 import { type CallAddress, type CommandAddress, Route, type RouteTo } from "./request-subject.ts";
+import type { Caller } from "../../../core/contract/principals.ts";
 
 const RESPONDER = form("endpoint", "instanceId", "epoch");
 

@@ -8,16 +8,9 @@
  * 3. Every subject ends with the caller and a nonce.
  */
 import { SPACE_TOKEN } from "../../../core/contract/grammar.ts";
-import type { Principal } from "../../../core/contract/principals.ts";
+import type { Caller } from "../../../core/contract/principals.ts";
 import { ROOT, spaceToken } from "../../../core/contract/subjects.ts";
 import { form, splitSubject } from "./forms.ts";
-
-/** The caller of a request. It is part of the subject, so broker permissions prevent forgery. */
-export type Caller = {
-  readonly principal: Principal;
-  readonly uid: string;
-  readonly generation?: string;
-};
 
 /** The caller's tokens, as every request and reply carries them. */
 export type CallerTail = {

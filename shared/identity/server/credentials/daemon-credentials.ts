@@ -6,13 +6,13 @@
  *    verify that it is an allowed daemon.
  * 2. A row cannot outlive the maximum lifetime of a daemon credential.
  */
-import { CredentialLifetime } from "../../../profiles/matrix.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import type { DaemonEnterArgs } from "../../contract/shapes.ts";
 import { recordRootCredential } from "./record.ts";
 import { beginNextEpoch } from "../lifecycle/epoch.ts";
 import { type Holder, activateSelf } from "../lifecycle/daemon-lifecycle.ts";
 import type { LedgerStore } from "../store.ts";
+import { CredentialLifetime } from "../../../core/keys/lifetimes.ts";
 
 const CLOCK_SKEW_SECONDS = 60;
 

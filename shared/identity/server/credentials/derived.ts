@@ -15,13 +15,19 @@ import { isConflict } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../core/contract/principals.ts";
 import { CredentialRow, type GateRow, ledgerKey } from "../../rows/ledger.ts";
-import { type HandleSource, SourceGateRow, SourceIndexRow, chainEntry, sourceKey } from "../../rows/sources.ts";
+import {
+  type HandleSource,
+  SourceGateRow,
+  SourceIndexRow,
+  chainEntry,
+  sourceKey,
+  sessionKey,
+} from "../../rows/sources.ts";
 import { notCurrent } from "../lifecycle/activation.ts";
 import { rollBackCredential } from "./record.ts";
 import { readGate, readHead } from "../transitions.ts";
 import { readReservation } from "../lifecycle/reservation.ts";
 import { type LedgerStore, type Row, createOrRead, readRow } from "../store.ts";
-import { sessionKey } from "../../../delegation/rows.ts";
 
 export type DerivedEntry = {
   readonly principal: Principal;

@@ -12,8 +12,7 @@
  * 3. A caller whose subject has no generation has no issuance and gets a distinct error.
  */
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
-import { dotForm, principal } from "../../../core/contract/principals.ts";
-import type { Caller } from "../../../endpoints/contract/wire/rails.ts";
+import { dotForm, principal, type Caller } from "../../../core/contract/principals.ts";
 import { type IssuedEvidence, evidenceDigest } from "../../rows/issuances.ts";
 import type { IssuedRef, Source } from "../../rows/sources.ts";
 import { requireOpenGate, requireLiveHandle } from "../credentials/derived.ts";

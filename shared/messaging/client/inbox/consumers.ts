@@ -23,12 +23,12 @@ import type { InboxItem } from "./item.ts";
 import { Lane, type Mailbox } from "./mailbox.ts";
 import { createNoticeVerifier } from "../tasks/notices.ts";
 import { ensureOpenInbox, ensureOpenRole } from "../open-mode.ts";
-import type { Limits } from "../../../sdk/session/options.ts";
 import type { PullState } from "./pull.ts";
 import type { Seen } from "./seen.ts";
 import type { ListenOptions } from "../../../sdk/session/types.ts";
 import { createTakeRail } from "../tasks/take-rail.ts";
 import { type Taker, createTaker } from "../tasks/takes.ts";
+import type { Limits } from "../limits.ts";
 
 export type InboxConsumersOptions = {
   readonly nc: NatsConnection;

@@ -29,11 +29,11 @@ import { type Inbox, createReaders } from "./inbox.ts";
 import type { InboxItem } from "./item.ts";
 import { durableMissingError } from "./consumers.ts";
 import { Lane, createMailbox } from "./mailbox.ts";
-import { DEFAULT_LIMITS, type Limits } from "../../../sdk/session/options.ts";
 import type { PullState } from "./pull.ts";
 import { createSeen } from "./seen.ts";
 import { within } from "../shutdown.ts";
 import { fetchIdToken } from "../../../identity/client/user-identity.ts";
+import { DEFAULT_LIMITS, type Limits } from "../limits.ts";
 
 /** Options of `openDmReader`. */
 export type DmReaderOptions = {

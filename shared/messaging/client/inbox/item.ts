@@ -1,9 +1,10 @@
-import type { Delivery, EndpointRef } from "../../contract/message.ts";
+import type { Delivery } from "../../contract/message.ts";
 import type { Part } from "../../contract/parts.ts";
 import { MessageKind } from "../../contract/message.ts";
 import type { AnycastNotice } from "../../contract/anycast.ts";
 import type { AckHandle } from "./in-flight.ts";
 import type { Hold } from "./unacknowledged.ts";
+import type { EndpointRef } from "../../../core/contract/principals.ts";
 
 /** Tells the sender of the role request `seq` which holder of the role has taken it. */
 export type Notice = AnycastNotice["cotalAnycastNotice"];

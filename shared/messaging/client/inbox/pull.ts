@@ -21,8 +21,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { TransientMap } from "../../../core/async/transient-map.ts";
 import { timerDelay } from "../../../core/async/wait.ts";
-import { statusOf } from "../read-wire.ts";
 import { createPacer } from "./pacing.ts";
+import { statusOf } from "../../../core/broker/headers.ts";
 
 /** Whether a JetStream consumer answers pull requests. `missing` means that it does not. */
 export type PullState = "unknown" | "ok" | "missing";

@@ -10,7 +10,7 @@ import { type Principal, type RandomBytes, generateNonce } from "../../../core/c
 import { type Plane, isPlane, spaceSubjects } from "../../../core/contract/subjects.ts";
 import { type LivenessGrade, type ProbeOutcome, gradeLiveness } from "../../contract/liveness.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
-import { statusOf } from "../read-wire.ts";
+import { statusOf } from "../../../core/broker/headers.ts";
 
 export type ProbeOptions = {
   readonly nc: NatsConnection;

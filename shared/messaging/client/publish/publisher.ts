@@ -19,7 +19,7 @@ import { Header } from "../../../core/contract/headers.ts";
 import { type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
 import { DeliveryKind, parseSubject } from "../../../core/contract/subjects.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
-import { statusOf } from "../read-wire.ts";
+import { statusOf } from "../../../core/broker/headers.ts";
 
 /** The broker's confirmation that a message was stored. */
 export type Receipt = { readonly stream: string; readonly seq: number; readonly duplicate: boolean };

@@ -12,7 +12,7 @@ import { spaceSubjects } from "../../../core/contract/subjects.ts";
 import { TakeReply, type TakeRequest } from "../../contract/anycast.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
 import type { TakeCause } from "./take-causes.ts";
-import { statusOf } from "../read-wire.ts";
+import { statusOf } from "../../../core/broker/headers.ts";
 
 export type TakeOutcome =
   | { readonly kind: "reply"; readonly reply: TakeReply }

@@ -12,11 +12,11 @@ import { type BuiltProfile, PROFILES, profileRows } from "../../../../shared/pro
 import { permissionsOf } from "../../../../shared/profiles/permissions.ts";
 import type { Account } from "../../../../shared/core/contract/permission-row.ts";
 import { formatCreds, parseCreds, readCredsFile } from "../../../../shared/identity/keys/creds.ts";
-import { type MintRequest, mintUser, readUserJwt } from "../../../../shared/profiles/jwt.ts";
+import { type MintRequest, mintUser } from "../../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
 import { expectTotal, nearMiss, nearMissText } from "../../../support/near-miss.ts";
 import { refusal } from "../../../support/refusal.ts";
-import { MAX_JWT_BYTES } from "../../../../shared/profiles/size-limits.ts";
+import { readUserJwt, MAX_JWT_BYTES } from "../../../../shared/identity/keys/user-jwt.ts";
 
 const EXPIRES = 2_000_000_000;
 const account = newKey("account");

@@ -12,13 +12,13 @@ import {
   ensureSpaceTrust,
   activeRevocations,
 } from "../../../../services/trust/space-trust.ts";
-import { CredentialLifetime } from "../../../../shared/profiles/matrix.ts";
 import { sys } from "../../../../shared/core/contract/broker-subjects.ts";
 import { readCredsFile } from "../../../../shared/identity/keys/creds.ts";
 import { DeliveryFile } from "../../../../shared/identity/keys/delivery-folder.ts";
 import { ProvisionerFile, trustPaths } from "../../../../shared/identity/keys/folder.ts";
 import { IssuedList } from "../../../../shared/identity/keys/issued.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
+import { CredentialLifetime } from "../../../../shared/core/keys/lifetimes.ts";
 
 const NOW = 1_800_000_000;
 

@@ -9,22 +9,32 @@
  * 3. A revocation marks the authority before it freezes the gate. A credential that is recorded in between cannot log
  *    in, and is revoked with the others.
  */
-import { retryOnConflict } from "../../../core/broker/errors.ts";
-import { PROFILES } from "../../../profiles/matrix.ts";
-import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
-import { dotForm } from "../../../core/contract/principals.ts";
-import { AUTHORITIES, type AuthorityRow, authorityKey } from "../../rows/authorities.ts";
-import { stepEndpointGate } from "../../rows/endpoint-gate-machine.ts";
-import { EndpointGateRow, ServiceStatus, ServingStage, endpointKey, instancePrincipal } from "../../rows/endpoints.ts";
-import type { InstanceLogin } from "../../rows/logins.ts";
-import { limitLifetime } from "../../../core/keys/lifetimes.ts";
-import { recordServeCredential } from "../instances/credential.ts";
-import { openInstanceGate, revokeAll, takeOver } from "../instances/gate.ts";
-import { instanceActivationId, instanceReplacedError, instanceTakeoverId } from "../instances/keys.ts";
-import { recordLogin } from "../instances/login.ts";
-import type { PendingRegistration, ServingLedgerDeps } from "../instances/types.ts";
-import { type Row, createOrRead, readRow } from "../store.ts";
-import { type AuthorityRef, readAuthority, requireAuthority } from "./records.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { PROFILES } from "../../../shared/profiles/matrix.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { AUTHORITIES, type AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
+import { stepEndpointGate } from "../../../shared/identity/rows/endpoint-gate-machine.ts";
+import {
+  EndpointGateRow,
+  ServiceStatus,
+  ServingStage,
+  endpointKey,
+  instancePrincipal,
+} from "../../../shared/identity/rows/endpoints.ts";
+import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
+import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
+import { recordServeCredential } from "../../../shared/identity/server/instances/credential.ts";
+import { openInstanceGate, revokeAll, takeOver } from "../../../shared/identity/server/instances/gate.ts";
+import {
+  instanceActivationId,
+  instanceReplacedError,
+  instanceTakeoverId,
+} from "../../../shared/identity/server/instances/keys.ts";
+import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
+import type { PendingRegistration, ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import { type Row, createOrRead, readRow } from "../../../shared/identity/server/store.ts";
+import { type AuthorityRef, readAuthority, requireAuthority } from "../../../shared/identity/server/authorities.ts";
 
 type Deps = ServingLedgerDeps;
 /** `userKey` is the public NATS user key of the process that runs the instance. */

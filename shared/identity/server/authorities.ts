@@ -6,9 +6,9 @@
  * 2. Instance ids are derived from the family and the owner, so a caller cannot choose another's id.
  */
 import { createHash } from "node:crypto";
-import { canonicalDigest } from "../../../core/contract/canonical.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
-import { encodeToken } from "../../../core/contract/principals.ts";
+import { canonicalDigest } from "../../core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
+import { encodeToken } from "../../core/contract/principals.ts";
 import {
   AUTHORITIES,
   AUTHORITY_ENDED,
@@ -16,13 +16,13 @@ import {
   AuthorityTerms,
   authorityKey,
   isInForce,
-} from "../../rows/authorities.ts";
-import { type AuthorityFamily, instancePrincipal } from "../../rows/endpoints.ts";
-import { loginKey } from "../../rows/logins.ts";
-import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
-import { reserve } from "../lifecycle/reservation.ts";
-import type { ServingLedgerDeps } from "../instances/types.ts";
-import { LEDGER_CONCURRENCY, type LedgerStore, type Row, createOrRead, readRow } from "../store.ts";
+} from "../rows/authorities.ts";
+import { type AuthorityFamily, instancePrincipal } from "../rows/endpoints.ts";
+import { loginKey } from "../rows/logins.ts";
+import { mapConcurrent } from "../../core/async/map-concurrent.ts";
+import { reserve } from "./lifecycle/reservation.ts";
+import type { ServingLedgerDeps } from "./instances/types.ts";
+import { LEDGER_CONCURRENCY, type LedgerStore, type Row, createOrRead, readRow } from "./store.ts";
 
 type Deps = Pick<ServingLedgerDeps, "ledger" | "now">;
 
