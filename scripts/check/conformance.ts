@@ -10,8 +10,8 @@
 import { RULE_ID, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
-const TABLE = "docs/development/conformance.md";
-const REQUIRED = "docs/development/required-rules.json";
+const TABLE = "docs/appendix/conformance.md";
+const REQUIRED = "docs/appendix/required-rules.json";
 const COLUMNS = 5;
 const FILE_NAME = /(?:[\w.-]+\/)+[\w.-]+\.[a-z]+/g;
 

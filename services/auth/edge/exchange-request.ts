@@ -144,5 +144,5 @@ const RESERVED_ACTOR = invalidRequest(
 const UNKNOWN_VIEW = invalidRequest(
   "view-unknown",
   "the requested view does not exist",
-  "docs/security/profiles.md lists the views",
+  "docs/appendix/profiles.md lists the views",
 );

@@ -9,8 +9,8 @@ const TEST = "test/unit/a.test.ts";
 function check(rows: string, tests: string, owed: readonly string[] = []) {
   return checkConformance(
     memoryTree({
-      "docs/development/conformance.md": HEAD + rows,
-      "docs/development/required-rules.json": JSON.stringify(owed),
+      "docs/appendix/conformance.md": HEAD + rows,
+      "docs/appendix/required-rules.json": JSON.stringify(owed),
       [TEST]: tests,
       "test/unit/b.test.ts": "",
     }),
