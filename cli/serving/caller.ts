@@ -1,6 +1,6 @@
 /**
  * The `cotal serving` commands that use only HTTP. They need no state directory, only a private key and a caller
- * profile: the JSON file that `cotal serving policy` writes, which is unrelated to a credential's permission profile.
+ * profile: the JSON file that `cotal serving policy` writes.
  */
 import type { Command } from "commander";
 import { readTextFile } from "../../shared/core/text-file.ts";

@@ -61,8 +61,7 @@ export function authHandlers(
       return { ...rest, operations: [...held], unreadable: [...unreadable] };
     },
     [Name.DaemonEnter]: (args, { caller }) => administration.recordDaemonCredentials(caller, args),
-    // Ledger writes for endpoint names and instances. Unrelated to Serving (signed commands over HTTP).
-    [Name.Serving]: (args, { caller }) => administration.serving(caller, args),
+    [Name.Serving]: (args, { caller }) => administration.registrationStep(caller, args),
     [Name.Enrol]: async (args, { caller }) => {
       await forwarding.enrol(caller, args);
       return {};

@@ -1,5 +1,5 @@
 /** Settings of the auth service. */
-import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { setting } from "../../shared/daemon/process/config.ts";
 import { line, list, listenPort, oneOf, onOff, urlOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { LIFECYCLE_UID } from "../../shared/core/contract/grammar.ts";
@@ -21,7 +21,7 @@ const RATE_NOTE = "That many may also arrive at once. Counted per process and sp
 /** Default limits on concurrent endpoint requests: in total, and from one caller. */
 const DEFAULT_LIMITS = { concurrency: 64, perCaller: 16 };
 
-export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
+export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
   roles: setting({
     env: "COTAL_AUTH_ROLES",
     schema: oneOf(["both", "edge", "plane"]),

@@ -165,7 +165,6 @@ async function connectScanner(
 async function serve({ scope, identity, ledger, daemonLedger, handlers }: HoldDeps): Promise<PlaneTasks> {
   const { me } = identity;
   const incarnation = { instanceId: me.uid, epoch: await beginNextEpoch(ledger, me.principal, me.uid) };
-  // Here "serving" names the connection that serves the endpoint. It is unrelated to the Serving gateway.
   const user = scope.users.of(scope.space, "serving");
   const credential = await identity.mint("auth-server", { ...identity.front, user }, incarnation);
   await daemonLedger.record({ ...credential, expires: credential.expires() });

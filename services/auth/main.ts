@@ -1,6 +1,6 @@
 /** The auth service. Its edge authenticates users and agents; its authority plane maintains the identity ledger. */
 import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
-import { runService } from "../../shared/daemon/run.ts";
+import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { authConfig } from "./config.ts";
 import { edgeSettings } from "./edge-settings.ts";
 import { openSpace } from "./open-space.ts";
@@ -13,7 +13,7 @@ import { resumeTelemetry } from "./telemetry/resume.ts";
 /** Applies across all spaces. Rejected requests and internal faults each get this many lines. */
 const LOG_LINES_PER_MINUTE = 120;
 
-void runService("auth", authConfig, (context) => {
+void runSpaceDaemon("auth", authConfig, (context) => {
   const { values } = context;
   const logLimiter = () => createLogLimiter(LOG_LINES_PER_MINUTE, () => performance.now());
   const faults = logLimiter();

@@ -107,7 +107,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     limits: limits.agent,
     holdsPlane,
     verifyClaim: async () => scanners.current().verifyClaim(),
-    // Identifies this process as the holder of the plane, by its two scanners. Unrelated to a goal's executor.
+    // Identifies this process as the holder of the plane, by its two scanners.
     executor: () => ({ ledger: scanners.current().ledger, records: scanners.current().records }),
     front: () => front.nc,
     calls: () => call,

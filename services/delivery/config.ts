@@ -1,12 +1,12 @@
 /** Settings of the delivery service. */
 import { setting } from "../../shared/daemon/process/config.ts";
 import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
-import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 
 /** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 64 };
 
-export const deliveryConfig = defineServiceConfig("delivery", DEFAULT_LIMITS, {
+export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
   mode: BROKER_MODE,
   maxConnections: setting({
     env: "COTAL_DELIVERY_MAX_CONNECTIONS",

@@ -12,7 +12,7 @@ import {
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import type { HandlerTable } from "../../shared/endpoints/server/serve.ts";
 import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
-import type { ServiceInstance } from "../../shared/daemon/join.ts";
+import type { JoinedDaemon } from "../../shared/daemon/join.ts";
 import type { Disconnect } from "../../shared/daemon/request-limits.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 
@@ -42,7 +42,7 @@ export const deliveryLane = (command: string): string =>
 /** Read commands are received on `readFront`, and all others on the instance's front connection. */
 export async function serveDelivery(
   scope: SpaceScope,
-  instance: ServiceInstance,
+  instance: JoinedDaemon,
   readFront: Connection,
   disconnect: Disconnect | undefined,
   handlers: HandlerTable,

@@ -1,11 +1,11 @@
 /** The delivery service: serves reads, stores copies for offline members, tracks role requests and checks connections. */
-import { runService } from "../../shared/daemon/run.ts";
+import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { deliveryConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { deliveryTelemetry } from "./telemetry/telemetry.ts";
 import { openUnauthenticatedSpace } from "./unauthenticated-space.ts";
 
-void runService("delivery", deliveryConfig, (context) => {
+void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds } = context.values;
   const telemetry = deliveryTelemetry(context);
   if (mode === "open") return openUnauthenticatedSpace;

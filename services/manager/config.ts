@@ -1,7 +1,7 @@
 /** Settings of the manager. */
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
 import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
-import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
@@ -74,4 +74,4 @@ export type ManagerSettings = SettingValues<typeof SETTINGS> & {
   readonly keys: string;
 };
 
-export const managerConfig = defineServiceConfig("manager", DEFAULT_LIMITS, SETTINGS);
+export const managerConfig = defineDaemonConfig("manager", DEFAULT_LIMITS, SETTINGS);

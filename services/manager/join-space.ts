@@ -14,7 +14,7 @@ import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
-import { type ServiceInstance, joinWithoutKeys } from "../../shared/daemon/join.ts";
+import { type JoinedDaemon, joinWithoutKeys } from "../../shared/daemon/join.ts";
 import { agentIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { FIRST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
@@ -92,7 +92,7 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
   return { ...settingsTemplate, workspace, personas, data: resolve(fill(settingsTemplate.data)), exchange };
 }
 
-function transportOf(space: string, { front: { nc, inboxPrefix }, me }: ServiceInstance): RequestTransport {
+function transportOf(space: string, { front: { nc, inboxPrefix }, me }: JoinedDaemon): RequestTransport {
   const name = me.principal.actor;
   return createTransport({ nc, space, caller: me, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
 }

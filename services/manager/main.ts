@@ -1,5 +1,5 @@
 /** The manager: starts agent programs from personas, and keeps them running. */
-import { runService } from "../../shared/daemon/run.ts";
+import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { exportTraces } from "../../shared/daemon/tracing.ts";
 import { managerConfig } from "./config.ts";
 import { stopUnadoptedRunners } from "./instance.ts";
@@ -8,7 +8,7 @@ import { openSpace } from "./open-space.ts";
 import { retireAndExit } from "./retire.ts";
 import { managerTelemetry } from "./telemetry.ts";
 
-void runService("manager", managerConfig, (context) => {
+void runSpaceDaemon("manager", managerConfig, (context) => {
   if (context.values.retire) return retireAndExit(context);
   const telemetry = managerTelemetry(context);
   const tracing = exportTraces("manager", context);

@@ -1,12 +1,12 @@
 /** Settings of the provisioner. */
 import { setting } from "../../shared/daemon/process/config.ts";
 import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
-import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 32 };
 
-export const provisionerConfig = defineServiceConfig("provisioner", DEFAULT_LIMITS, {
+export const provisionerConfig = defineDaemonConfig("provisioner", DEFAULT_LIMITS, {
   mode: BROKER_MODE,
   replicas: setting({
     env: "COTAL_REPLICAS",

@@ -4,7 +4,7 @@ import type { Connection } from "../../shared/core/broker/connection/connect.ts"
 import type { StoredEntry } from "../../shared/core/broker/storage/reads.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
 import type { Settle } from "../../shared/identity/server/lifecycle/obligations.ts";
-import type { ServingLedger } from "../../shared/identity/server/instances/types.ts";
+import type { RegistrationLedger } from "../../shared/identity/server/instances/types.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { SpaceNames } from "../../shared/core/contract/names.ts";
@@ -35,9 +35,9 @@ export type Authority = {
   }) => Promise<Connection>;
 };
 
-/** What registering a custom endpoint needs in an authenticated space. Unrelated to Serving over HTTP. */
-export type Serving = {
-  readonly ledger: ServingLedger;
+/** What registering a custom endpoint needs in an authenticated space. */
+export type Registration = {
+  readonly ledger: RegistrationLedger;
   /** Records the actor that hosts the instance. With sign-in, returns a JWT that logs in through the auth callout. */
   readonly recordLogin: (login: InstanceLogin) => Promise<string | undefined>;
   /** Has the auth service run a ledger step of a user-owned service. Present only with sign-in. */
@@ -61,7 +61,7 @@ export type SpaceContext = {
   readonly writer: Writer;
   readonly settings: SpaceSettings;
   readonly authority: Authority | undefined;
-  readonly serving: Serving | undefined;
+  readonly registration: Registration | undefined;
   /** Limits the rate of registrations per owner. */
   readonly registrations: Buckets;
   /** Returns a daemon's principal in this space. */

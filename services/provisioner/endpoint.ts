@@ -13,7 +13,7 @@ import {
 } from "../../shared/core/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { awaitStopReport, serveBuiltin } from "../../shared/daemon/endpoint.ts";
-import type { ServiceInstance } from "../../shared/daemon/join.ts";
+import type { JoinedDaemon } from "../../shared/daemon/join.ts";
 import { type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
 import { provisionerHandlers } from "./handlers.ts";
 import type { SpaceContext } from "./context.ts";
@@ -21,7 +21,7 @@ import { type RecordWriterHooks, startRecordWriter } from "./endpoints/record-wr
 import { registerInstance, writeStatus } from "./endpoints/instance-records.ts";
 import { MAX_CHECKPOINT_BYTES } from "../../shared/checkpoints/contract/shapes.ts";
 import { StateCommand } from "../../shared/checkpoints/contract/commands.ts";
-import { startStateWriter } from "./checkpoints/service.ts";
+import { startStateWriter } from "./checkpoints/start.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { anchorHandlers } from "./delegation/anchors.ts";
 import { traitHandlers } from "./delegation/traits.ts";
@@ -30,7 +30,7 @@ import type { Journal } from "./actions/context.ts";
 import { poolHandlers } from "./pools/inspect.ts";
 import { transferBucketHandlers } from "./agents/transfer-bucket.ts";
 import { RetentionCommand } from "../../shared/spaces/contract/retention.ts";
-import { startRetention } from "./retention/service.ts";
+import { startRetention } from "./retention/start.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [
   ProvisionerCommand.DaemonEnter,
@@ -53,7 +53,7 @@ export function provisionerLane(command: string): string {
 
 export async function serveProvisioner(
   scope: SpaceScope,
-  instance: ServiceInstance & {
+  instance: JoinedDaemon & {
     /** A separate front account connection, on which the operator's commands are served. */
     readonly operatorFront: Connection;
     /** A store account connection with the `state-writer` profile, for checkpoints, anchors and traits. */

@@ -1,5 +1,5 @@
 /** The provisioner: sets up spaces, manages their settings, registers endpoints and mints static credentials. */
-import { runService } from "../../shared/daemon/run.ts";
+import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { provisionerConfig } from "./config.ts";
 import { openSpace, openUnauthenticatedSpace } from "./open-space.ts";
 import { streamHealthMetric } from "./stream-health.ts";
@@ -8,7 +8,7 @@ import { timerTelemetry } from "./checkpoints/telemetry.ts";
 import { journalTelemetry } from "./actions/telemetry.ts";
 import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
 
-void runService("provisioner", provisionerConfig, (context) => {
+void runSpaceDaemon("provisioner", provisionerConfig, (context) => {
   const { mode, replicas, serveSeconds } = context.values;
   const telemetry = recordTelemetry(context);
   const timers = timerTelemetry(context);

@@ -93,8 +93,8 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
     authority: access.authority && { ...access.authority, cleaner },
-    serving: {
-      ledger: access.serving(front),
+    registration: {
+      ledger: access.registration(front),
       accountKey: keys.file.front,
       signer: keys.frontSigner,
       lifeSeconds: options.serveSeconds,
@@ -133,7 +133,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     ...base,
     purger: undefined,
     authority: undefined,
-    serving: undefined,
+    registration: undefined,
     daemon: (name) => principal(OPEN_OWNER, name),
   };
   const { front } = instance;

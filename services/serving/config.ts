@@ -1,7 +1,7 @@
 /** Settings of the serving gateway. */
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
 import { line, list, listenPort, onOff, urlOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
-import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 
 export const TLS_SOURCE = {
   name: "serving gateway",
@@ -85,4 +85,4 @@ const SETTINGS = {
 };
 export type ServingSettings = SettingValues<typeof SETTINGS>;
 
-export const servingConfig = defineServiceConfig("serving", { concurrency: 256, perCaller: 128 }, SETTINGS);
+export const servingConfig = defineDaemonConfig("serving", { concurrency: 256, perCaller: 128 }, SETTINGS);

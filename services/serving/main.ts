@@ -1,7 +1,7 @@
 /** The serving gateway: accepts signed commands over HTTP, passes them to endpoints and records their outcomes. */
 import { setFlagsFromString } from "node:v8";
 import { refuse } from "../../shared/serving/contract/refusals.ts";
-import { runService } from "../../shared/daemon/run.ts";
+import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { spacesWithKeys } from "../../shared/identity/keys/daemon-folder.ts";
 import { servingConfig } from "./config.ts";
 import { listen } from "./gateway/listen.ts";
@@ -12,7 +12,7 @@ import { gatewayTelemetry, processorTelemetry } from "./telemetry.ts";
 // Limits memory use. Finished requests end up in V8's old generation, which can otherwise grow to 4x its live size.
 setFlagsFromString("--heap-growing-percent=50");
 
-void runService("serving", servingConfig, (context) => {
+void runSpaceDaemon("serving", servingConfig, (context) => {
   const { values } = context;
   const realms = new Map<string, Realm>();
   // While one of these spaces is not open, its requests get `unavailable`, which tells callers to retry.

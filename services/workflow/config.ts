@@ -1,12 +1,12 @@
 /** Settings of the workflow host. */
 import { setting } from "../../shared/daemon/process/config.ts";
 import { wholeNumber } from "../../shared/daemon/process/settings.ts";
-import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 
 /** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
 
-export const workflowConfig = defineServiceConfig("workflow", DEFAULT_LIMITS, {
+export const workflowConfig = defineDaemonConfig("workflow", DEFAULT_LIMITS, {
   maxLoaded: setting({
     env: "COTAL_WORKFLOW_MAX_LOADED",
     schema: wholeNumber(1, 10_000),

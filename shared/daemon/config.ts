@@ -10,14 +10,16 @@ export type FloodLimits = { readonly requestRate: number; readonly floodResponse
 export const DEFAULT_FLOOD_LIMITS: FloodLimits = { requestRate: 1000, floodResponse: "disconnect" };
 
 /** `mode` is present if the service includes the `BROKER_MODE` setting. */
-export type ServiceValues = SettingValues<ReturnType<typeof serviceSettings>> & { readonly mode?: "accounts" | "open" };
+export type DaemonValues = SettingValues<ReturnType<typeof spaceDaemonSettings>> & {
+  readonly mode?: "accounts" | "open";
+};
 
 /** Defines a service's configuration: the shared settings, followed by its own. */
-export function defineServiceConfig<const Own extends Settings>(name: DaemonName, defaults: RequestLimits, own: Own) {
-  return defineConfig(daemonVariable(name, ""), { ...serviceSettings(name, defaults), ...own });
+export function defineDaemonConfig<const Own extends Settings>(name: DaemonName, defaults: RequestLimits, own: Own) {
+  return defineConfig(daemonVariable(name, ""), { ...spaceDaemonSettings(name, defaults), ...own });
 }
 
-function serviceSettings(name: DaemonName, { concurrency, perCaller }: RequestLimits) {
+function spaceDaemonSettings(name: DaemonName, { concurrency, perCaller }: RequestLimits) {
   const limit = (suffix: string, value: number, per: string) =>
     setting({
       env: daemonVariable(name, suffix),

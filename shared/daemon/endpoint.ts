@@ -19,7 +19,7 @@ import { createExecutor } from "../actions/server/executor.ts";
 import { type ServeOptions, type ServedEndpoint, serveEndpoint } from "../endpoints/server/serve.ts";
 import { daemonCalls } from "./calls.ts";
 import { disconnectViaDelivery } from "./evictions.ts";
-import type { ServiceInstance } from "./join.ts";
+import type { JoinedDaemon } from "./join.ts";
 import { type Disconnect, createCallerLimits, maxRequestBytes } from "./request-limits.ts";
 import type { SpaceScope } from "./scope.ts";
 
@@ -27,7 +27,7 @@ const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
 const BACKOFF = { baseMs: 200, capMs: 10_000 };
 
-export type ServiceEndpoint = {
+export type DaemonEndpoint = {
   readonly endpoint: BuiltinEndpoint;
   readonly maxGoals?: number;
   /** Disconnects a caller that floods the endpoint. */
@@ -37,8 +37,8 @@ export type ServiceEndpoint = {
 /** Serves with the service's request limits and metrics. The caller registers the instance. */
 export function serveBuiltin(
   scope: SpaceScope,
-  instance: ServiceInstance,
-  options: ServiceEndpoint & Pick<ServeOptions, "registrationRevision">,
+  instance: JoinedDaemon,
+  options: DaemonEndpoint & Pick<ServeOptions, "registrationRevision">,
 ): Promise<ServedEndpoint> {
   const { space, concurrency, perCaller, onServed } = scope;
   const { front, incarnation, me } = instance;
@@ -59,7 +59,7 @@ export function serveBuiltin(
 }
 
 /** Disconnects callers through the delivery service. Only the daemons that write the ledger may request that. */
-function viaDelivery({ daemon, space }: SpaceScope, { front, me }: ServiceInstance): Disconnect | undefined {
+function viaDelivery({ daemon, space }: SpaceScope, { front, me }: JoinedDaemon): Disconnect | undefined {
   if (daemon !== "auth" && daemon !== "provisioner") return undefined;
   let call: Call | undefined;
   return disconnectViaDelivery(() => (call ??= daemonCalls(front, space, me)));
@@ -67,8 +67,8 @@ function viaDelivery({ daemon, space }: SpaceScope, { front, me }: ServiceInstan
 
 export async function serveAndRegister(
   scope: SpaceScope,
-  instance: ServiceInstance,
-  options: ServiceEndpoint,
+  instance: JoinedDaemon,
+  options: DaemonEndpoint,
 ): Promise<ServedEndpoint> {
   const call = daemonCalls(instance.front, scope.space, instance.me);
   const report = async (state: "ready" | "stopped", deadlineMs: number): Promise<number> => {
@@ -99,8 +99,8 @@ export async function serveAndRegister(
 /** Runs the endpoint's journal commands, if it has any, once it is registered. Returns the function that stops it. */
 function serveActions(
   { space, log }: SpaceScope,
-  { front, incarnation }: ServiceInstance,
-  options: ServiceEndpoint,
+  { front, incarnation }: JoinedDaemon,
+  options: DaemonEndpoint,
   call: Call,
   registered: Promise<void>,
 ): () => Promise<void> {

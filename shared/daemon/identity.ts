@@ -19,7 +19,7 @@ import type { SpaceScope } from "./scope.ts";
 import { limitLifetime, CredentialLifetime } from "../core/keys/lifetimes.ts";
 
 /** A NATS user, with the account and signing key that issue its JWTs. */
-export type ServiceUser = {
+export type DaemonUser = {
   readonly account: Account;
   readonly accountKey: string;
   readonly signer: SigningKey;
@@ -42,18 +42,18 @@ export type ProfileArgs<Name extends BuiltProfile> = Omit<ScopeOf<Name>, keyof H
 
 export type Identity = {
   readonly me: Holder;
-  readonly front: ServiceUser;
-  readonly store: ServiceUser;
+  readonly front: DaemonUser;
+  readonly store: DaemonUser;
   /** Mints a credential that is recorded, and renewed for as long as the space is open. */
   readonly credential: <Name extends BuiltProfile>(
     profile: Name,
-    user: ServiceUser,
+    user: DaemonUser,
     args: ProfileArgs<Name>,
   ) => Promise<OwnCredential>;
   /** Mints a credential that is neither recorded nor renewed. */
   readonly mint: <Name extends BuiltProfile>(
     profile: Name,
-    user: ServiceUser,
+    user: DaemonUser,
     args: ProfileArgs<Name>,
     lifeSeconds?: number,
   ) => Promise<OwnCredential>;
@@ -67,7 +67,7 @@ export const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?: Holder): Identity {
   const { space, users, lifeSeconds = limitLifetime(CredentialLifetime.Host) } = scope;
   const me = { principal: daemonPrincipal(keys.ownerSecret, space, scope.daemon), uid: keys.uid };
-  const userIn = (account: "front" | "store", signer: SigningKey, holder: Holder = me): ServiceUser => ({
+  const userIn = (account: "front" | "store", signer: SigningKey, holder: Holder = me): DaemonUser => ({
     account,
     accountKey: keys.file[account],
     signer,
@@ -81,7 +81,7 @@ export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?
   const credentials: OwnCredential[] = [];
   let activeLedger: DaemonLedger | undefined;
 
-  const mintOptions = <Name extends BuiltProfile>(profile: Name, user: ServiceUser, args: ProfileArgs<Name>) => {
+  const mintOptions = <Name extends BuiltProfile>(profile: Name, user: DaemonUser, args: ProfileArgs<Name>) => {
     const profileScope: HolderScope = { ...args, space, holder: user.holder, inboxNonce: generateNonce(randomBytes) };
     return { ...user, profile, scope: profileScope as ScopeOf<Name>, nowSeconds };
   };

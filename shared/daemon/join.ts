@@ -20,7 +20,7 @@ import { remoteLedger } from "./ledger.ts";
 import { createRequester } from "./request-credential.ts";
 import type { SpaceScope } from "./scope.ts";
 
-export type ServiceInstance = {
+export type JoinedDaemon = {
   readonly me: Holder;
   readonly incarnation: Incarnation;
   readonly front: Connection;
@@ -67,7 +67,7 @@ export async function joinWithoutKeys(scope: SpaceScope, profile: InstanceProfil
 }
 
 /** Joins an open space. It has one account and no ledger, so each call creates a new instance. */
-export async function joinOpenSpace(scope: SpaceScope): Promise<ServiceInstance> {
+export async function joinOpenSpace(scope: SpaceScope): Promise<JoinedDaemon> {
   const me = { principal: principal(OPEN_OWNER, scope.daemon), uid: generateLifecycleUid(randomBytes) };
   const front = await scope.connect("front", { inboxPrefix: inboxPrefix(me.uid, generateNonce(randomBytes)) });
   return { me, incarnation: { instanceId: me.uid, epoch: 1 }, front };
@@ -89,7 +89,7 @@ export async function leaseInstance(scope: SpaceScope, store: Connection, me: Ho
 }
 
 /** The log fields that identify an instance. */
-export const summarise = ({ me, incarnation }: ServiceInstance) => ({
+export const summarise = ({ me, incarnation }: JoinedDaemon) => ({
   principal: dotForm(me.principal),
   epoch: incarnation.epoch,
 });

@@ -6,7 +6,7 @@ import type { Fields } from "./process/log.ts";
 import { countServed } from "./process/request-metrics.ts";
 import { spacesWithKeys } from "../identity/keys/daemon-folder.ts";
 import type { DaemonName } from "../identity/keys/daemons.ts";
-import type { ServiceValues } from "./config.ts";
+import type { DaemonValues } from "./config.ts";
 import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
 import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
 import { violationTelemetry } from "./violations.ts";
@@ -19,7 +19,7 @@ export type OpenedSpace = { readonly summary: Fields };
  * Runs the process until it is stopped. `setUp` runs once, to register metrics and validate settings. The function that
  * it returns opens one space, and is called again with backoff whenever that space fails.
  */
-export async function runService<Values extends ServiceValues>(
+export async function runSpaceDaemon<Values extends DaemonValues>(
   name: DaemonName,
   config: Config<Values>,
   setUp: (context: Context<Values>) => (scope: SpaceScope) => Promise<OpenedSpace>,

@@ -1,6 +1,6 @@
 /**
  * Rows for attach sessions (§13.6): two-way message streams between a caller (`holder`) and an endpoint instance
- * (`serving`). They are unrelated to chat or SDK sessions.
+ * (`serving`).
  *
  * The schema is strict: an unknown field means corruption. Only an `active` session grants access.
  */

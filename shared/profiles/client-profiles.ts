@@ -239,7 +239,7 @@ export function operatorRows(scope: HolderScope): Row[] {
   ];
 }
 
-/** The `probe` profile, which only runs the provisioner's space checks. It is unrelated to liveness probes. */
+/** The `probe` profile, which only runs the provisioner's space checks. */
 export function probeRows(scope: HolderScope): Row[] {
   return [...callerRows(scope), ...commandRows(scope, [ProvisionerCommand.Check], "run space checks")];
 }

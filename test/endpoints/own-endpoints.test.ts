@@ -71,7 +71,7 @@ const contextOver = (): SpaceContext => ({
   writer: createWriter({ nc: store }),
   settings: {} as SpaceContext["settings"],
   authority: undefined,
-  serving: undefined,
+  registration: undefined,
   registrations: unlimitedBuckets,
   daemon: (name) => ({ owner: "sys", actor: name }),
   purger: undefined,

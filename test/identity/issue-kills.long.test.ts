@@ -10,8 +10,8 @@ import { createIdentity } from "../../shared/daemon/identity.ts";
 import { oneShotCalls } from "../../shared/daemon/calls.ts";
 import { openScope } from "../../shared/daemon/scope.ts";
 import { readKeys } from "../../services/provisioner/keys.ts";
-import { remoteServingLedger } from "../../services/provisioner/endpoints/remote-ledger.ts";
-import type { ServingLedger } from "../../shared/identity/server/instances/types.ts";
+import { remoteRegistrationLedger } from "../../services/provisioner/endpoints/remote-ledger.ts";
+import type { RegistrationLedger } from "../../shared/identity/server/instances/types.ts";
 import { type Principal, principal } from "../../shared/core/contract/principals.ts";
 import { ActorRow } from "../../shared/identity/rows/actors.ts";
 import { ChatOpenAnswer, ChatSessionPath } from "../../shared/identity/contract/chat-sessions.ts";
@@ -220,10 +220,12 @@ describe("the service is killed after every durable write", () => {
 });
 
 /** Sends the provisioner's instance request to the plane, with its keys. */
-async function registrar({ space }: KilledAuth): Promise<ServingLedger> {
+async function registrar({ space }: KilledAuth): Promise<RegistrationLedger> {
   const keys = readKeys(join(space.state, "spaces", "{space}", "provisioner"), "main");
   const { ledger } = await openScope(scopeOptions("provisioner", space), (scope) =>
-    Promise.resolve({ ledger: remoteServingLedger(oneShotCalls(scope, createIdentity(scope, keys), "registrar")) }),
+    Promise.resolve({
+      ledger: remoteRegistrationLedger(oneShotCalls(scope, createIdentity(scope, keys), "registrar")),
+    }),
   );
   return ledger;
 }

@@ -306,7 +306,7 @@ async function withContext<T>(death: WriteCrashPoint, run: (context: SpaceContex
     settings,
     purger: undefined,
     daemon: (name) => ({ owner: "sys", actor: name }),
-    serving: undefined,
+    registration: undefined,
     registrations: unlimitedBuckets,
     authority: {
       keys,

@@ -30,7 +30,7 @@ async function counted<T>(
     writer: createWriter({ nc: store }),
     settings: ((await space.call("space", {})) as { settings: SpaceContext["settings"] }).settings,
     authority: undefined,
-    serving: undefined,
+    registration: undefined,
     registrations: unlimitedBuckets,
     purger: undefined,
     daemon: (name) => ({ owner: "sys", actor: name }),

@@ -14,7 +14,7 @@ import { changeJson } from "../../shared/core/broker/storage/json-rows.ts";
 import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
 import { bindAuthority } from "../../shared/identity/server/authorities.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
-import { servingLedger } from "../../shared/identity/server/instances/serving.ts";
+import { registrationLedger } from "../../shared/identity/server/instances/registration.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm, generateLifecycleUid, type Caller } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
@@ -65,11 +65,11 @@ function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext 
     settings,
     subjects: spaceSubjects("main"),
     state: { ...base, waiting: createWaitingList(base) },
-    serving: {
+    registration: {
       accountKey,
       signer,
       lifeSeconds: 600,
-      ledger: servingLedger(auth),
+      ledger: registrationLedger(auth),
       ownerOf: String,
       recordLogin: () => expect.unreachable(),
       serviceStep: (args) => runServiceStep(auth, args),

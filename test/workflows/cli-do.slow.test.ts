@@ -103,12 +103,12 @@ permissionRules: [{ decision: allow, tool: edit }]
   });
   const terminal = inTerminal("run", "start", join(home, "twice.js"));
   await terminal.answer("a");
-  expect(await terminal.next("[l] later: ")).toMatch(
-    /log +.*That was approved[^]*log +.*That was approved[^]*Finish\?/,
-  );
+  expect(await terminal.next("[l] later: ")).toContain("Finish?");
   await cotal("run", "answer", runIdOf(terminal));
   expect(await terminal.exitCode()).toBe(0);
   expect(terminal.screen()).toContain("answered elsewhere");
+  // Log lines are stored a moment after their steps, so the second one may follow the question.
+  expect(terminal.screen()).toMatch(/log +.*That was approved[^]*log +.*That was approved/);
 });
 
 test("run show takes the answer after Ctrl-C, and a dirty checkout is asked about", async () => {

@@ -5,7 +5,7 @@
 import { activateInstance, renewInstance, revokeAuthority, stageInstance } from "../managers/operations.ts";
 import { bindAuthority, readAuthority } from "../../../shared/identity/server/authorities.ts";
 import { requireName } from "../../../shared/identity/server/instances/gate.ts";
-import type { ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import type { RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
 import { SERVICE_AUTHORITY_CLUSTER, type StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
@@ -15,16 +15,16 @@ import { nowSeconds } from "../../../shared/daemon/identity.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import type { AuthKeys } from "../keys.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
-import { servingDeps } from "../plane/instances.ts";
+import { registrationDeps } from "../plane/instances.ts";
 import { restrictTo } from "./commands.ts";
 import { denied } from "./delegator.ts";
 
-export type StepDeps = ServingLedgerDeps & { readonly sentinel: (login: InstanceLogin) => string };
+export type StepDeps = RegistrationLedgerDeps & { readonly sentinel: (login: InstanceLogin) => string };
 
 export function serviceAuthorityHandlers(plane: PlaneDeps, { file, authSigner: signer }: AuthKeys): HandlerTable {
   const forProvisioner = restrictTo(plane, EndpointName.Provisioner);
   const deps: StepDeps = {
-    ...servingDeps(plane),
+    ...registrationDeps(plane),
     sentinel: (login) => instanceSentinel(plane.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }),
   };
   return handlersOf(SERVICE_AUTHORITY_CLUSTER, {

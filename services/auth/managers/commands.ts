@@ -22,7 +22,7 @@ import { restrictTo } from "../managed/commands.ts";
 import { denied } from "../managed/delegator.ts";
 import type { Authority } from "../plane/authority-type.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
-import { servingDeps } from "../plane/instances.ts";
+import { registrationDeps } from "../plane/instances.ts";
 import type { AuthoritySample } from "../telemetry/authorities.ts";
 import { admitEnvironment, bindAgent } from "./environments.ts";
 import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";
@@ -74,7 +74,7 @@ export function startAuthorities(
 }
 
 export const revokeInstanceAuthority = (deps: PlaneDeps, instanceId: string): Promise<void> =>
-  deps.lifecycleQueue(instanceId, () => revokeAuthority(servingDeps(deps), instanceId));
+  deps.lifecycleQueue(instanceId, () => revokeAuthority(registrationDeps(deps), instanceId));
 
 /**
  * Throws unless the remote manager with this instance id and epoch could log in now and, if `enrols` is given, may

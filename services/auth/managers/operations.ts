@@ -17,8 +17,8 @@ import { AUTHORITIES, type AuthorityRow, authorityKey } from "../../../shared/id
 import { stepEndpointGate } from "../../../shared/identity/rows/endpoint-gate-machine.ts";
 import {
   EndpointGateRow,
-  ServiceStatus,
-  ServingStage,
+  InstanceState,
+  RegistrationStage,
   endpointKey,
   instancePrincipal,
 } from "../../../shared/identity/rows/endpoints.ts";
@@ -32,11 +32,11 @@ import {
   instanceTakeoverId,
 } from "../../../shared/identity/server/instances/keys.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
-import type { PendingRegistration, ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import type { PendingRegistration, RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import { type Row, createOrRead, readRow } from "../../../shared/identity/server/store.ts";
 import { type AuthorityRef, readAuthority, requireAuthority } from "../../../shared/identity/server/authorities.ts";
 
-type Deps = ServingLedgerDeps;
+type Deps = RegistrationLedgerDeps;
 /** `userKey` is the public NATS user key of the process that runs the instance. */
 type Process = { readonly userKey: string };
 
@@ -75,7 +75,7 @@ async function recordStage(
   { endpoint, owner, instanceId }: AuthorityRow,
   opId: string,
 ): Promise<void> {
-  const { value } = await createOrRead(ledger, "auth", endpointKey.stage(opId), ServingStage, {
+  const { value } = await createOrRead(ledger, "auth", endpointKey.stage(opId), RegistrationStage, {
     v: 1,
     opId,
     endpoint,
@@ -106,7 +106,7 @@ export async function activateInstance(
     deps.ledger,
     "auth",
     endpointKey.stage(epoch === 1 ? opId : `${opId}-${epoch}`),
-    ServingStage,
+    RegistrationStage,
   );
   if (staged?.value.instanceId !== instanceId) {
     throw notExecuted(ErrorCode.FailedPrecondition, "this registration has not been prepared", "prepare it first");
@@ -207,7 +207,7 @@ function createGate({ ledger }: Deps, authority: AuthorityRow, opId: string): Pr
 async function assertPredecessorStopped(deps: Deps, { endpoint, predecessor }: AuthorityRow): Promise<void> {
   if (predecessor === undefined) return;
   const gate = await readGate(deps, endpoint, predecessor);
-  const status = await readRow(deps.ledger, "records", endpointKey.status(endpoint, predecessor), ServiceStatus);
+  const status = await readRow(deps.ledger, "records", endpointKey.status(endpoint, predecessor), InstanceState);
   if ((gate?.value.state ?? "retired") === "retired" && (status?.value.state ?? "stopped") === "stopped") return;
   throw notExecuted(
     ErrorCode.FailedPrecondition,

@@ -27,7 +27,7 @@ import type {
 } from "../../../shared/identity/contract/authorities.ts";
 import { denied, requireDelegator } from "../managed/delegator.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
-import { servingDeps } from "../plane/instances.ts";
+import { registrationDeps } from "../plane/instances.ts";
 import { authenticateEnvironment } from "./environments.ts";
 
 export type RegistrationDeps = PlaneDeps & {
@@ -84,7 +84,7 @@ function runStep(
   host?: InstanceLogin["host"],
 ): Promise<Registration> {
   const { instanceId, owner } = ref;
-  const ledger = servingDeps(deps);
+  const ledger = registrationDeps(deps);
   return deps.lifecycleQueue(instanceId, async () => {
     if (!("userKey" in step)) {
       throw notExecuted(ErrorCode.Unimplemented, `${step.kind} is not implemented`, "see docs/reference/protocol.md");

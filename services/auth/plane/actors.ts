@@ -29,7 +29,7 @@ import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
 import type { ActorAdministration, Grant, ListedActors } from "./authority-type.ts";
 import { recordDaemonCredentials } from "./daemons.ts";
-import { createServing } from "./instances.ts";
+import { createRegistrationStep } from "./instances.ts";
 import { assertNotReservedName } from "./enrol.ts";
 import { type ActorPermissions, excessPermission, normalisePermissions } from "./envelope.ts";
 import { type NarrowedAcl, enforceNarrowing, awaitCopyRemoval } from "./narrowing.ts";
@@ -85,7 +85,7 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
     operations: (cursor) => listFrozenGates(deps, cursor),
     list: (page) => list(deps, page),
     recordDaemonCredentials: (caller, args) => recordDaemonCredentials(deps, caller, args),
-    serving: createServing(deps),
+    registrationStep: createRegistrationStep(deps),
   };
 }
 

@@ -13,8 +13,8 @@ import type {
   CopyCleanupState,
   DaemonEnterArgs,
   NarrowingProgress,
-  ServingAnswer,
-  ServingArgs,
+  RegistrationStepAnswer,
+  RegistrationStepArgs,
 } from "../../../shared/identity/contract/shapes.ts";
 import type { PLAIN_VIEWS, View, ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { PresentedGrant } from "../../../shared/delegation/rows.ts";
@@ -166,6 +166,6 @@ export type ActorAdministration = {
   /** Records the calling daemon's credentials in the ledger. */
   readonly recordDaemonCredentials: (caller: Caller, args: DaemonEnterArgs) => Promise<{ readonly epoch?: number }>;
   /** Runs one ledger step of an endpoint registration for the provisioner. */
-  readonly serving: (caller: Caller, args: ServingArgs) => Promise<ServingAnswer>;
+  readonly registrationStep: (caller: Caller, args: RegistrationStepArgs) => Promise<RegistrationStepAnswer>;
   readonly list: (page: { owner?: string | undefined; cursor?: number | undefined }) => Promise<ListedActors>;
 };

@@ -9,19 +9,19 @@
  * 3. An instance's credential is recorded (step `enter`) only if it expires within the `service` profile's lifetime.
  */
 import { PROFILES } from "../../../shared/profiles/matrix.ts";
-import type { ServingLedger, ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
-import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
+import type { RegistrationLedger, RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import { registrationLedger } from "../../../shared/identity/server/instances/registration.ts";
 import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, principal, type Caller } from "../../../shared/core/contract/principals.ts";
-import type { ServingAnswer, ServingArgs } from "../../../shared/identity/contract/shapes.ts";
+import type { RegistrationStepAnswer, RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 
 const CLOCK_SKEW_SECONDS = 60;
 
-export function servingDeps(deps: PlaneDeps): ServingLedgerDeps {
+export function registrationDeps(deps: PlaneDeps): RegistrationLedgerDeps {
   return {
     ledger: deps.ledger,
     space: deps.space,
@@ -33,8 +33,10 @@ export function servingDeps(deps: PlaneDeps): ServingLedgerDeps {
   };
 }
 
-export function createServing(deps: PlaneDeps): (caller: Caller, args: ServingArgs) => Promise<ServingAnswer> {
-  const ledger = servingLedger(servingDeps(deps));
+export function createRegistrationStep(
+  deps: PlaneDeps,
+): (caller: Caller, args: RegistrationStepArgs) => Promise<RegistrationStepAnswer> {
+  const ledger = registrationLedger(registrationDeps(deps));
   return async ({ principal: who }, args) => {
     await assertHoldsPlane(deps);
     if (!deps.isReservedOwner(who.owner) || who.actor !== EndpointName.Provisioner) {
@@ -48,7 +50,11 @@ export function createServing(deps: PlaneDeps): (caller: Caller, args: ServingAr
   };
 }
 
-async function runStep(ledger: ServingLedger, args: ServingArgs, nowSeconds: number): Promise<ServingAnswer> {
+async function runStep(
+  ledger: RegistrationLedger,
+  args: RegistrationStepArgs,
+  nowSeconds: number,
+): Promise<RegistrationStepAnswer> {
   switch (args.step) {
     case "assign":
       await ledger.assign({ ...args, by: principal(args.by.owner, args.by.actor) });

@@ -18,8 +18,8 @@ import { type Principal, parseDotForm } from "../../../shared/core/contract/prin
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import {
   EndpointGateRow,
-  ServiceSpec,
-  ServiceStatus,
+  InstanceSpec,
+  InstanceState,
   endpointKey,
   instanceOfGate,
 } from "../../../shared/identity/rows/endpoints.ts";
@@ -59,8 +59,8 @@ const endpoint = EndpointName.Manager;
 async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId: string): Promise<Manager | undefined> {
   const [gate, spec, status] = await Promise.all([
     readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow),
-    readRow(ledger, "records", endpointKey.spec(endpoint, instanceId), ServiceSpec),
-    readRow(ledger, "records", endpointKey.status(endpoint, instanceId), ServiceStatus),
+    readRow(ledger, "records", endpointKey.spec(endpoint, instanceId), InstanceSpec),
+    readRow(ledger, "records", endpointKey.status(endpoint, instanceId), InstanceState),
   ]);
   if (gate === undefined && spec !== undefined && isReservedOwner(spec.value.owner)) {
     const daemon = { owner: spec.value.owner, actor: endpoint };

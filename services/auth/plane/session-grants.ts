@@ -1,6 +1,6 @@
 /**
  * Checks that an actor may connect to an attach session that a manager opened for it (the `session-caller` view; §10,
- * §13.6). This is unrelated to chat sessions. The session has a row in the `sessions` bucket. The manager gives the
+ * §13.6). The session has a row in the `sessions` bucket. The manager gives the
  * actor (the holder) a signed "session grant". What the actor presents must match the stored row.
  */
 import { readRow } from "../../../shared/identity/server/store.ts";

@@ -13,14 +13,14 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { CopyBatcher } from "./batching.ts";
 import { copyHeaders, readPost, targetOf } from "./copies.ts";
 import { type Member, wasMemberAt } from "./membership-index.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 const PAGE = 500;
 
 export type BackfillDeps = {
   readonly nc: NatsConnection;
   readonly space: string;
-  readonly view: View;
+  readonly memberCache: MemberCache;
   readonly batching: CopyBatcher;
   /** Reads the per-member copy limit, for each copy's header. */
   readonly stamp: () => Promise<string>;
@@ -35,19 +35,19 @@ export type BackfillDeps = {
  * progress of every join, which the caller must pass to `commit` to store the last batch.
  */
 export async function backfillJoins(deps: BackfillDeps, unfinished: readonly Member[]): Promise<[number, number][]> {
-  const { view, batching } = deps;
+  const { memberCache, batching } = deps;
   // `batching.row()` is the group's marker.
   const copiedUpTo = new Map(batching.row().joins ?? []);
   const joining = unfinished.filter(({ row }) => row.state === "joining");
   // Resume started joins first, so that later joins skip the posts that those have copied.
   joining.sort((a, b) => Number(copiedUpTo.has(b.revision)) - Number(copiedUpTo.has(a.revision)));
   const joins: [number, number][] = [];
-  // This call's finished joins, by lifecycle. `view` still has them as `joining`, which `wasMemberAt` does not count.
+  // This call's finished joins, by lifecycle. `memberCache` still has them as `joining`, which `wasMemberAt` does not count.
   const backfilled = new Map<string, Member[]>();
   for (const member of joining) {
     const { lifecycle, row, revision } = member;
-    const otherMemberships = [...view.memberships.of(lifecycle.key), ...(backfilled.get(lifecycle.key) ?? [])];
-    if (view.mayJoin(lifecycle.key, row.pattern)) {
+    const otherMemberships = [...memberCache.memberships.of(lifecycle.key), ...(backfilled.get(lifecycle.key) ?? [])];
+    if (memberCache.mayJoin(lifecycle.key, row.pattern)) {
       await backfillMember(deps, member, copiedUpTo.get(revision) ?? row.join, otherMemberships, joins);
     }
     joins.push([revision, deps.position()]);
@@ -64,12 +64,12 @@ async function backfillMember(
   otherMemberships: readonly Member[],
   joins: readonly [number, number][],
 ): Promise<void> {
-  const { space, view, batching, position, stamp: readCopyLimit, commit } = deps;
+  const { space, memberCache, batching, position, stamp: readCopyLimit, commit } = deps;
   const { subject } = targetOf(space, member.lifecycle.key);
   for await (const entry of postsBetween(deps, member.row.pattern, from, position())) {
     const post = readPost(deps.nc, entry);
-    if (post === undefined || view.classOf(post.channel) !== "durable") continue;
-    if (!view.reads(member.lifecycle.key, post.channel)) continue;
+    if (post === undefined || memberCache.classOf(post.channel) !== "durable") continue;
+    if (!memberCache.reads(member.lifecycle.key, post.channel)) continue;
     if (otherMemberships.some((other) => coversChannel(other, post.channel) && wasMemberAt(other, entry.seq))) continue;
     batching.add({ subject, data: entry.data, headers: copyHeaders(post, CopyKind.Durable, await readCopyLimit()) });
     if (batching.isFull()) await commit([...joins, [member.revision, entry.seq]]);

@@ -2,7 +2,7 @@
  * Starts a fan-out writer by rewriting its group's marker, so that the previous writer's next compare-and-set fails.
  *
  * Invariants
- * 1. The writer's cache (`view.ts`) is refreshed after the claim, so it includes the previous writer's changes.
+ * 1. The writer's cache (`member-cache.ts`) is refreshed after the claim, so it includes the previous writer's changes.
  * 2. A marker with another group count or an unexpected state cannot be claimed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,7 +12,7 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/co
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import { writeMarker } from "./marker.ts";
-import { type View, createView } from "./view.ts";
+import { type MemberCache, createMemberCache } from "./member-cache.ts";
 import type { GroupWriterOptions } from "./types.ts";
 import { rewindMarker, rewindMemberships } from "./rewind.ts";
 import { readExpiredMarker } from "./saved-marker.ts";
@@ -22,7 +22,10 @@ export type WriterMode = { readonly state: "open" | "sealed"; readonly upTo: num
 
 const POLL_MS = 50;
 
-export type ClaimedGroup = { readonly view: View; readonly marker: Awaited<ReturnType<typeof writeMarker>> };
+export type ClaimedGroup = {
+  readonly memberCache: MemberCache;
+  readonly marker: Awaited<ReturnType<typeof writeMarker>>;
+};
 
 /** The marker fields that are constant for one writer: the group count, its instance ID and its mode. */
 export function markerIdentity(
@@ -43,14 +46,14 @@ export async function claim(
   const found = current.row === undefined ? ((await readExpiredMarker(options)) ?? current) : current;
   // The rewind calls move saved sequences back if a stream has lost its newest messages, as after a power cut.
   const stored = found.row && (await rewindMarker(options, found.row, found.timeMs));
-  const view = createView({ nc, space, group, groups, sweptAcl: stored?.acl ?? 0 });
-  const row = stored ?? (await initialRow(options, view));
+  const memberCache = createMemberCache({ nc, space, group, groups, sweptAcl: stored?.acl ?? 0 });
+  const row = stored ?? (await initialRow(options, memberCache));
   if (!matchesGroupCount(row, groups) || (row.state ?? "open") !== mode.state) throw groupCountChanged(options);
   const marker = await writeMarker(writer, options, { ...row, ...markerIdentity(options, mode) }, found.seq);
-  await view.refresh();
-  await rewindMemberships(options, view, row.sequence);
-  onEvent({ type: "claimed", position: row.sequence, members: view.memberships.size() });
-  return { view, marker };
+  await memberCache.refresh();
+  await rewindMemberships(options, memberCache, row.sequence);
+  onEvent({ type: "claimed", position: row.sequence, members: memberCache.memberships.size() });
+  return { memberCache, marker };
 }
 
 /**
@@ -80,14 +83,14 @@ function groupCountChanged({ group, groups }: GroupWriterOptions): CotalError {
 }
 
 /** A new group starts at the end of CHAT. One that lost its marker starts where its earliest member joined. */
-async function initialRow(options: GroupWriterOptions, view: View): Promise<MarkerRow> {
+async function initialRow(options: GroupWriterOptions, memberCache: MemberCache): Promise<MarkerRow> {
   const { nc, space, instanceId } = options;
   const { lastSeq } = await streamState(nc, spaceNames(space).chat);
-  await view.refresh();
-  await rewindMemberships(options, view, 0);
-  const cursors = [...view.memberships.all()].map(({ row }) => row.join);
+  await memberCache.refresh();
+  await rewindMemberships(options, memberCache, 0);
+  const cursors = [...memberCache.memberships.all()].map(({ row }) => row.join);
   // There are no copies to sweep yet.
-  for (const lifecycle of view.toSweep) view.swept(lifecycle);
+  for (const lifecycle of memberCache.toSweep) memberCache.swept(lifecycle);
   const sequence = cursors.reduce((least, join) => Math.min(least, join), lastSeq);
-  return { v: 1, sequence, acl: view.aclSeq(), by: instanceId };
+  return { v: 1, sequence, acl: memberCache.aclSeq(), by: instanceId };
 }

@@ -15,7 +15,7 @@ import { messageKey } from "../../../shared/messaging/contract/handled.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { type Member, wasMemberAt } from "./membership-index.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 export type Post = {
   readonly entry: StoredEntry;
@@ -49,12 +49,12 @@ export function readPost({ info }: NatsConnection, entry: StoredEntry): Post | u
 }
 
 /** Returns past and present members who may read the channel, sorted. `shouldReceive` filters them for one post. */
-export function targetsOf(view: View, space: string, channel: string): Target[] {
+export function targetsOf(memberCache: MemberCache, space: string, channel: string): Target[] {
   const found: Target[] = [];
   const { dlv: copySubject } = spaceSubjects(space);
-  for (const [lifecycle, rows] of view.memberships.covering(channel)) {
+  for (const [lifecycle, rows] of memberCache.memberships.covering(channel)) {
     const member = rows[0]?.lifecycle;
-    if (member === undefined || !view.reads(lifecycle, channel)) continue;
+    if (member === undefined || !memberCache.reads(lifecycle, channel)) continue;
     found.push({ lifecycle, uid: member.uid, subject: copySubject(member.principal, member.uid), rows });
   }
   return sortTargets(found);

@@ -6,7 +6,7 @@ import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts
 import type { Lifecycle, MemberRow } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { Member } from "./membership-index.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 export type RowWriter = {
   readonly create: (lifecycle: Lifecycle, row: MemberRow) => Promise<Member>;
@@ -14,12 +14,12 @@ export type RowWriter = {
   readonly put: (member: Member, row: MemberRow) => Promise<Member>;
 };
 
-export function createRowWriter(space: string, writer: Writer, view: View): RowWriter {
+export function createRowWriter(space: string, writer: Writer, memberCache: MemberCache): RowWriter {
   const { members } = spaceNames(space).bucket;
   const stream = bucketStream(members);
   const updateView = (member: Member): Member => {
-    view.memberships.set(member);
-    view.changed();
+    memberCache.memberships.set(member);
+    memberCache.changed();
     return member;
   };
   return {

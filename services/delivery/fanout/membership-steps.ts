@@ -1,7 +1,7 @@
 /**
  * Decides whether a join or leave starts now, is already done, is rejected or must wait (§7).
  *
- * Decisions use the fan-out writer's in-memory view. If its membership row is stale, the compare-and-set fails.
+ * Decisions use the fan-out writer's in-memory cache. If its membership row is stale, the compare-and-set fails.
  */
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { isConcrete } from "../../../shared/core/contract/channels.ts";
@@ -11,10 +11,10 @@ import type { RowWriter } from "./member-store.ts";
 import { MAX_BEHIND } from "./backfill-budget.ts";
 import { checkMembershipLimits } from "./membership-limits.ts";
 import type { Change, Requests } from "./requests.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 export type MembershipStepDeps = {
-  readonly view: View;
+  readonly memberCache: MemberCache;
   readonly rows: RowWriter;
   readonly requests: Requests;
   /** The last CHAT sequence that has been copied. */
@@ -32,16 +32,17 @@ export type Step =
  * `key` is the key of the membership row.
  */
 export function joinStep(
-  { view, rows, position, requests }: MembershipStepDeps,
+  { memberCache, rows, position, requests }: MembershipStepDeps,
   change: Change & { readonly kind: "join" },
   lastSeq: number,
   key: string,
 ): Step {
   const { lifecycle, pattern, cursor } = change;
-  if (!view.mayJoin(lifecycle.key, pattern)) return { kind: "refuse", error: joinDeniedError(view, change) };
-  if (isConcrete(pattern) && view.classOf(pattern) !== "durable")
+  if (!memberCache.mayJoin(lifecycle.key, pattern))
+    return { kind: "refuse", error: joinDeniedError(memberCache, change) };
+  if (isConcrete(pattern) && memberCache.classOf(pattern) !== "durable")
     return { kind: "refuse", error: liveChannelError(pattern) };
-  const member = view.memberships.get(key);
+  const member = memberCache.memberships.get(key);
   const state = member?.row.state;
   if (member !== undefined && state === "joined") return { kind: "done", membership: membershipOf(member) };
   if (state === "joining" || state === "leaving") return { kind: "later" };
@@ -54,7 +55,7 @@ export function joinStep(
   const join = Math.max(cursor, previousLeaveSeq);
   if (join < position() - MAX_BEHIND) return { kind: "refuse", error: cursorTooOldError() };
   const limitError =
-    member === undefined ? checkMembershipLimits(view.memberships.usage(lifecycle), pattern) : undefined;
+    member === undefined ? checkMembershipLimits(memberCache.memberships.usage(lifecycle), pattern) : undefined;
   if (limitError !== undefined) return { kind: "refuse", error: limitError };
   if (!requests.backfillBudget.take(lifecycle, position() - join))
     return { kind: "refuse", error: backfillLimitError() };
@@ -62,8 +63,8 @@ export function joinStep(
   return { kind: "begin", run: () => (member === undefined ? rows.create(lifecycle, row) : rows.put(member, row)) };
 }
 
-export function leaveStep({ view, rows }: MembershipStepDeps, { pattern }: Change, key: string): Step {
-  const member = view.memberships.get(key);
+export function leaveStep({ memberCache, rows }: MembershipStepDeps, { pattern }: Change, key: string): Step {
+  const member = memberCache.memberships.get(key);
   if (member === undefined) return { kind: "done", membership: undefined };
   const { state, join } = member.row;
   if (state === "left") return { kind: "done", membership: membershipOf(member) };
@@ -76,8 +77,8 @@ export function membershipOf({ row }: Pick<Member, "row">): Membership {
   return row.state === "left" ? { channel, state, join, leave: row.leave } : { channel, state, join };
 }
 
-export function joinDeniedError(view: View, { lifecycle, pattern }: Change): CotalError {
-  const list = view.list(lifecycle.key);
+export function joinDeniedError(memberCache: MemberCache, { lifecycle, pattern }: Change): CotalError {
+  const list = memberCache.list(lifecycle.key);
   if (list !== undefined && !list.durables) {
     return new CotalError(ErrorCode.FailedPrecondition, "this credential has no inbox for durable copies", {
       outcome: Outcome.NotExecuted,

@@ -18,24 +18,24 @@ import type { Member } from "./membership-index.ts";
 import { type BackfillDeps, backfillJoins } from "./backfill.ts";
 import { type MembershipStepDeps, joinStep, leaveStep, joinDeniedError, membershipOf } from "./membership-steps.ts";
 import type { Request } from "./requests.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 /** Maximum changes started per round (one call of `changeMemberships`), which bounds the marker's size. */
 const MAX_ROUND = 256;
 
 export type MembershipDeps = MembershipStepDeps & BackfillDeps;
 
-export function hasChanges({ view, requests }: Pick<MembershipDeps, "view" | "requests">): boolean {
-  return requests.waiting().length > 0 || view.memberships.unfinished().length > 0;
+export function hasChanges({ memberCache, requests }: Pick<MembershipDeps, "memberCache" | "requests">): boolean {
+  return requests.waiting().length > 0 || memberCache.memberships.unfinished().length > 0;
 }
 
 /** Starts requested changes and completes all unfinished ones. Returns false if there were none. */
 export async function changeMemberships(deps: MembershipDeps): Promise<boolean> {
-  const { nc, space, view, batching, position, requests } = deps;
+  const { nc, space, memberCache, batching, position, requests } = deps;
   const pending = requests.waiting();
   const { lastSeq } = await streamState(nc, spaceNames(space).chat);
   const started = await begin(deps, lastSeq, pending);
-  const unfinished = view.memberships.unfinished();
+  const unfinished = memberCache.memberships.unfinished();
   if (unfinished.length === 0) return false;
   const joins = await backfillJoins(deps, unfinished);
   await deps.commit(joins);
@@ -46,23 +46,24 @@ export async function changeMemberships(deps: MembershipDeps): Promise<boolean> 
   await Promise.all(
     unfinished.map(async (member) => {
       const done = await finish(deps, member, leaveSeq);
-      for (const request of started.get(member.key) ?? []) respond(request, view, done);
+      for (const request of started.get(member.key) ?? []) respond(request, memberCache, done);
     }),
   );
   if (batching.size() > 0) throw new TypeError("backfill copies were not committed");
   return true;
 }
 
-function respond(request: Request, view: View, member: Member): void {
+function respond(request: Request, memberCache: MemberCache, member: Member): void {
   const { change } = request;
-  if (change.kind === "join" && member.row.state === "left") return request.refuse(joinDeniedError(view, change));
+  if (change.kind === "join" && member.row.state === "left")
+    return request.refuse(joinDeniedError(memberCache, change));
   request.done(membershipOf(member));
 }
 
 /** The third write. If the member lost read access while joining, it leaves at its join sequence and gets no posts. */
-function finish({ rows, view }: MembershipDeps, member: Member, leaveSeq: number): Promise<Member> {
+function finish({ rows, memberCache }: MembershipDeps, member: Member, leaveSeq: number): Promise<Member> {
   const { pattern, join, state } = member.row;
-  if (state === "joining" && view.mayJoin(member.lifecycle.key, pattern)) {
+  if (state === "joining" && memberCache.mayJoin(member.lifecycle.key, pattern)) {
     return rows.put(member, { v: 1, pattern, state: "joined", join });
   }
   const leave = state === "joining" ? join : Math.max(join, leaveSeq);

@@ -17,7 +17,7 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { readPresence } from "../../../shared/messaging/contract/presence.ts";
 import { groupOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { type Post, type Target, sortTargets, targetOf } from "./copies.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 export const MAX_MENTIONS = 16;
 /** Passed as the current time, so that no record counts as stale. */
@@ -49,7 +49,7 @@ export type MentionDeps = {
   readonly group: number;
   readonly groups: number;
   /** The fan-out writer's in-memory copy of memberships, read lists and names. */
-  readonly view: View;
+  readonly memberCache: MemberCache;
   readonly presence: PresenceCache;
   /** Called for each unknown or ambiguous name. */
   readonly onUnresolved: () => void;
@@ -57,20 +57,20 @@ export type MentionDeps = {
 
 /** Returns the mentioned lifecycles in this member group that should get a copy, sorted. */
 export async function mentionTargets(deps: MentionDeps, { message, channel }: Post): Promise<Target[]> {
-  const { space, group, groups, view, onUnresolved } = deps;
+  const { space, group, groups, memberCache, onUnresolved } = deps;
   const names = [...new Set((message.mentions ?? []).map((name) => name.toLowerCase()))].slice(0, MAX_MENTIONS);
   const resolved = await Promise.all(names.map((name) => resolveName(deps, name)));
   const found = new Set<string>();
   for (const lifecycle of resolved) {
     if (lifecycle === undefined) onUnresolved();
-    else if (groupOf(lifecycle, groups) === group && view.mayJoin(lifecycle, channel)) found.add(lifecycle);
+    else if (groupOf(lifecycle, groups) === group && memberCache.mayJoin(lifecycle, channel)) found.add(lifecycle);
   }
   return sortTargets([...found].map((lifecycle) => targetOf(space, lifecycle)));
 }
 
-async function resolveName({ presence, view }: MentionDeps, name: string): Promise<string | undefined> {
-  const exact = [...view.named(name)];
-  const candidates = exact.length > 0 ? exact : [...view.named(defaultAgentName(name))];
+async function resolveName({ presence, memberCache }: MentionDeps, name: string): Promise<string | undefined> {
+  const exact = [...memberCache.named(name)];
+  const candidates = exact.length > 0 ? exact : [...memberCache.named(defaultAgentName(name))];
   if (candidates.length <= 1) return candidates[0];
   if (candidates.length > MAX_CANDIDATES) return undefined;
   const live = await Promise.all(candidates.map(presence.isLive));

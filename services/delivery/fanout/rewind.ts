@@ -19,7 +19,7 @@ import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts
 import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import { createRowWriter } from "./member-store.ts";
 import type { FanoutEvent } from "./types.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 type RewindDeps = {
   readonly nc: NatsConnection;
@@ -55,10 +55,10 @@ export async function rewindMarker(deps: RewindDeps, row: MarkerRow, storedAtMs:
 }
 
 /** Rewinds the CHAT sequences at which members joined and left. Those up to `position` are known to be valid. */
-export async function rewindMemberships(deps: RewindDeps, view: View, position: number): Promise<void> {
+export async function rewindMemberships(deps: RewindDeps, memberCache: MemberCache, position: number): Promise<void> {
   const { nc, space, writer } = deps;
-  const rows = createRowWriter(space, writer, view);
-  for (const member of Array.from(view.memberships.all())) {
+  const rows = createRowWriter(space, writer, memberCache);
+  for (const member of Array.from(memberCache.memberships.all())) {
     const { row, revision } = member;
     const cursor = row.state === "left" ? row.leave : row.join;
     if (cursor <= position) continue;

@@ -14,36 +14,38 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { targetOf } from "./copies.ts";
 import type { RowWriter } from "./member-store.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 
 export type CopySweepDeps = {
   readonly nc: NatsConnection;
   readonly space: string;
   readonly writer: Writer;
-  /** Fan-out's in-memory copy of the read lists and memberships. Unrelated to a signed-in user's view. */
-  readonly view: View;
+  readonly memberCache: MemberCache;
   readonly rows: RowWriter;
   readonly onSwept: (copies: number) => void;
 };
 
 /**
- * Sweeps each lifecycle in `view.toSweep`. A membership that is no longer allowed ends at `position`, the sequence of
+ * Sweeps each lifecycle in `memberCache.toSweep`. A membership that is no longer allowed ends at `position`, the sequence of
  * the last post that has been copied, but never before its join.
  */
 export async function sweep(deps: CopySweepDeps, position: number): Promise<void> {
-  const { view, rows } = deps;
-  for (const lifecycle of view.toSweep) {
+  const { memberCache, rows } = deps;
+  for (const lifecycle of memberCache.toSweep) {
     await sweepCopies(deps, lifecycle);
-    for (const member of view.memberships.of(lifecycle)) {
-      if (member.row.state === "left" || view.mayJoin(lifecycle, member.row.pattern)) continue;
+    for (const member of memberCache.memberships.of(lifecycle)) {
+      if (member.row.state === "left" || memberCache.mayJoin(lifecycle, member.row.pattern)) continue;
       const { pattern, join } = member.row;
       await rows.put(member, { v: 1, pattern, state: "left", join, leave: Math.max(join, position) });
     }
-    view.swept(lifecycle);
+    memberCache.swept(lifecycle);
   }
 }
 
-async function sweepCopies({ nc, space, writer, view, onSwept }: CopySweepDeps, lifecycle: string): Promise<void> {
+async function sweepCopies(
+  { nc, space, writer, memberCache, onSwept }: CopySweepDeps,
+  lifecycle: string,
+): Promise<void> {
   const { dlv: copyStream } = spaceNames(space);
   const { subject } = targetOf(space, lifecycle);
   let removed = 0;
@@ -52,7 +54,7 @@ async function sweepCopies({ nc, space, writer, view, onSwept }: CopySweepDeps, 
     if (entry === undefined) break;
     seq = entry.seq + 1;
     const source = parseSubject(entry.headers?.get(Header.SourceSubject) ?? "");
-    if (source !== undefined && view.reads(lifecycle, source.rest)) continue;
+    if (source !== undefined && memberCache.reads(lifecycle, source.rest)) continue;
     await writer.effect(() => remove(nc, copyStream, entry.seq));
     removed += 1;
   }

@@ -1,10 +1,10 @@
 /**
  * The fan-out writer of one member group: reads the CHAT stream in order and stores a copy of each post for each member
  * (§4, §8). Copies are stored in atomic batches, each ending with the group's marker. If a batch fills up in the middle
- * of a post, the marker's `part` names the last member served. `view` caches read lists and memberships.
+ * of a post, the marker's `part` names the last member served. `memberCache` caches read lists and memberships.
  *
  * Invariants
- * 1. Sweeps, joins and leaves run between batches, and wait until the earlier batches are stored. `view` is refreshed
+ * 1. Sweeps, joins and leaves run between batches, and wait until the earlier batches are stored. `memberCache` is refreshed
  *    whenever a batch is sent, so the next batch uses current permissions.
  * 2. `position` is the last post handled. The stored marker is behind only by unstored batches and by posts that
  *    needed no copies.
@@ -30,7 +30,7 @@ import { type PresenceCache, createPresenceCache, mentionTargets } from "./menti
 import { readPosts } from "./posts.ts";
 import { type MarkerSaver, createMarkerSaver } from "./saved-marker.ts";
 import { type CopySweepDeps, sweep } from "./sweep.ts";
-import type { View } from "./view.ts";
+import type { MemberCache } from "./member-cache.ts";
 import type { GroupWriterOptions } from "./types.ts";
 
 /** The marker is written after this many posts even if none needed a copy. */
@@ -67,12 +67,12 @@ async function claimAndWrite(
   const serverId = nc.info?.server_id;
   const claimed = await claim(options, mode, stopping);
   saver.onStored(claimed.marker);
-  const { view } = claimed;
+  const { memberCache } = claimed;
   let position = claimed.marker.row.sequence;
   let part = claimed.marker.row.part;
   let sweptAclRevision = claimed.marker.row.acl;
   const readCopyLimit = createCopyLimitReader(nc, space);
-  const rows = createRowWriter(space, writer, view);
+  const rows = createRowWriter(space, writer, memberCache);
   const batching = createCopyBatcher(
     {
       nc,
@@ -104,14 +104,14 @@ async function claimAndWrite(
     nc,
     space,
     writer,
-    view,
+    memberCache,
     rows,
     onSwept: (count) => onEvent({ type: "swept", count }),
   };
   const membershipDeps: MembershipDeps = {
     nc,
     space,
-    view,
+    memberCache,
     rows,
     requests,
     batching,
@@ -123,24 +123,24 @@ async function claimAndWrite(
   /** Runs pending sweeps and membership changes, unless a post is partly copied. */
   const applyChanges = async (): Promise<void> => {
     if (part !== undefined) return;
-    const aclSeq = view.aclSeq();
+    const aclSeq = memberCache.aclSeq();
     // Sweeps and membership changes must see the copies of earlier batches.
-    if (view.toSweep.size > 0 || hasChanges(membershipDeps)) await batching.stored();
-    if (view.toSweep.size > 0) await sweep(sweepDeps, position);
+    if (memberCache.toSweep.size > 0 || hasChanges(membershipDeps)) await batching.stored();
+    if (memberCache.toSweep.size > 0) await sweep(sweepDeps, position);
     sweptAclRevision = aclSeq;
     // Run one round of joins and leaves. If it made progress and some remain, start the next without waiting.
     if (hasChanges(membershipDeps) && (await changeMemberships(membershipDeps)) && hasChanges(membershipDeps))
       wakeSignal.wake();
     // If a read list in this group changed, write the marker: its `acl` revision tells `sweep-status.ts` that the
     // sweep is done. This write drops the marker's backfill progress, so it must come after the joins above finish.
-    if (view.latestAclSeq() > batching.row().acl) await commit();
+    if (memberCache.latestAclSeq() > batching.row().acl) await commit();
   };
   const presence = createPresenceCache(nc, space);
-  const targets = cachedTargets(options, view, presence);
-  /** Like `commit`, but does not wait for the batch to be stored. It also refreshes `view` and applies changes. */
+  const targets = cachedTargets(options, memberCache, presence);
+  /** Like `commit`, but does not wait for the batch to be stored. It also refreshes `memberCache` and applies changes. */
   const flush = async (progress?: Pick<MarkerRow, "part">): Promise<void> => {
     part = progress?.part;
-    await Promise.all([batching.send(markerRow(progress)), requests.admitAfter(view.refresh)]);
+    await Promise.all([batching.send(markerRow(progress)), requests.admitAfter(memberCache.refresh)]);
     await applyChanges();
   };
 
@@ -163,7 +163,7 @@ async function claimAndWrite(
         break;
       }
       if (lastInFullBatch === undefined) return;
-      // The flush refreshes the view, so the remaining targets are recomputed.
+      // The flush refreshes the cache, so the remaining targets are recomputed.
       await flush({ part: { sequence: seq, after: lastInFullBatch } });
     }
   };
@@ -191,7 +191,7 @@ async function claimAndWrite(
     if (mode.upTo > position) onEvent({ type: "gap", from: position + 1, count: mode.upTo - position });
     position = Math.max(position, mode.upTo);
     part = undefined;
-    while (view.toSweep.size > 0 || hasChanges(membershipDeps)) await applyChanges();
+    while (memberCache.toSweep.size > 0 || hasChanges(membershipDeps)) await applyChanges();
     await commit();
     return true;
   };
@@ -205,8 +205,8 @@ async function claimAndWrite(
   const posts = delayPosts(readPosts(nc, space, position, mode.upTo), () => performance.now());
   while (!stopping.aborted) {
     const shouldDelay = part === undefined && reports?.isBusy() === true;
-    // `admitAfter` holds back join and leave requests until `view` is refreshed, so they see current permissions.
-    const [page] = await Promise.all([posts.next(shouldDelay), requests.admitAfter(view.refresh)]);
+    // `admitAfter` holds back join and leave requests until `memberCache` is refreshed, so they see current permissions.
+    const [page] = await Promise.all([posts.next(shouldDelay), requests.admitAfter(memberCache.refresh)]);
     if (nc.info?.server_id !== serverId) {
       // A restarted broker may have lost messages. Claiming again validates every position.
       await batching.stored();
@@ -241,30 +241,30 @@ async function claimAndWrite(
 
 type Recipients = { readonly kind: CopyKind; readonly found: readonly Target[] };
 
-/** Caches targets per channel until the view changes. */
+/** Caches targets per channel until the member cache changes. */
 function cachedTargets(
   options: GroupWriterOptions,
-  view: View,
+  memberCache: MemberCache,
   presence: PresenceCache,
 ): (post: Post) => Promise<Recipients> {
   const { onEvent } = options;
   const cache = new Map<string, Recipients>();
   let version = -1;
-  const deps = { ...options, view, presence, onUnresolved: () => onEvent({ type: "unresolved" }) };
+  const deps = { ...options, memberCache, presence, onUnresolved: () => onEvent({ type: "unresolved" }) };
   const none: Recipients = { kind: CopyKind.Mention, found: [] };
   return async (post) => {
     const { channel, message } = post;
-    if (view.classOf(channel) === "live") {
+    if (memberCache.classOf(channel) === "live") {
       if (message.mentions === undefined || message.mentions.length === 0) return none;
       return { kind: CopyKind.Mention, found: await mentionTargets(deps, post) };
     }
-    if (version !== view.version() || cache.size >= MAX_CACHED_CHANNELS) {
+    if (version !== memberCache.version() || cache.size >= MAX_CACHED_CHANNELS) {
       cache.clear();
-      version = view.version();
+      version = memberCache.version();
     }
     const known = cache.get(channel);
     if (known !== undefined) return known;
-    const found = { kind: CopyKind.Durable, found: targetsOf(view, options.space, channel) };
+    const found = { kind: CopyKind.Durable, found: targetsOf(memberCache, options.space, channel) };
     cache.set(channel, found);
     return found;
   };

@@ -1,5 +1,5 @@
 /**
- * Signs session grants: single-use documents that each authorise one attach session, unrelated to an actor's grant.
+ * Signs session grants: single-use documents that each authorise one attach session.
  * Also asks the auth service to open and close those sessions. The signing key never leaves this process.
  */
 import { randomBytes } from "node:crypto";

@@ -63,7 +63,7 @@ export async function check(context: SpaceContext) {
     pools(context),
     rollbacks(context, brokerNow()),
     foreignProtocols(context),
-    endpointGates(context.serving, brokerNow()),
+    endpointGates(context.registration, brokerNow()),
     disk(context),
     retention(context),
     missingReplicas(context),

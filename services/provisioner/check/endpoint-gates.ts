@@ -8,7 +8,7 @@
 import type { HeldEndpointGate } from "../../../shared/identity/server/instances/frozen-gates.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import type { Serving } from "../context.ts";
+import type { Registration } from "../context.ts";
 import { MAX_FINDINGS, error, warning } from "./finding.ts";
 
 const CHECK = "endpoint gate";
@@ -16,13 +16,13 @@ const CHECK = "endpoint gate";
 const FROZEN_MS = 60_000;
 
 /** `ledger.held` lists a page of the frozen gates. */
-type GateCheckDeps = { readonly ledger: Pick<Serving["ledger"], "held">; readonly lifeSeconds: number };
+type GateCheckDeps = { readonly ledger: Pick<Registration["ledger"], "held">; readonly lifeSeconds: number };
 
 /** `brokerNow` is in epoch milliseconds. An open space has no endpoint gates. */
-export async function endpointGates(serving: GateCheckDeps | undefined, brokerNow: number): Promise<Finding[]> {
-  if (serving === undefined) return [];
+export async function endpointGates(registration: GateCheckDeps | undefined, brokerNow: number): Promise<Finding[]> {
+  if (registration === undefined) return [];
   try {
-    return await scanGates(serving, brokerNow);
+    return await scanGates(registration, brokerNow);
   } catch (thrown) {
     const { message, next } = toCotalError(thrown);
     return [error(CHECK, `cannot check endpoint gates: ${message}`, next ?? "run cotal doctor again")];

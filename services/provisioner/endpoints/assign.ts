@@ -7,19 +7,19 @@ import { assertCustomEndpointName } from "./endpoint-names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export async function endpointAssign(
-  { serving }: Pick<SpaceContext, "serving">,
+  { registration }: Pick<SpaceContext, "registration">,
   { principal: by }: Caller,
   { endpoint, owner: text }: z.infer<typeof EndpointAssignArgs>,
 ): Promise<z.infer<typeof EndpointAssignAnswer>> {
   assertCustomEndpointName(endpoint);
-  if (serving === undefined) {
+  if (registration === undefined) {
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       "endpoint names have no owners in an open space, because it has no authentication",
       "register the endpoint without assigning it",
     );
   }
-  const owner = serving.ownerOf(text);
-  await serving.ledger.assign({ endpoint, owner, by });
+  const owner = registration.ownerOf(text);
+  await registration.ledger.assign({ endpoint, owner, by });
   return { endpoint, owner };
 }

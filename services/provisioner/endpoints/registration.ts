@@ -35,7 +35,7 @@ import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus, type RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
 import { mintInstanceJwt } from "../../../shared/profiles/instance-jwt.ts";
 import { artifactFetcher, publishArtifacts } from "./artifacts.ts";
-import type { Serving, SpaceContext } from "../context.ts";
+import type { Registration, SpaceContext } from "../context.ts";
 import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { readSpec, specOf, writeSpec, writeStatus } from "./instance-records.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
@@ -51,8 +51,8 @@ export async function registerService(
   { endpoint, instanceId: requestedId, userKey, clusterDigests, artifacts }: ServiceRegisterArgs,
 ): Promise<RegisterAnswer> {
   assertCustomEndpointName(endpoint);
-  // `serving` holds the ledger and signing key (unrelated to Serving over HTTP). An open space has neither.
-  const { serving } = context;
+  // `registration` holds the ledger and signing key. An open space has neither.
+  const { registration } = context;
   enforceRateLimit(context, owner);
   const published = artifactFetcher(context);
   const spec = specOf(endpoint, owner, [...new Set(clusterDigests)]);
@@ -60,16 +60,22 @@ export async function registerService(
     const contract = await readSubmittedContract(clusterDigests, artifacts, published);
     const names = contract.commands.map(({ name }) => name);
     // A trial mint, which throws if the key or a command is invalid. Its result is discarded.
-    if (serving !== undefined)
-      await mint(context, serving, { ...WORST_CASE, endpoint, host: { owner, actor, uid }, userKey, commands: names });
+    if (registration !== undefined)
+      await mint(context, registration, {
+        ...WORST_CASE,
+        endpoint,
+        host: { owner, actor, uid },
+        userKey,
+        commands: names,
+      });
     await checkGovernanceHead(context, { spec, submitted: contract, published });
     return { submitted: contract, commands: names };
   });
 
   const pending =
-    serving === undefined
+    registration === undefined
       ? await beginInOpenSpace(context, endpoint, requestedId)
-      : await serving.ledger.begin({ endpoint, owner, userKey, instanceId: requestedId });
+      : await registration.ledger.begin({ endpoint, owner, userKey, instanceId: requestedId });
   const { instanceId, epoch } = pending;
   await publishArtifacts(context, submitted.artifacts);
   const instanceSpec = { ...spec, epoch, ...activationOf(submitted.commands) };
@@ -78,10 +84,10 @@ export async function registerService(
   const status = { epoch, state: "starting", observedSpecRevision: registrationRevision };
   await writeStatus(context, { endpoint, instanceId }, status);
   const answer = { registrationRevision, instanceId, epoch };
-  if (serving === undefined) return answer;
-  await serving.ledger.open({ ...pending, endpoint, registrationRevision });
+  if (registration === undefined) return answer;
+  await registration.ledger.open({ ...pending, endpoint, registrationRevision });
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
-  return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
+  return { ...answer, credential: await recordAndMint(context, registration, mintInput) };
 }
 
 /** Sets `activation` for a virtual endpoint: one that has only pools, and so needs no running instance. */
@@ -135,15 +141,15 @@ export async function renewService(
     );
   }
   const answer = { registrationRevision: found.revision, instanceId, epoch };
-  const { serving } = context;
-  if (serving === undefined) return answer;
+  const { registration } = context;
+  if (registration === undefined) return answer;
   const authority = await readTyped(
     context.store,
     context.names.bucket.records,
     authorityKey(instanceId),
     AuthorityRow,
   );
-  if (authority?.value.family !== serving.family) {
+  if (authority?.value.family !== registration.family) {
     throw notExecuted(
       ErrorCode.PermissionDenied,
       `instance ${instanceId} was registered under another kind of authority`,
@@ -154,7 +160,7 @@ export async function renewService(
   await assertKeepsTraits(context, endpoint, governedBindings(clusters));
   const commands = clusters.flatMap((cluster) => cluster.commands.map(({ name }) => name));
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
-  return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
+  return { ...answer, credential: await recordAndMint(context, registration, mintInput) };
 }
 
 type MintInput = Omit<InstanceLogin, "inboxNonce" | "expires">;
@@ -167,18 +173,22 @@ const WORST_CASE = {
   expires: 1,
 };
 
-async function recordAndMint(context: SpaceContext, serving: Serving, mintInput: MintInput): Promise<ServeCredential> {
-  const expires = Math.floor(context.now() / 1000) + serving.lifeSeconds;
+async function recordAndMint(
+  context: SpaceContext,
+  registration: Registration,
+  mintInput: MintInput,
+): Promise<ServeCredential> {
+  const expires = Math.floor(context.now() / 1000) + registration.lifeSeconds;
   const { endpoint, host, instanceId, epoch, userKey } = mintInput;
   // Derived from the key, so that a renewed credential keeps its inbox.
   const inboxNonce = encodeToken(createHash("sha256").update(userKey).digest(), 26);
   const login = { ...mintInput, inboxNonce, expires };
-  const calloutJwt = await serving.recordLogin(login);
-  await serving.ledger.enter({ endpoint, owner: host.owner, instanceId, epoch, userKey, expires });
-  return { jwt: calloutJwt ?? (await mint(context, serving, login)), inboxNonce, expires };
+  const calloutJwt = await registration.recordLogin(login);
+  await registration.ledger.enter({ endpoint, owner: host.owner, instanceId, epoch, userKey, expires });
+  return { jwt: calloutJwt ?? (await mint(context, registration, login)), inboxNonce, expires };
 }
 
-const mint = ({ space, settings }: SpaceContext, { accountKey, signer }: Serving, login: InstanceLogin) =>
+const mint = ({ space, settings }: SpaceContext, { accountKey, signer }: Registration, login: InstanceLogin) =>
   mintInstanceJwt(login, { space, accountKey, signer, limits: settings.limits.agent });
 
 /** An open space has no authentication, so any caller can take over an instance at a new epoch. */

@@ -3,9 +3,9 @@
  * name its owner, `begin` freezes an instance's gate, `open` opens it, and `enter` records the instance's credential.
  */
 import { AuthCommand, ServiceCommand } from "../../../shared/core/contract/command-names.ts";
-import type { ServingLedger } from "../../../shared/identity/server/instances/types.ts";
+import type { RegistrationLedger } from "../../../shared/identity/server/instances/types.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { ServingAnswer, type ServingArgs } from "../../../shared/identity/contract/shapes.ts";
+import { RegistrationStepAnswer, type RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { OneShotCall } from "../../../shared/daemon/calls.ts";
 import { InstanceLoginAnswer } from "../../../shared/identity/contract/managed-identities.ts";
@@ -18,9 +18,9 @@ const DEADLINE_MS = 20_000;
 /** For `held`, which lists frozen gates. Short, because it is one of many checks under a shared deadline. */
 const LIST_DEADLINE_MS = 3_000;
 
-export function remoteServingLedger(send: OneShotCall): ServingLedger {
-  const call = async (args: ServingArgs, deadlineMs = DEADLINE_MS) =>
-    ServingAnswer.parse(await send(EndpointName.Auth, AuthCommand.Serving, args, deadlineMs));
+export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger {
+  const call = async (args: RegistrationStepArgs, deadlineMs = DEADLINE_MS) =>
+    RegistrationStepAnswer.parse(await send(EndpointName.Auth, AuthCommand.Serving, args, deadlineMs));
   return {
     assign: async (request) => void (await call({ step: "assign", ...request })),
     begin: async ({ instanceId, ...request }) => {
@@ -31,7 +31,7 @@ export function remoteServingLedger(send: OneShotCall): ServingLedger {
     open: async (request) => void (await call({ step: "open", ...request })),
     enter: async (request) => void (await call({ step: "enter", ...request })),
     held: async (cursor) => {
-      const request: ServingArgs = { step: "held", ...(cursor === undefined ? {} : { cursor }) };
+      const request: RegistrationStepArgs = { step: "held", ...(cursor === undefined ? {} : { cursor }) };
       const { held } = await call(request, LIST_DEADLINE_MS);
       if (held === undefined) throw unexpectedResponse("the auth service's response has no list of gates");
       const { cursor: next, gates, unreadable } = held;

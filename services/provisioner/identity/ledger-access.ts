@@ -11,8 +11,8 @@ import { expiryBarrier } from "../../../shared/identity/server/instances/barrier
 import { settleObligation } from "../../../shared/actions/server/submissions.ts";
 import type { GatePage } from "../../../shared/identity/server/instances/frozen-gates.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
-import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
-import type { ServingLedger } from "../../../shared/identity/server/instances/types.ts";
+import { registrationLedger } from "../../../shared/identity/server/instances/registration.ts";
+import type { RegistrationLedger } from "../../../shared/identity/server/instances/types.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
@@ -26,9 +26,9 @@ import type { DaemonLedger, Identity } from "../../../shared/daemon/identity.ts"
 import { issuedRecorder, localLedger, remoteLedger } from "../../../shared/daemon/ledger.ts";
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { staticOwner } from "../../../shared/identity/keys/owner.ts";
-import type { Authority, Serving } from "../context.ts";
+import type { Authority, Registration } from "../context.ts";
 import type { ProvisionerKeys } from "../keys.ts";
-import { remoteServingLedger, requestCalloutJwt, requestServiceStep } from "../endpoints/remote-ledger.ts";
+import { remoteRegistrationLedger, requestCalloutJwt, requestServiceStep } from "../endpoints/remote-ledger.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
@@ -40,13 +40,13 @@ type LedgerAccess = {
   /** Adds the credentials that the trust program minted to the ledger. Does nothing if the auth service writes it. */
   readonly recordIssued: () => Promise<void>;
   /**
-   * The ledger operations that register custom endpoints, unrelated to the Serving gateway. `front` is used to check
+   * The ledger operations that register custom endpoints. `front` is used to check
    * who is connected.
    */
-  readonly serving: (front: Connection) => ServingLedger;
-  readonly recordLogin: Serving["recordLogin"];
-  readonly serviceStep?: Serving["serviceStep"];
-  readonly ownerOf: Serving["ownerOf"];
+  readonly registration: (front: Connection) => RegistrationLedger;
+  readonly recordLogin: Registration["recordLogin"];
+  readonly serviceStep?: Registration["serviceStep"];
+  readonly ownerOf: Registration["ownerOf"];
 };
 
 const GATES_PER_PAGE = 500;
@@ -56,7 +56,7 @@ export function accessThroughAuth(scope: SpaceScope, identity: Identity): Ledger
   return {
     ledger: remoteLedger(scope, "user", call),
     recordIssued: () => Promise.resolve(),
-    serving: () => remoteServingLedger(call),
+    registration: () => remoteRegistrationLedger(call),
     recordLogin: (login) => requestCalloutJwt(call, login),
     serviceStep: (args) => requestServiceStep(call, args),
     ownerOf: (text) => {
@@ -90,10 +90,10 @@ export async function directAccess(
       gate: (uid) => leaderLast(nc, bucketStream(auth), kvKey(auth, ledgerKey.gate(uid))),
     },
     recordIssued: issuedRecorder(scope, ledger),
-    serving: (front) => {
+    registration: (front) => {
       const call = daemonCalls(front, space, identity.me);
       const scan = createConnectionCheck(() => front.nc);
-      return servingLedger({
+      return registrationLedger({
         ledger,
         space,
         accountKey: keys.file.front,

@@ -1,9 +1,8 @@
 /**
  * Repairs consumer positions (`repair.ts`) at startup and after each reconnect, because a restarted broker may have
- * lost messages. Every minute it stores a time when positions were valid, to which a repair can rewind. This file calls
- * that time a checkpoint; it is unrelated to a workflow's checkpoints.
+ * lost messages. Every minute it stores a rewind point: a time when positions were valid.
  *
- * Invariant: the checkpoint never moves past a loss that is not yet repaired. A loss always causes a reconnect, so each
+ * Invariant: the rewind point never moves past a loss that is not yet repaired. A loss always causes a reconnect, so each
  * round reads the broker's time, repairs if it has reconnected since the last repair, and only then stores that time.
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,7 +13,7 @@ import { leaseKey } from "../../../shared/core/contract/names.ts";
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { type RepairDeps, repairConsumers } from "./repair.ts";
 
-const Checkpoint = z.object({ validAtMs: z.number() });
+const RewindPoint = z.object({ validAtMs: z.number() });
 /** Bounds the acknowledged messages that a rewind delivers again. */
 const CHECKPOINT_MS = 60_000;
 const RETRY_MS = 250;
@@ -34,7 +33,7 @@ export function watchConsumers({ log, onStop }: Pick<SpaceScope, "log" | "onStop
     const current = connectCount;
     if (connectCountAtRepair !== current) {
       const stored = await readJson(store, location.bucket, location.key);
-      if (!(await repairConsumers(deps, Checkpoint.safeParse(stored?.value).data?.validAtMs ?? 0))) return false;
+      if (!(await repairConsumers(deps, RewindPoint.safeParse(stored?.value).data?.validAtMs ?? 0))) return false;
       connectCountAtRepair = current;
     }
     await changeJson(store, writer, location, () => ({ validAtMs: atMs }));

@@ -27,15 +27,15 @@ import { propose } from "./propose.ts";
 import { type ServiceContext, noService, proposalsOf, runStep, scanRows, statusOf, withStatuses } from "./store.ts";
 
 export function serviceHandlers(context: SpaceContext, state: ServiceContext["state"]): HandlerTable {
-  const { serving } = context;
+  const { registration } = context;
   return handlersOf(SERVICE_CLUSTER, {
     service: async (args, { caller }) => {
-      if (serving?.serviceStep === undefined) {
+      if (registration?.serviceStep === undefined) {
         const next = "host the endpoint without the service option";
         throw notExecuted(ErrorCode.FailedPrecondition, "user-owned services need a space with sign-in", next);
       }
       return serviceCommand(
-        { ...context, state, serving: { ...serving, serviceStep: serving.serviceStep } },
+        { ...context, state, registration: { ...registration, serviceStep: registration.serviceStep } },
         caller,
         args,
       );

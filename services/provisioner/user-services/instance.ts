@@ -14,7 +14,7 @@ import {
   isApproved,
 } from "../../../shared/user-services/contract.ts";
 import { type Proposal, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
-import type { Serving } from "../context.ts";
+import type { Registration } from "../context.ts";
 import { writeStatus } from "../endpoints/instance-records.ts";
 import { registerService, renewService } from "../endpoints/registration.ts";
 import { hasContract } from "./propose.ts";
@@ -38,7 +38,7 @@ export async function registerApproved(
 ): Promise<RegisterAnswer> {
   await assertMayHost(context, caller, proposal);
   const { endpoint, instanceId } = proposal;
-  const approved = { ...context, serving: throughAuthority(context, proposal, request.userKey) };
+  const approved = { ...context, registration: throughAuthority(context, proposal, request.userKey) };
   // Only a renewal names an epoch.
   if ("epoch" in request) return renewService(approved, caller, { ...request, endpoint, instanceId });
   if (request.endpoint !== endpoint || !hasContract(proposal, request.clusterDigests)) {
@@ -51,13 +51,13 @@ export async function registerApproved(
  * An ordinary registration calls `begin` (freeze the gate), `open`, `recordLogin` and `enter` (record the credential).
  * This replaces them with steps that the auth service runs on the service's instance authority.
  */
-function throughAuthority(context: ServiceContext, proposal: Proposal, userKey: string): Serving {
+function throughAuthority(context: ServiceContext, proposal: Proposal, userKey: string): Registration {
   return {
-    ...context.serving,
+    ...context.registration,
     family: SERVICE_FAMILY,
     recordLogin: async (login) => z.string().parse((await runStep(context, proposal, { op: "renew", login })).jwt),
     ledger: {
-      ...context.serving.ledger,
+      ...context.registration.ledger,
       begin: async () => {
         await revokePredecessors(context, proposal);
         return StagedInstance.parse((await runStep(context, proposal, { op: "stage", userKey })).staged);

@@ -28,11 +28,11 @@ import {
 } from "../checkpoints/store.ts";
 import { arm, disarm } from "../checkpoints/timers.ts";
 import type { WaitingList } from "../checkpoints/waiting.ts";
-import type { Serving, SpaceContext } from "../context.ts";
+import type { Registration, SpaceContext } from "../context.ts";
 
 export type ServiceContext = SpaceContext & {
-  /** Has the auth service change a service's ledger rows (see `runStep`). Unrelated to Serving over HTTP. */
-  readonly serving: Required<Pick<Serving, "serviceStep">>;
+  /** Has the auth service change a service's ledger rows (see `runStep`). */
+  readonly registration: Required<Pick<Registration, "serviceStep">>;
   /** Uses the connection with the `state-writer` profile. */
   readonly state: CheckpointStore & { readonly waiting: WaitingList };
 };
@@ -68,11 +68,11 @@ export const isSameInstance = (a: Pick<Proposal, "endpoint" | "name">, b: Propos
 
 /** Has the auth service perform one step on the service's instance authority. */
 export function runStep(
-  { serving }: ServiceContext,
+  { registration }: ServiceContext,
   { host: { owner }, endpoint, name, instanceId }: Pick<Proposal, "host" | "endpoint" | "name" | "instanceId">,
   step: AuthorityStep,
 ): Promise<StepAnswer> {
-  return serving.serviceStep({ owner, endpoint, name, instanceId, step });
+  return registration.serviceStep({ owner, endpoint, name, instanceId, step });
 }
 
 /** Creates the checkpoint on first use. It belongs to the provisioner, so that no endpoint can answer or forge it. */

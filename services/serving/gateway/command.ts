@@ -19,19 +19,19 @@ import type { Caller } from "./access.ts";
 import type { Realm } from "./realm.ts";
 import { POLL_MS, type Progress, callerCommand, discloseProgress, findInput, readProgress } from "./receipts.ts";
 
-/** The context of one HTTP request. It is unrelated to the token exchange. */
-export type Exchange = {
+/** The context of one HTTP request. */
+export type RequestContext = {
   /** Throws if the gateway does not serve the space. */
   readonly realm: (name: string) => Realm;
   /** False once the client has disconnected or the gateway is stopping. */
   readonly isOpen: () => boolean;
 };
 
-export async function handleCommand(exchange: Exchange, request: CommandRequest): Promise<Receipt> {
+export async function handleCommand(context: RequestContext, request: CommandRequest): Promise<Receipt> {
   const [signed, signature] = [Buffer.from(request.send, "hex"), Buffer.from(request.signature, "hex")];
   const send = decode(Send, signed);
   const { operation: id } = callerCommand(send);
-  const realm = exchange.realm(send.realm);
+  const realm = context.realm(send.realm);
   const caller = await realm.access.authenticate(send, signed, signature);
   return realm.limit(caller.principal, async () => {
     const watch = realm.watch(caller.service, servingKey.operation(caller.principal, id));
@@ -40,7 +40,7 @@ export async function handleCommand(exchange: Exchange, request: CommandRequest)
       if (!caller.policy.read) return receiptOf(input);
       const deadline = performance.now() + request.waitMs;
       let progress = isNew ? {} : await readProgress(realm, caller, input, id);
-      while (!isFinal(progress) && performance.now() < deadline && exchange.isOpen()) {
+      while (!isFinal(progress) && performance.now() < deadline && context.isOpen()) {
         const operation = await watch.next(Math.min(POLL_MS, Math.max(0, deadline - performance.now())));
         // `correlation` is the input that admitted the operation. If that is ours, there is no rejection to look up.
         progress =

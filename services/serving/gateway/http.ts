@@ -26,7 +26,7 @@ import { type HttpServer, httpServer } from "../../../shared/daemon/http/server.
 import type { TlsFiles } from "../../../shared/daemon/http/tls.ts";
 import { TLS_SOURCE } from "../config.ts";
 import type { GatewayTelemetry } from "../telemetry.ts";
-import { type Exchange, handleCommand } from "./command.ts";
+import { type RequestContext, handleCommand } from "./command.ts";
 import { handleDiscovery, handleRead } from "./read.ts";
 import { POLL_MS } from "./receipts.ts";
 
@@ -41,7 +41,7 @@ export type GatewayOptions = {
   readonly hosts: readonly string[];
   readonly origins: readonly string[];
   /** Looks up a space by name. Throws if the gateway does not serve it. */
-  readonly realm: Exchange["realm"];
+  readonly realm: RequestContext["realm"];
   readonly telemetry: GatewayTelemetry;
   readonly bodyTimeoutMs?: number;
 };
@@ -84,23 +84,26 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   return { port: (app.server.address() as AddressInfo).port, close };
 }
 
-/** `exchange` builds the context of one HTTP request. It is unrelated to the token exchange. */
-function addRoutes(app: FastifyInstance, options: GatewayOptions, exchange: (reply: FastifyReply) => Exchange): void {
+function addRoutes(
+  app: FastifyInstance,
+  options: GatewayOptions,
+  context: (reply: FastifyReply) => RequestContext,
+): void {
   const { responded } = options.telemetry;
   app.get(ServingRoute.Discovery, async (request, reply) => {
-    const discovery = await handleDiscovery(exchange(reply), parse(DiscoveryQuery, request.query));
+    const discovery = await handleDiscovery(context(reply), parse(DiscoveryQuery, request.query));
     responded("discovery");
     return discovery;
   });
   app.post(ServingRoute.Command, async (request, reply) => {
-    const receipt = await handleCommand(exchange(reply), parse(CommandRequest, request.body));
+    const receipt = await handleCommand(context(reply), parse(CommandRequest, request.body));
     responded(receipt.stage);
     reply.code(hasEnded(receipt.status) ? 200 : 202);
     return receipt;
   });
   app.post(ServingRoute.Read, async (request, reply) => {
     try {
-      const response = await handleRead(exchange(reply), parse(ReadRequest, request.body), (status) =>
+      const response = await handleRead(context(reply), parse(ReadRequest, request.body), (status) =>
         eventStream(reply).write(status === undefined ? ":\n\n" : formatEvent("status", status)),
       );
       responded("read");

@@ -1,7 +1,6 @@
 /**
  * The gateway's read and discovery routes. A read request has a query and a signed proof, which names the caller and
- * contains the query's digest. Discovery needs no signature. An `Exchange` is the context of one HTTP request, and is
- * unrelated to the token exchange.
+ * contains the query's digest. Discovery needs no signature.
  *
  * Invariants
  * 1. Keys are built from the authenticated principal, so a caller can read only its own records.
@@ -28,7 +27,7 @@ import {
 import { refuse } from "../../../shared/serving/contract/refusals.ts";
 import { discoveryOf, dispositionOf, statusOf } from "../../../shared/serving/contract/views.ts";
 import type { Caller } from "./access.ts";
-import type { Exchange } from "./command.ts";
+import type { RequestContext } from "./command.ts";
 import type { Realm } from "./realm.ts";
 import { POLL_MS, callerCommand, discloseProgress, findInput, readProgress } from "./receipts.ts";
 
@@ -36,10 +35,10 @@ import { POLL_MS, callerCommand, discloseProgress, findInput, readProgress } fro
 type Emit = (status?: OperationStatus) => void;
 
 export async function handleDiscovery(
-  exchange: Exchange,
+  context: RequestContext,
   { realm, name, revision }: DiscoveryQuery,
 ): Promise<Discovery> {
-  const { store } = exchange.realm(realm);
+  const { store } = context.realm(realm);
   const configuration = await store.findService(name);
   const binding =
     configuration &&
@@ -49,12 +48,16 @@ export async function handleDiscovery(
 }
 
 /** Returns the response, or `undefined` once a `follow` has emitted its last event. */
-export async function handleRead(exchange: Exchange, request: ReadRequest, emit: Emit): Promise<object | undefined> {
+export async function handleRead(
+  context: RequestContext,
+  request: ReadRequest,
+  emit: Emit,
+): Promise<object | undefined> {
   const [read, signed] = [Buffer.from(request.read, "hex"), Buffer.from(request.proof, "hex")];
   const { service, query } = decode(Read, read);
   const proof = decode(Proof, signed);
   checkProof(proof, read);
-  const realm = exchange.realm(proof.realm);
+  const realm = context.realm(proof.realm);
   const claim = { ingress: proof.audience, service, principal: proof.principal, epoch: proof.epoch };
   const caller = await realm.access.authenticate(claim, signed, Buffer.from(request.signature, "hex"));
   if (!caller.policy.read) throw refuse("policy_denied");
@@ -65,7 +68,7 @@ export async function handleRead(exchange: Exchange, request: ReadRequest, emit:
       case "result":
         return readResult(realm, caller, query.operation);
       case "follow":
-        return follow(realm, caller, query.operation, emit, () => exchange.isOpen() && Date.now() < proof.expires);
+        return follow(realm, caller, query.operation, emit, () => context.isOpen() && Date.now() < proof.expires);
       case "disposition":
         return readDisposition(realm, caller, query.input);
       case "observe":

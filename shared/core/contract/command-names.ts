@@ -45,7 +45,7 @@ export const AuthCommand = {
   OperationList: "operation-list",
   /** Records in the ledger the credentials that a daemon has minted for itself. */
   DaemonEnter: "daemon-enter",
-  /** Ledger writes for endpoint names and instances. Unrelated to Serving (signed commands over HTTP). */
+  /** Ledger writes for endpoint names and instances. */
   Serving: "serving",
   InstanceLogin: "instance-login",
   Enrol: "enrol",

@@ -8,7 +8,7 @@ export const KeyId = z.string().regex(ID_TOKEN);
 /** Ed25519, in unpadded base64url. */
 export const Signature = z.string().regex(/^[A-Za-z0-9_-]{86}$/);
 
-/** A kind of artifact that a key may sign. It is unrelated to the roles that actors hold. */
+/** A kind of artifact that a key may sign. */
 export const AnchorRole = z.enum([
   "handles",
   "traits",

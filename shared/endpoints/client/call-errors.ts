@@ -59,7 +59,7 @@ export function closedAfterSend(label: string): CotalError {
 /** For a no-responders status on the caller's NATS reply inbox. A service cannot forge one there, so nothing ran. */
 export function noRespondersError(endpoint: string, label: string): CotalError {
   return new CotalError(ErrorCode.Unavailable, `no service is handling ${label} in this space`, {
-    outcome: outcomeOf({ seen: "no-responders", onSentinel: true }),
+    outcome: outcomeOf({ seen: "no-responders", onReservedSubject: true }),
     next: isCoreEndpoint(endpoint)
       ? "run cotal doctor to see which service is down"
       : "run cotal endpoints to list registered endpoints, and ask this endpoint's operator to start it",

@@ -50,7 +50,7 @@ export type Responder = {
   readonly checkTarget: (target: BodyTarget, caller: Caller) => Promise<void>;
   /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
   readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
-  /** A local check before every handler. It is unrelated to guard endpoints. */
+  /** A local check before every handler. */
   readonly guard: Guard | undefined;
   /** By default the caller gets the text of any exception. */
   readonly callerErrorOf?: CallerErrorOf | undefined;

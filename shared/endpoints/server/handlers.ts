@@ -63,7 +63,7 @@ export type ActionContext = Omit<CallContext, "signal"> & {
 
 /**
  * Runs before every handler, with parsed arguments. Use it for checks that all commands share, such as a budget. Throw
- * a `CotalError` to reject the request with outcome `not-executed`. This is a local hook, unrelated to guard endpoints.
+ * a `CotalError` to reject the request with outcome `not-executed`. It runs in this process.
  */
 export type Guard = (command: string, args: unknown, call: CallContext) => Promise<void>;
 

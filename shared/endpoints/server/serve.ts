@@ -79,7 +79,7 @@ export type ServeOptions = {
   readonly view?: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
   readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
-  /** A local check that runs before every handler. It is unrelated to guard endpoints. */
+  /** A local check that runs before every handler. */
   readonly guard?: Guard;
   readonly checkHandle?: Responder["checkHandle"];
   readonly callerErrorOf?: Responder["callerErrorOf"];

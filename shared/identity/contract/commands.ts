@@ -20,8 +20,8 @@ export const AUTH_CLUSTER = defineCluster({
     { name: "takeover-lifecycle", ...write, input: shape.TakeoverLifecycleArgs, output: shape.TakeoverLifecycleAnswer },
     { name: "operation-list", ...read, input: shape.OperationListArgs, output: shape.OperationListAnswer },
     { name: "daemon-enter", ...write, input: shape.DaemonEnterArgs, output: shape.DaemonEnterAnswer },
-    // Ledger writes for endpoint names and instances. Unrelated to Serving (signed commands over HTTP).
-    { name: "serving", ...write, input: shape.ServingArgs, output: shape.ServingAnswer },
+    // Ledger writes for endpoint names and instances.
+    { name: "serving", ...write, input: shape.RegistrationStepArgs, output: shape.RegistrationStepAnswer },
     { name: "instance-login", ...write, input: InstanceLogin, output: identity.InstanceLoginAnswer },
     { name: "enrol", ...write, input: shape.EnrolArgs, output: shape.EnrolAnswer },
     { name: "chat-open", ...write, input: shape.ChatOpenArgs, output: shape.ChatOpenAnswer },

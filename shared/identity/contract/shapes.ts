@@ -169,7 +169,7 @@ const epoch = z.int().positive();
  * - `enter` records a credential of the instance.
  * - `held` lists the gates that unfinished operations have left frozen.
  */
-export const ServingArgs = z.union([
+export const RegistrationStepArgs = z.union([
   z.strictObject({
     step: z.literal("assign"),
     endpoint: instanceFields.endpoint,
@@ -202,7 +202,7 @@ export const ServingArgs = z.union([
   }),
   z.strictObject({ step: z.literal("held"), cursor: z.int().nonnegative().optional() }),
 ]);
-export type ServingArgs = z.infer<typeof ServingArgs>;
+export type RegistrationStepArgs = z.infer<typeof RegistrationStepArgs>;
 /** Instance gates frozen by unfinished operations. These instances cannot connect until the operations complete. */
 export const FrozenEndpointGates = z.looseObject({
   gates: z.array(
@@ -222,8 +222,8 @@ export const FrozenEndpointGates = z.looseObject({
 });
 
 /** `begun` answers the `begin` step, and `held` the `held` step. */
-export const ServingAnswer = z.looseObject({
+export const RegistrationStepAnswer = z.looseObject({
   held: FrozenEndpointGates.optional(),
   begun: z.looseObject({ instanceId: instanceFields.instanceId, opId: z.string(), epoch }).optional(),
 });
-export type ServingAnswer = z.infer<typeof ServingAnswer>;
+export type RegistrationStepAnswer = z.infer<typeof RegistrationStepAnswer>;

@@ -87,7 +87,7 @@ export const NatkeyRow = z.strictObject({
 export type NatkeyRow = z.infer<typeof NatkeyRow>;
 
 /** The audit record of an endpoint instance's connection (§13.1). Nothing writes one; only retirement may remove it. */
-export const ServiceNatkeyRow = NatkeyRow.extend({
+export const InstanceNatkeyRow = NatkeyRow.extend({
   service: z.strictObject({
     /** The registration that the connection serves. Its shape is not yet defined. */
     witness: z.record(z.string(), z.unknown()),
@@ -100,10 +100,10 @@ export const ServiceNatkeyRow = NatkeyRow.extend({
     }),
   }),
 });
-export type ServiceNatkeyRow = z.infer<typeof ServiceNatkeyRow>;
+export type InstanceNatkeyRow = z.infer<typeof InstanceNatkeyRow>;
 
 /** Any row in the `natkey.` family. */
-export const EvidenceRow = z.union([NatkeyRow, ServiceNatkeyRow]);
+export const EvidenceRow = z.union([NatkeyRow, InstanceNatkeyRow]);
 
 /** Identifies a connection. A server never reuses a `cid` (client ID) while it is running. */
 export const ConnectionTuple = z.strictObject({

@@ -1,6 +1,6 @@
 /**
  * Schemas and keys of the ledger rows for endpoints (§13.1): who owns a name, and each instance's gate and credentials.
- * `ServiceSpec` and `ServiceStatus` are the few fields of a registration (`service-rows.ts`) that the auth service
+ * `InstanceSpec` and `InstanceState` are the few fields of a registration (`service-rows.ts`) that the auth service
  * checks before it issues a token for calling one instance.
  *
  * Invariants
@@ -45,7 +45,7 @@ export const EndpointGateRow = z.union([
 export type EndpointGateRow = z.infer<typeof EndpointGateRow>;
 
 /** `servicename.<endpoint>`: the owner of an endpoint name. The operator assigns it once, permanently. */
-export const ServiceNameRow = z.strictObject({
+export const EndpointNameRow = z.strictObject({
   v: z.literal(1),
   kind: z.literal("service-name"),
   /** Identity key of the account that its clients connect to. */
@@ -58,7 +58,7 @@ export const ServiceNameRow = z.strictObject({
   requestId: z.string().regex(ID_TOKEN),
   requestDigest: z.string(),
 });
-export type ServiceNameRow = z.infer<typeof ServiceNameRow>;
+export type EndpointNameRow = z.infer<typeof EndpointNameRow>;
 
 /** `epcred.<endpoint>.<instanceId>.<credentialId>`: a credential held by an instance. */
 export const EndpointCredentialRow = z.strictObject({
@@ -70,29 +70,29 @@ export const EndpointCredentialRow = z.strictObject({
 export type EndpointCredentialRow = z.infer<typeof EndpointCredentialRow>;
 
 /** `stage.<opId>.serving`: records the start of an instance's first registration. */
-export const ServingStage = z.strictObject({
+export const RegistrationStage = z.strictObject({
   v: z.literal(1),
   opId: z.string(),
   endpoint: z.string().refine(isEndpointName),
   owner: z.string().regex(PRINCIPAL_TOKEN),
   instanceId: z.string().regex(LIFECYCLE_UID),
 });
-export type ServingStage = z.infer<typeof ServingStage>;
+export type RegistrationStage = z.infer<typeof RegistrationStage>;
 
 /** Each instance has its own principal, so that evicting it disconnects no one else. */
 export const instancePrincipal = (owner: string, instanceId: string): Principal =>
   principal(owner, `svc_${instanceId}`);
 
 /** `svc.<endpoint>.<instanceId>.spec`: the registration. Its KV revision is the gate's `registrationRevision`. */
-export const ServiceSpec = z.looseObject({
+export const InstanceSpec = z.looseObject({
   endpoint: z.string().refine(isEndpointName),
   owner: z.string(),
 });
-export type ServiceSpec = z.infer<typeof ServiceSpec>;
+export type InstanceSpec = z.infer<typeof InstanceSpec>;
 
 /** `svc.<endpoint>.<instanceId>.status`: the instance's last reported state, such as `ready`. */
-export const ServiceStatus = z.looseObject({ epoch: count, state: z.string() });
-export type ServiceStatus = z.infer<typeof ServiceStatus>;
+export const InstanceState = z.looseObject({ epoch: count, state: z.string() });
+export type InstanceState = z.infer<typeof InstanceState>;
 
 export const endpointKey = {
   gate: (endpoint: string, instanceId: string) => `epgate.${endpointToken(endpoint)}.${instanceId}`,

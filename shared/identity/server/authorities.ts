@@ -21,10 +21,10 @@ import { type AuthorityFamily, instancePrincipal } from "../rows/endpoints.ts";
 import { loginKey } from "../rows/logins.ts";
 import { mapConcurrent } from "../../core/async/map-concurrent.ts";
 import { reserve } from "./lifecycle/reservation.ts";
-import type { ServingLedgerDeps } from "./instances/types.ts";
+import type { RegistrationLedgerDeps } from "./instances/types.ts";
 import { LEDGER_CONCURRENCY, type LedgerStore, type Row, createOrRead, readRow } from "./store.ts";
 
-type Deps = Pick<ServingLedgerDeps, "ledger" | "now">;
+type Deps = Pick<RegistrationLedgerDeps, "ledger" | "now">;
 
 /** What a request has proved about itself. */
 export type AuthorityRef = Pick<AuthorityTerms, "family" | "owner" | "instanceId">;

@@ -6,7 +6,7 @@ import { inboxGrant, jsApi, kvKey, sys } from "../../core/contract/broker-subjec
 import { FEED_DUTY, bucketStream, leaseKey, spaceNames } from "../../core/contract/names.ts";
 import { Account, type Row, pub, sub, type HolderScope } from "../../core/contract/permission-row.ts";
 
-/** Names the front account whose subscriptions the holder may list. Unrelated to the `observer` client profile. */
+/** Names the front account whose subscriptions the holder may list. */
 export type ObserverScope = HolderScope & { readonly frontAccount: string };
 
 const { Store, System } = Account;

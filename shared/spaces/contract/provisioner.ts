@@ -26,7 +26,7 @@ export const PROVISIONER_CLUSTER = defineCluster({
     { name: "limits-preview", ...read, input: shape.LimitsSetArgs, output: shape.LimitsPreviewAnswer },
     { name: "groups-set", ...write, input: shape.GroupsSetArgs, output: shape.GroupsSetAnswer },
     { name: "check", ...read, input: shape.NoArgs, output: shape.CheckAnswer },
-    // Lets an endpoint look up a caller's capabilities. Unrelated to the views of the token exchange.
+    // Lets an endpoint look up a caller's capabilities.
     { name: "caller-view", ...read, input: view.CallerViewArgs, output: view.CallerViewAnswer },
     // Records a starting daemon's credentials in the ledger.
     { name: "daemon-enter", ...write, input: DaemonEnterArgs, output: DaemonEnterAnswer },

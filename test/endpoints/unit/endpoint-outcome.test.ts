@@ -42,8 +42,8 @@ describe("W133.09 at the caller", () => {
     ["never published", { seen: "unpublished" }, "not-executed"],
     ["a received success", { seen: "reply", reply: reply({ ok: true }) }, "executed"],
     ["a received rejection without an outcome", { seen: "reply", reply: refused() }, "unknown"],
-    ["no responders, on the reserved sentinel", { seen: "no-responders", onSentinel: true }, "not-executed"],
-    ["the same status on any other subject", { seen: "no-responders", onSentinel: false }, "unknown"],
+    ["no responders, on the reserved sentinel", { seen: "no-responders", onReservedSubject: true }, "not-executed"],
+    ["the same status on any other subject", { seen: "no-responders", onReservedSubject: false }, "unknown"],
     ["no reply", { seen: "nothing" }, "unknown"],
   ])("W133.09 %s", (_what, observed, outcome) => {
     expect(outcomeOf(observed)).toBe(outcome);

@@ -1,12 +1,19 @@
 /** An interrupted takeover (§13.1) stores no barrier progress, so its retry verifies the holder from scratch. */
 import { expect, test } from "vitest";
-import type { ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import type { RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { activeOf, assigned, gateOf, registered, servingOver, userKey } from "../../support/serving-dependencies.ts";
+import {
+  activeOf,
+  assigned,
+  gateOf,
+  registered,
+  servingOver,
+  userKey,
+} from "../../support/registration-dependencies.ts";
 
 const A = userKey("A");
 const B = userKey("B");
@@ -24,7 +31,7 @@ async function served(): Promise<{ readonly ledger: MemoryLedger; readonly insta
 /** A barrier that succeeds and records its calls. */
 function asking(ledger: MemoryLedger, instanceId: string) {
   const asked: Asked[] = [];
-  const barrier: ServingLedgerDeps["barrier"] = (holder, revoked) => {
+  const barrier: RegistrationLedgerDeps["barrier"] = (holder, revoked) => {
     const { state, processEpoch } = gateOf(ledger, instanceId);
     asked.push({ holder, revoked: revoked.map(({ credentialId }) => credentialId), gate: `${state} ${processEpoch}` });
     return Promise.resolve();

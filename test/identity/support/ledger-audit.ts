@@ -9,8 +9,8 @@ import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../../shared/ide
 import {
   EndpointCredentialRow,
   EndpointGateRow,
-  ServiceNameRow,
-  ServingStage,
+  EndpointNameRow,
+  RegistrationStage,
 } from "../../../shared/identity/rows/endpoints.ts";
 import { ActivationStage, CredentialRow, GateRow, TakeoverStage } from "../../../shared/identity/rows/ledger.ts";
 
@@ -19,9 +19,9 @@ const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
   cred: [CredentialRow],
   epgate: [EndpointGateRow],
   epcred: [EndpointCredentialRow],
-  servicename: [ServiceNameRow],
+  servicename: [EndpointNameRow],
   // Staged work belongs here, outside every prefix that a barrier scans.
-  stage: [ActivationStage, TakeoverStage, ServingStage],
+  stage: [ActivationStage, TakeoverStage, RegistrationStage],
   actor: [ActorRow],
   natkey: [EvidenceRow],
   plane: [PlaneRow],

@@ -14,10 +14,10 @@ import {
   registerPlatform,
 } from "../../../services/auth/managers/registration.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { servingDeps } from "../../../services/auth/plane/instances.ts";
+import { registrationDeps } from "../../../services/auth/plane/instances.ts";
 import { activateInstance, renewInstance, stageInstance } from "../../../services/auth/managers/operations.ts";
 import { authorityInstanceId, bindAuthority } from "../../../shared/identity/server/authorities.ts";
-import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
+import { registrationLedger } from "../../../shared/identity/server/instances/registration.ts";
 import { AuthorityFamily } from "../../../shared/identity/rows/endpoints.ts";
 import { InstanceLoginRow } from "../../../shared/identity/rows/logins.ts";
 import {
@@ -76,7 +76,7 @@ const SEND: Record<AuthorityFamily, (deps: RegistrationDeps, request: Registrati
   "environment-manager": (deps, request) =>
     admitEnvironment(deps, ADMISSION).then(() => registerManager(deps, { ...GUEST, request })),
   "service-endpoint": async (deps, request) => {
-    const [ledger, family] = [servingDeps(deps), "service-endpoint"] as const;
+    const [ledger, family] = [registrationDeps(deps), "service-endpoint"] as const;
     const ref = { family, owner: OWNER, instanceId: authorityInstanceId(family, OWNER, ECHO) };
     await bindAuthority(deps, { ...ref, endpoint: ECHO, name: "echo" });
     if (!("epoch" in request)) return { ...ref, ...(await stageInstance(ledger, ref, { ...PREPARE, ...request })) };
@@ -140,9 +140,9 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
         const crashed = await crashes(revokeInstanceAuthority(depsOn(death), instanceId));
         // Nothing was stored and the caller got no reply, so it asks again.
         if (death.at === 1 && death.when === "before") await revokeInstanceAuthority(deps, instanceId);
-        await expect(stageInstance(servingDeps(deps), { family, owner, instanceId }, PREPARE)).rejects.toMatchObject(
-          DENIED,
-        );
+        await expect(
+          stageInstance(registrationDeps(deps), { family, owner, instanceId }, PREPARE),
+        ).rejects.toMatchObject(DENIED);
         await authoritySweep(deps)();
         expect(ledger.row("records", `authority.${instanceId}`)).toMatchObject({ state: "revoked" });
         expect(rows("epgate")).toMatchObject([{ state: "retired", authorityFamily: family }]);
@@ -162,9 +162,9 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
     const before = ledger.writes.length;
     for (const proof of [...others, { family, owner: STRANGER }]) {
       for (const operation of [stageInstance, activateInstance, renewInstance]) {
-        await expect(operation(servingDeps(deps), { ...proof, instanceId }, loginOf(instanceId))).rejects.toMatchObject(
-          DENIED,
-        );
+        await expect(
+          operation(registrationDeps(deps), { ...proof, instanceId }, loginOf(instanceId)),
+        ).rejects.toMatchObject(DENIED);
       }
     }
     expect(ledger.writes).toHaveLength(before);
@@ -191,7 +191,7 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
 test("an ordinary registration cannot take over an instance that has an authority", async () => {
   const { deps } = await rig();
   const { instanceId } = await register("service-endpoint", deps);
-  const [ordinary, name] = [servingLedger(servingDeps(deps)), { endpoint: ECHO, owner: OWNER }];
+  const [ordinary, name] = [registrationLedger(registrationDeps(deps)), { endpoint: ECHO, owner: OWNER }];
   await ordinary.assign({ ...name, by: USER });
   await expect(ordinary.begin({ ...name, instanceId, userKey: key("B") })).rejects.toMatchObject(DENIED);
 });

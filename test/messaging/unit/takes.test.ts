@@ -108,7 +108,7 @@ function rig() {
     arrives: (id: string, seq: number, count = 1): Hold | undefined => {
       if (holds.mergeRedelivery(identity(id), receipt(seq, count))) return undefined;
       const hold = holds.track(identity(id), receipt(seq, count), id, { requiresTake: true });
-      mailbox.pushGated(taker.gateFor(hold, id), id);
+      mailbox.pushUnclaimed(taker.claimFor(hold, id), id);
       return hold;
     },
     down: () => {

@@ -11,8 +11,8 @@ import { EventEmitter } from "node:events";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { type Input, type Store, pushBounded } from "./store.ts";
 
-/** Acknowledges or returns the broker's delivery of an input. Unrelated to a goal's signed receipt. */
-export type Receipt = Pick<InboxItem, "ack" | "nak">;
+/** Acknowledges or returns the broker's delivery of an input. */
+export type Acknowledger = Pick<InboxItem, "ack" | "nak">;
 
 const MAX_HANDLED = 512;
 const MAX_POSTS_PER_TURN = 50;
@@ -33,7 +33,7 @@ export function fitting(inputs: readonly Input[], maxLength: number): Input[] {
 
 export class InputQueue extends EventEmitter<{ added: [] }> {
   readonly #store: Store;
-  readonly #entries = new Map<string, { input: Input; receipt: Receipt | undefined; at: number }>();
+  readonly #entries = new Map<string, { input: Input; acknowledger: Acknowledger | undefined; at: number }>();
 
   constructor(store: Store) {
     super();
@@ -44,24 +44,24 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     return Array.from(this.#entries.values(), ({ input }) => input);
   }
 
-  /** Returns true for a redelivery. A queued input gets the new receipt, and a handled one is acknowledged again. */
-  mergeRedelivery(key: string, receipt: Receipt): boolean {
+  /** Returns true for a redelivery. A queued input gets the new acknowledger, and a handled one is acknowledged again. */
+  mergeRedelivery(key: string, acknowledger: Acknowledger): boolean {
     const entry = this.#entries.get(key);
-    if (entry !== undefined) entry.receipt = receipt;
-    else if (this.#store.state.handled.includes(key)) receipt.ack();
+    if (entry !== undefined) entry.acknowledger = acknowledger;
+    else if (this.#store.state.handled.includes(key)) acknowledger.ack();
     else return false;
     return true;
   }
 
   /** Replaces an input with the same key, in its place. */
-  add(input: Input, receipt?: Receipt): void {
-    this.#entries.set(input.key, { input, receipt, at: Date.now() });
+  add(input: Input, acknowledger?: Acknowledger): void {
+    this.#entries.set(input.key, { input, acknowledger, at: Date.now() });
     if (!isPost(input)) this.#recordUnread();
     this.emit("added");
   }
 
   finish(inputs: readonly Input[]): void {
-    const receipts = inputs.map(({ key }) => this.#entries.get(key)?.receipt);
+    const acknowledgers = inputs.map(({ key }) => this.#entries.get(key)?.acknowledger);
     for (const input of inputs) {
       this.#entries.delete(input.key);
       this.setFailures(input, undefined);
@@ -69,13 +69,13 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     }
     this.#recordUnread();
     if (!inputs.every(isPost)) this.#store.save();
-    for (const receipt of receipts) receipt?.ack();
+    for (const acknowledger of acknowledgers) acknowledger?.ack();
   }
 
   /** Returns inputs to the broker. */
   release(inputs: readonly Input[]): void {
     for (const { key } of inputs) {
-      this.#entries.get(key)?.receipt?.nak(0);
+      this.#entries.get(key)?.acknowledger?.nak(0);
       this.#entries.delete(key);
     }
   }

@@ -30,7 +30,7 @@ import { enablePooledWrites } from "./pooled-writes.ts";
 import { enableFastRequests } from "./requests.ts";
 import { tlsOptions } from "./tls.ts";
 import { monitorConnection } from "./monitor.ts";
-import { type ReconnectGate, type CredentialProvider, createReconnectGate } from "./credential-provider.ts";
+import { type ReconnectHold, type CredentialProvider, createReconnectHold } from "./credential-provider.ts";
 
 export type { Authenticator } from "./authenticator.ts";
 export type { ConnectOptions, Connection, ConnectionStatus, ReconnectPolicy } from "./connection.ts";
@@ -44,19 +44,19 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
     ...(random === undefined ? {} : { random }),
     ...(now === undefined ? {} : { now }),
   });
-  // Delays each reconnect until a credential is available. It is unrelated to the ledger's gates.
-  const gate = createReconnectGate(options.credentialProvider, backoff);
+  // Delays each reconnect until a credential is available.
+  const hold = createReconnectHold(options.credentialProvider, backoff);
   try {
-    const nc = await connectWithRetries(options, auth, backoff, gate);
+    const nc = await connectWithRetries(options, auth, backoff, hold);
     backoff.up();
-    return monitorConnection(nc, options, auth, backoff, gate);
+    return monitorConnection(nc, options, auth, backoff, hold);
   } catch (thrown) {
     options.credentialProvider?.close();
     throw thrown;
   }
 }
 
-function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, gate: ReconnectGate): ConnectionOptions {
+function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, hold: ReconnectHold): ConnectionOptions {
   const { reconnect, credentialProvider } = options;
   return {
     servers: [...options.servers],
@@ -68,8 +68,8 @@ function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, gate: 
     maxPingOut: 2,
     reconnect: reconnect.kind !== "single",
     maxReconnectAttempts: reconnect.kind === "endless" ? -1 : reconnect.attempts,
-    reconnectDelayHandler: gate.waitMs,
-    ...(credentialProvider === undefined ? {} : { reconnectToServer: gate.onAttempt }),
+    reconnectDelayHandler: hold.waitMs,
+    ...(credentialProvider === undefined ? {} : { reconnectToServer: hold.onAttempt }),
     // We count rejected logins ourselves, because nats.js does not reset its count after a success.
     ignoreAuthErrorAbort: true,
     noAsyncTraces: true,
@@ -81,7 +81,7 @@ async function connectWithRetries(
   options: ConnectOptions,
   auth: TrackedAuthenticator,
   backoff: ReconnectBackoff,
-  gate: ReconnectGate,
+  hold: ReconnectHold,
 ): Promise<NatsConnection> {
   const { reconnect, signal, credentialProvider } = options;
   let denials = 0;
@@ -90,8 +90,8 @@ async function connectWithRetries(
     const before = auth.count();
     try {
       await credentialProvider?.ready(signal);
-      const firstPass = limitToOnePass(options, auth, gate);
-      const nc = await connect({ ...natsOptions(options, auth, gate), reconnectDelayHandler: firstPass.waitMs });
+      const firstPass = limitToOnePass(options, auth, hold);
+      const nc = await connect({ ...natsOptions(options, auth, hold), reconnectDelayHandler: firstPass.waitMs });
       firstPass.end();
       const rejection = validateConnection(nc, options, auth);
       if (rejection === undefined) {
@@ -103,7 +103,7 @@ async function connectWithRetries(
       throw rejection;
     } catch (thrown) {
       const sentConnect = auth.count() > before;
-      const failure = thrown instanceof PassAborted ? await probeEachServer(options, auth, gate) : thrown;
+      const failure = thrown instanceof PassAborted ? await probeEachServer(options, auth, hold) : thrown;
       const error =
         failure instanceof CotalError ? failure : await explainConnectFailure(failure, options, auth, sentConnect);
       if (error.code === ErrorCode.Unauthenticated) denials += 1;
@@ -129,14 +129,14 @@ async function connectWithRetries(
  * server advertises them, so with three or more a failing login would loop forever without a delay. To break that
  * loop, `waitMs`, which nats.js calls as its reconnect delay handler, throws.
  */
-function limitToOnePass({ servers, signal }: ConnectOptions, auth: TrackedAuthenticator, gate: ReconnectGate) {
+function limitToOnePass({ servers, signal }: ConnectOptions, auth: TrackedAuthenticator, hold: ReconnectHold) {
   const before = auth.count();
   let isUp = false;
   return {
     waitMs: (): number => {
       // `auth.count()` counts logins. More of them than configured servers means that advertised servers fail too.
       if (!isUp && (signal?.aborted === true || auth.count() - before > servers.length)) throw new PassAborted();
-      return gate.waitMs();
+      return hold.waitMs();
     },
     end: (): void => void (isUp = true),
   };
@@ -152,14 +152,14 @@ class PassAborted extends Error {}
 async function probeEachServer(
   options: ConnectOptions,
   auth: TrackedAuthenticator,
-  gate: ReconnectGate,
+  hold: ReconnectHold,
 ): Promise<unknown> {
   let lastError: unknown;
   for (const server of options.servers) {
     if (options.signal?.aborted === true) return cancelled(options.name);
     try {
       const nc = await connect({
-        ...natsOptions({ ...options, servers: [server], reconnect: { kind: "single", attempts: 1 } }, auth, gate),
+        ...natsOptions({ ...options, servers: [server], reconnect: { kind: "single", attempts: 1 } }, auth, hold),
         ignoreClusterUpdates: true,
       });
       await nc.close();

@@ -1,6 +1,6 @@
 /**
  * The interface for credentials that are fetched asynchronously and expire. The nats.js authenticator cannot wait, so
- * `ReconnectGate` delays each reconnect until a credential is available.
+ * `ReconnectHold` delays each reconnect until a credential is available.
  *
  * Invariants
  * 1. No connection attempt is made while the provider has no valid credential.
@@ -38,7 +38,7 @@ export type CredentialProvider = {
   readonly close: () => void;
 };
 
-export type ReconnectGate = {
+export type ReconnectHold = {
   /** The nats.js reconnect delay handler, which is called repeatedly before each attempt. */
   readonly waitMs: () => number;
   /** The nats.js `reconnectToServer` hook. Records when an attempt starts; `null` lets nats.js pick the server. */
@@ -57,11 +57,11 @@ const POLL_MS = 100;
  * nats.js measures the delay from a server's last connection attempt. Returning slightly more than the elapsed time
  * blocks the attempt and makes nats.js check again after `POLL_MS`.
  */
-export function createReconnectGate(
+export function createReconnectHold(
   provider: CredentialProvider | undefined,
   backoff: ReconnectBackoff,
   now: () => number = Date.now,
-): ReconnectGate {
+): ReconnectHold {
   let lastAttemptAt = 0;
   let isSettled = (): boolean => true;
   return {

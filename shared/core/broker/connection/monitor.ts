@@ -28,7 +28,7 @@ import {
   validateConnection,
 } from "./login-errors.ts";
 import { type ReconnectBackoff, isLocalBroker } from "./reconnect-delay.ts";
-import type { ReconnectGate, CredentialFailure } from "./credential-provider.ts";
+import type { ReconnectHold, CredentialFailure } from "./credential-provider.ts";
 
 const DRAIN_TIMEOUT_MS = 5000;
 
@@ -37,7 +37,7 @@ export function monitorConnection(
   options: ConnectOptions,
   auth: TrackedAuthenticator,
   backoff: ReconnectBackoff,
-  gate: ReconnectGate,
+  hold: ReconnectHold,
 ): Connection {
   const { reconnect, credentialProvider, isRenewed = credentialProvider !== undefined } = options;
   // Quick retries would use up a limited number of attempts too soon.
@@ -50,10 +50,10 @@ export function monitorConnection(
   let attempt: { readonly loginsBefore: number; denied: boolean } | undefined;
   let diagnosing = false;
   let expired = false;
-  // `auth.count()` counts logins sent; this counts those whose result has been handled. `gate` delays the next attempt
+  // `auth.count()` counts logins sent; this counts those whose result has been handled. `hold` delays the next attempt
   // until they match, so that a credential provider learns of a rejection before its credential is sent again.
   let processedLogins = auth.count();
-  gate.guard(() => processedLogins === auth.count());
+  hold.guard(() => processedLogins === auth.count());
   const waiting = new Set<() => void>();
   const emit = (status: ConnectionStatus): void => options.onStatus?.(status);
   const wake = () => {

@@ -202,7 +202,7 @@ const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   records: { allow_direct: true, allow_msg_ttl: true, deny_delete: true, deny_purge: true },
   // The ledger of identities and credentials. The only way to remove a row is a tombstone that has a TTL.
   auth: { allow_msg_ttl: true, deny_delete: true, deny_purge: true },
-  // Sessions between a caller and an endpoint (§13.6), unrelated to SDK sessions.
+  // Attach sessions (§13.6).
   sessions: { deny_purge: true },
   // Issuances: the upper bound on a lifecycle's permissions, and its sources.
   issued: { deny_delete: true, deny_purge: true },

@@ -86,7 +86,7 @@ function commandChanges(
       .filter(({ urn }) => !isGoverned(urn))
       .filter((trait) => !updated.traits?.some((candidate) => sameJson(candidate, trait)))
       .map(({ urn }) => `the trait ${urn} was removed or changed`),
-    // `admissionCeiling` limits the size of a submission. It is unrelated to a run's admission.
+    // `admissionCeiling` limits the size of a submission.
     ...(["maxBytes", "maxDepth", "maxItems"] as const)
       .filter((limit) => (updated.admissionCeiling?.[limit] ?? 0) < (old.admissionCeiling?.[limit] ?? 0))
       .map((limit) => `its ${limit} has shrunk`),

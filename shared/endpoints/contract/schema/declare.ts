@@ -43,7 +43,7 @@ export type CommandDeclaration = {
 
 export type SchemaDeclaration = { readonly name: string; readonly schema: z.ZodType };
 
-/** A versioned group of an endpoint's commands, records and events. It is unrelated to a NATS cluster. */
+/** A versioned group of an endpoint's commands, records and events. */
 export type ClusterDeclaration = {
   /** `<reverse-DNS name>.v<n>`. */
   readonly urn: string;

@@ -35,10 +35,10 @@ export type CallObservation =
   /** A reply arrived, but the caller rejected it. */
   | { readonly seen: "reply"; readonly reply: EndpointReply }
   /**
-   * A NATS no-responders status. `onSentinel` (unrelated to the sentinel JWT) means that it arrived on the reply-to
+   * A NATS no-responders status. `onReservedSubject` means that it arrived on the reply-to
    * subject that responders may not publish to. Only then does it prove that no one received the request.
    */
-  | { readonly seen: "no-responders"; readonly onSentinel: boolean }
+  | { readonly seen: "no-responders"; readonly onReservedSubject: boolean }
   /** No reply arrived, or the connection closed after the request was sent. */
   | { readonly seen: "nothing" };
 
@@ -49,7 +49,7 @@ export function outcomeOf(observed: CallObservation): Outcome {
     case "reply":
       return replyOutcome(observed.reply);
     case "no-responders":
-      return observed.onSentinel ? Outcome.NotExecuted : Outcome.Unknown;
+      return observed.onReservedSubject ? Outcome.NotExecuted : Outcome.Unknown;
     case "nothing":
       return Outcome.Unknown;
   }

@@ -9,7 +9,7 @@ import { CotalError, ErrorCode, Outcome, RETRY_AFTER } from "../../../core/contr
 import { type Principal, dotForm } from "../../../core/contract/principals.ts";
 import type { PrincipalConnections } from "../../../core/broker/cluster/principal-connections.ts";
 import { directExpiry } from "./login.ts";
-import type { ServingLedgerDeps } from "./types.ts";
+import type { RegistrationLedgerDeps } from "./types.ts";
 import type { EndpointCredentialRow } from "../../rows/endpoints.ts";
 
 export type BarrierDeps = {
@@ -26,7 +26,7 @@ const CLOCK_SKEW_MS = 5_000;
 /** Servers disconnect a client shortly after its credential expires. */
 const DISCONNECT_RETRY_MS = 1_000;
 
-export function expiryBarrier({ evictAndVerify, hasStopped, now }: BarrierDeps): ServingLedgerDeps["barrier"] {
+export function expiryBarrier({ evictAndVerify, hasStopped, now }: BarrierDeps): RegistrationLedgerDeps["barrier"] {
   return async (holder, revoked, login) => {
     if (revoked.some(({ exp }) => exp === 0)) {
       throw new CotalError(ErrorCode.FailedPrecondition, "the predecessor has a credential that never expires", {

@@ -6,12 +6,12 @@ import { isConflict } from "../../../core/broker/errors.ts";
 import { dotForm } from "../../../core/contract/principals.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey, instancePrincipal } from "../../rows/endpoints.ts";
 import { startedCurrentEpoch, instanceReplacedError } from "./keys.ts";
-import type { ServeCredentialRequest, ServingLedgerDeps } from "./types.ts";
+import type { ServeCredentialRequest, RegistrationLedgerDeps } from "./types.ts";
 import { type LedgerStore, type Row, readRow } from "../store.ts";
 
 /** Makes one attempt, and throws `conflict` to request a retry. `wrote` tracks whether any attempt created the row. */
 export async function recordServeCredential(
-  deps: ServingLedgerDeps,
+  deps: RegistrationLedgerDeps,
   request: ServeCredentialRequest,
   wrote: { row: boolean },
 ): Promise<void> {

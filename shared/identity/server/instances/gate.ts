@@ -16,23 +16,23 @@ import { stepEndpointGate } from "../../rows/endpoint-gate-machine.ts";
 import {
   EndpointCredentialRow,
   EndpointGateRow,
-  ServiceNameRow,
-  ServingStage,
+  EndpointNameRow,
+  RegistrationStage,
   endpointKey,
   instancePrincipal,
 } from "../../rows/endpoints.ts";
 import { readReservation, reserve } from "../lifecycle/reservation.ts";
 import { instanceActivationId, startedCurrentEpoch, instanceReplacedError, instanceTakeoverId } from "./keys.ts";
 import { readLogin } from "./login.ts";
-import type { BeginRequest, PendingRegistration, OpenRequest, ServingLedgerDeps } from "./types.ts";
+import type { BeginRequest, PendingRegistration, OpenRequest, RegistrationLedgerDeps } from "./types.ts";
 import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow, parseLedgerRow } from "../store.ts";
 
 /** Throws unless the operator has assigned the name to this owner. Returns the revision of the assignment. */
 export async function requireName(
-  { ledger }: ServingLedgerDeps,
+  { ledger }: RegistrationLedgerDeps,
   { endpoint, owner }: Pick<BeginRequest, "endpoint" | "owner">,
 ): Promise<number> {
-  const name = await readRow(ledger, "auth", endpointKey.name(endpoint), ServiceNameRow);
+  const name = await readRow(ledger, "auth", endpointKey.name(endpoint), EndpointNameRow);
   if (name?.value.owner === owner && name.value.endpoint === endpoint) return name.revision;
   throw notExecuted(
     ErrorCode.PermissionDenied,
@@ -42,7 +42,10 @@ export async function requireName(
 }
 
 /** Freezes the gate of a new or existing instance. Throws `conflict` if it should be retried. */
-export async function freezeInstanceGate(deps: ServingLedgerDeps, request: BeginRequest): Promise<PendingRegistration> {
+export async function freezeInstanceGate(
+  deps: RegistrationLedgerDeps,
+  request: BeginRequest,
+): Promise<PendingRegistration> {
   const nameRevision = await requireName(deps, request);
   return request.instanceId === undefined
     ? createInstance(deps, request, nameRevision)
@@ -50,7 +53,7 @@ export async function freezeInstanceGate(deps: ServingLedgerDeps, request: Begin
 }
 
 async function createInstance(
-  deps: ServingLedgerDeps,
+  deps: RegistrationLedgerDeps,
   request: BeginRequest,
   nameRevision: number,
 ): Promise<PendingRegistration> {
@@ -58,7 +61,7 @@ async function createInstance(
   const { endpoint, owner, userKey } = request;
   const opId = instanceActivationId(userKey);
   // Store the random instance ID under the caller's nkey first, so that a retry gets the same ID.
-  const staged = await createOrRead(ledger, "auth", endpointKey.stage(opId), ServingStage, {
+  const staged = await createOrRead(ledger, "auth", endpointKey.stage(opId), RegistrationStage, {
     v: 1,
     opId,
     endpoint,
@@ -93,7 +96,7 @@ async function createInstance(
  * after each change to the gate, so a first attempt and a retry both continue from the stored state.
  */
 export async function takeOver(
-  deps: ServingLedgerDeps,
+  deps: RegistrationLedgerDeps,
   request: BeginRequest,
   instanceId: string,
 ): Promise<PendingRegistration> {
@@ -166,7 +169,7 @@ export async function takeOver(
 
 /** Revokes and returns every credential of the instance up to the frozen epoch. */
 export async function revokeAll(
-  { ledger }: ServingLedgerDeps,
+  { ledger }: RegistrationLedgerDeps,
   { endpoint }: Pick<BeginRequest, "endpoint">,
   instanceId: string,
   { value: frozen, revision }: Row<EndpointGateRow>,
@@ -193,7 +196,7 @@ export async function revokeAll(
 }
 
 /** Opens the gate at the epoch that `freezeInstanceGate` returned. */
-export async function openInstanceGate(deps: ServingLedgerDeps, request: OpenRequest): Promise<void> {
+export async function openInstanceGate(deps: RegistrationLedgerDeps, request: OpenRequest): Promise<void> {
   const { ledger } = deps;
   const { endpoint, instanceId, opId, epoch: processEpoch, registrationRevision } = request;
   const step = { opId, processEpoch, registrationRevision };

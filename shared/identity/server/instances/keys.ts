@@ -4,8 +4,8 @@
  * Only the key that started an instance's current epoch can serve it. A key replaced by a takeover never can again.
  */
 import { type CotalError, ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
-import { type EndpointGateRow, ServingStage, endpointKey } from "../../rows/endpoints.ts";
-import type { ServeCredentialRequest, ServingLedgerDeps } from "./types.ts";
+import { type EndpointGateRow, RegistrationStage, endpointKey } from "../../rows/endpoints.ts";
+import type { ServeCredentialRequest, RegistrationLedgerDeps } from "./types.ts";
 import { readRow } from "../store.ts";
 
 // The operation IDs of a first registration and of a takeover.
@@ -14,12 +14,17 @@ export const instanceTakeoverId = (userKey: string): string => `take-${userKey}`
 
 /** Whether this nkey made the latest takeover or, if there was none, the first registration. */
 export async function startedCurrentEpoch(
-  { ledger }: Pick<ServingLedgerDeps, "ledger">,
+  { ledger }: Pick<RegistrationLedgerDeps, "ledger">,
   { lastTakeoverOpId }: EndpointGateRow,
   { instanceId, userKey }: Pick<ServeCredentialRequest, "instanceId" | "userKey">,
 ): Promise<boolean> {
   if (lastTakeoverOpId !== undefined) return lastTakeoverOpId === instanceTakeoverId(userKey);
-  const registration = await readRow(ledger, "auth", endpointKey.stage(instanceActivationId(userKey)), ServingStage);
+  const registration = await readRow(
+    ledger,
+    "auth",
+    endpointKey.stage(instanceActivationId(userKey)),
+    RegistrationStage,
+  );
   return registration?.value.instanceId === instanceId;
 }
 

@@ -8,7 +8,7 @@ import type { InstanceLoginRow } from "../../rows/logins.ts";
 import type { GatePage, HeldEndpointGates } from "./frozen-gates.ts";
 import type { LedgerStore } from "../store.ts";
 
-export type ServingLedgerDeps = {
+export type RegistrationLedgerDeps = {
   readonly ledger: LedgerStore;
   readonly space: string;
   /** Identity key of the account that clients connect to. */
@@ -62,7 +62,7 @@ export type ServeCredentialRequest = {
 };
 
 /** Implemented by the service that writes the ledger. Every call is idempotent. */
-export type ServingLedger = {
+export type RegistrationLedger = {
   /** Assigns a name to an owner. Throws `already-exists` if it has another owner. */
   readonly assign: (request: AssignRequest) => Promise<void>;
   /** Freezes the instance's gate. Throws `permission-denied` unless the caller owns the name. */

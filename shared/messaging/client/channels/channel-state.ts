@@ -67,9 +67,9 @@ export type ChannelState = {
   caughtUp: boolean;
   /**
    * Live posts carry no sequence, so `position` advances by polling the end of the chat stream. This is the last
-   * result (unrelated to workflow checkpoints). It becomes `position` one poll later, when earlier posts have arrived.
+   * result. It becomes `position` one poll later, when earlier posts have arrived.
    */
-  checkpoint: number | undefined;
+  nextPosition: number | undefined;
   /** Live messages received since that poll. */
   sinceCheckpoint: number;
   /** Live messages buffered during a replay. */

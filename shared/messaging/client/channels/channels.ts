@@ -144,15 +144,15 @@ export function createChannels(options: ChannelsOptions): Channels {
 
   /**
    * Live posts carry no sequence, so this reads the frontier instead. Posts before the frontier may still be in
-   * transit, so the value is saved as `checkpoint` and becomes `position` only on the next call.
+   * transit, so the value is saved as `nextPosition` and becomes `position` only on the next call.
    */
   const advancePosition = async (state: ChannelState): Promise<void> => {
     state.sinceCheckpoint = 0;
     if (state.position === undefined || state.isFrozen) return;
     try {
       const { frontier } = await options.reads.frontier(state.channel);
-      state.position = state.checkpoint ?? state.position;
-      state.checkpoint = frontier;
+      state.position = state.nextPosition ?? state.position;
+      state.nextPosition = frontier;
     } catch {
       // Keep the older position. The next catch-up reads more and drops the duplicates.
     }
@@ -178,7 +178,7 @@ export function createChannels(options: ChannelsOptions): Channels {
       frontier: undefined,
       position: undefined,
       caughtUp: false,
-      checkpoint: undefined,
+      nextPosition: undefined,
       sinceCheckpoint: 0,
       buffered: [],
       lastReplay: Promise.resolve({ count: 0, complete: true }),
@@ -316,7 +316,7 @@ export function createChannels(options: ChannelsOptions): Channels {
   const missedRange = async (state: ChannelState, sinceMs: number): Promise<HistoryRange | undefined> => {
     const fromSeq = (state.position ?? 0) + 1;
     const { frontier } = await options.reads.frontier(state.channel);
-    state.checkpoint = undefined;
+    state.nextPosition = undefined;
     if (frontier < fromSeq - 1) {
       // The stream was rolled back, so the position is meaningless. Read by time instead.
       return frontier === 0 ? undefined : { sinceMs, upToSeq: frontier };

@@ -113,9 +113,9 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
           // The mailbox runs this check just before the application gets the request. An open space needs no take, so
           // it only discards a request that `pauseRole` has NAKed in the meantime.
           const isGone = (): boolean => hold.settled();
-          return mailbox.pushGated({ isGone, open: async () => (isGone() ? "gone" : "show") }, item);
+          return mailbox.pushUnclaimed({ isGone, open: async () => (isGone() ? "gone" : "show") }, item);
         }
-        mailbox.pushGated(taker.gateFor(hold, item.id), item);
+        mailbox.pushUnclaimed(taker.claimFor(hold, item.id), item);
       },
       ...(rail === "durable" ? { copies: { ...createBackstop(copies), call: options.call } } : {}),
       onState: stateListener(rail, durable),

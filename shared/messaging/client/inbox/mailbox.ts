@@ -6,7 +6,7 @@
  *    apply backpressure. The live lane is bounded and drops its oldest entry. The payload never determines the lane.
  * 2. The reader gets entries in arrival order across lanes.
  * 3. A failure is thrown to the reader once, and reading can continue afterwards.
- * 4. A role request must be claimed before the reader gets it, by its `EntryGate` (unrelated to ledger gates). Claiming
+ * 4. A role request must be claimed before the reader gets it, by its `EntryClaim`. Claiming
  *    ends the sender's chance to cancel (§8.1), so it starts only when the entry is next and a reader is waiting. If
  *    the claim cannot be made yet, the entry is deferred: it keeps its place but does not block later ones.
  */
@@ -16,25 +16,25 @@ export const Lane = { Durable: 0, History: 1, Live: 2 } as const;
 export type Lane = (typeof Lane)[keyof typeof Lane];
 
 /** `show` gives the entry to the reader, `gone` discards it, and `later` skips it until `retry` is called. */
-export type GateDecision = "show" | "gone" | "later";
+export type ClaimDecision = "show" | "gone" | "later";
 
-export type EntryGate = {
+export type EntryClaim = {
   /** Tries to claim the role request, just before the reader would get it. Never rejects. */
-  readonly open: () => Promise<GateDecision>;
+  readonly open: () => Promise<ClaimDecision>;
   /** True if this session no longer has the request, for example because it was NAKed. */
   readonly isGone: () => boolean;
 };
 
 export type Mailbox<Entry> = {
   readonly push: (lane: Lane, entry: Entry) => void;
-  readonly pushGated: (gate: EntryGate, entry: Entry) => void;
+  readonly pushUnclaimed: (claim: EntryClaim, entry: Entry) => void;
   /** Makes deferred entries eligible again. */
   readonly retry: () => void;
-  /** Lists the entries in order, without removing any or consulting gates. */
+  /** Lists the entries in order, without removing any or claiming it. */
   readonly peek: () => Entry[];
   /** Resolves with the next entry, or `undefined` once closed. Rejects with an error passed to `fail`. */
   readonly next: () => Promise<Entry | undefined>;
-  /** Returns the next entry if it is available now and not gated. */
+  /** Returns the next entry if it is available now and needs no claim. */
   readonly poll: () => Entry | undefined;
   /** Resolves a pending `next` with `undefined`. */
   readonly release: () => void;
@@ -55,13 +55,13 @@ export type MailboxOptions<Entry> = {
 };
 
 type Slot<Entry> = { readonly order: number; readonly entry: Entry };
-type Gated<Entry> = Slot<Entry> & { readonly gate: EntryGate; isDeferred: boolean };
+type Unclaimed<Entry> = Slot<Entry> & { readonly claim: EntryClaim; isDeferred: boolean };
 
 export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<Entry> {
   const lanes = [createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>()] as const;
   /** Role requests, in arrival order and outside the lanes. The session's `limits.roleHeld` keeps this list short. */
-  let gated: Gated<Entry>[] = [];
-  let beingClaimed: Gated<Entry> | undefined;
+  let unclaimed: Unclaimed<Entry>[] = [];
+  let beingClaimed: Unclaimed<Entry> | undefined;
   const capacityWaiters = new Set<() => void>();
   let order = 0;
   let failure: CotalError | undefined;
@@ -84,26 +84,26 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
     if (slot !== undefined) for (const check of capacityWaiters) check();
     return slot;
   };
-  const removeGated = (slot: Gated<Entry>): void => {
-    gated = gated.filter((other) => other !== slot);
+  const removeGated = (slot: Unclaimed<Entry>): void => {
+    unclaimed = unclaimed.filter((other) => other !== slot);
   };
-  const pruneGated = (): Gated<Entry>[] => (gated = gated.filter(({ gate }) => !gate.isGone()));
-  const claimAndDeliver = async (slot: Gated<Entry>): Promise<void> => {
+  const pruneUnclaimed = (): Unclaimed<Entry>[] => (unclaimed = unclaimed.filter(({ claim }) => !claim.isGone()));
+  const claimAndDeliver = async (slot: Unclaimed<Entry>): Promise<void> => {
     beingClaimed = slot;
-    const decision = await slot.gate.open();
+    const decision = await slot.claim.open();
     beingClaimed = undefined;
     if (decision === "later") slot.isDeferred = true;
-    // If the reader stopped waiting, the entry stays queued and its gate is consulted again later.
-    if (decision === "show" && (reader === undefined || !gated.includes(slot))) return serveReader();
+    // If the reader stopped waiting, the entry stays queued and its claim is tried again later.
+    if (decision === "show" && (reader === undefined || !unclaimed.includes(slot))) return serveReader();
     if (decision !== "later") removeGated(slot);
     if (decision !== "show") return serveReader();
     const waiting = reader;
     reader = undefined;
     waiting?.resolve(slot.entry);
   };
-  /** The first eligible gated entry, if it arrived before the head of this lane. */
-  const gatedBefore = (lane: (typeof lanes)[number] | undefined): Gated<Entry> | undefined => {
-    const candidate = closed ? undefined : gated.find(({ isDeferred }) => !isDeferred);
+  /** The first eligible unclaimed entry, if it arrived before the head of this lane. */
+  const unclaimedBefore = (lane: (typeof lanes)[number] | undefined): Unclaimed<Entry> | undefined => {
+    const candidate = closed ? undefined : unclaimed.find(({ isDeferred }) => !isDeferred);
     return candidate !== undefined && candidate.order < (lane?.peek()?.order ?? Number.POSITIVE_INFINITY)
       ? candidate
       : undefined;
@@ -112,7 +112,7 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
     if (reader === undefined || beingClaimed !== undefined) return;
     const waiting = reader;
     const lane = oldestLane();
-    const candidate = gatedBefore(lane);
+    const candidate = unclaimedBefore(lane);
     if (candidate !== undefined) return void claimAndDeliver(candidate);
     const slot = dequeue(lane);
     if (slot === undefined && failure === undefined && !closed) return;
@@ -134,17 +134,17 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
       }
       serveReader();
     },
-    pushGated: (gate, entry) => {
+    pushUnclaimed: (claim, entry) => {
       if (closed) return;
-      pruneGated().push({ order: (order += 1), entry, gate, isDeferred: false });
+      pruneUnclaimed().push({ order: (order += 1), entry, claim, isDeferred: false });
       serveReader();
     },
     retry: () => {
-      for (const slot of gated) slot.isDeferred = false;
+      for (const slot of unclaimed) slot.isDeferred = false;
       serveReader();
     },
     peek: () =>
-      [...lanes.flatMap((lane) => lane.all()), ...pruneGated()]
+      [...lanes.flatMap((lane) => lane.all()), ...pruneUnclaimed()]
         .toSorted((a, b) => a.order - b.order)
         .map(({ entry }) => entry),
     next: () =>
@@ -156,7 +156,7 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
     poll: () => {
       if (reader !== undefined || beingClaimed !== undefined) return undefined;
       const lane = oldestLane();
-      return gatedBefore(lane) === undefined ? dequeue(lane)?.entry : undefined;
+      return unclaimedBefore(lane) === undefined ? dequeue(lane)?.entry : undefined;
     },
     release: () => {
       reader?.resolve(undefined);
@@ -184,8 +184,8 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
       closed = true;
       const unread: Entry[] = [];
       for (let slot = dequeue(oldestLane()); slot !== undefined; slot = dequeue(oldestLane())) unread.push(slot.entry);
-      unread.push(...pruneGated().map(({ entry }) => entry));
-      gated = [];
+      unread.push(...pruneUnclaimed().map(({ entry }) => entry));
+      unclaimed = [];
       for (const check of capacityWaiters) check();
       serveReader();
       return unread;

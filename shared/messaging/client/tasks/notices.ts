@@ -11,15 +11,15 @@ import { AnycastNotice } from "../../contract/anycast.ts";
 import type { InboxItem, Notice } from "../inbox/item.ts";
 
 /** Reads the principal of each service. Omitted if the space has no services. */
-type ReadServicePrincipals = () => Promise<Readonly<Record<string, string>>>;
+type ReadDaemonPrincipals = () => Promise<Readonly<Record<string, string>>>;
 
 export type NoticeVerifier = { readonly verify: (item: InboxItem, deliver: (item: InboxItem) => void) => void };
 
 const DELIVERY_ACTOR = "delivery";
 
-export function createNoticeVerifier(daemons: ReadServicePrincipals | undefined): NoticeVerifier {
+export function createNoticeVerifier(daemons: ReadDaemonPrincipals | undefined): NoticeVerifier {
   let cached: Promise<string | undefined> | undefined;
-  const deliveryPrincipal = (read: ReadServicePrincipals): Promise<string | undefined> =>
+  const deliveryPrincipal = (read: ReadDaemonPrincipals): Promise<string | undefined> =>
     (cached ??= read().then(
       (principals) => principals[DELIVERY_ACTOR],
       () => {

@@ -21,7 +21,7 @@ import { DESCRIBE, EndpointName } from "../../../endpoints/contract/wire/grammar
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Events } from "../events.ts";
 import type { Hold } from "../inbox/unacknowledged.ts";
-import type { EntryGate, GateDecision } from "../inbox/mailbox.ts";
+import type { EntryClaim, ClaimDecision } from "../inbox/mailbox.ts";
 import { TAKE_CAUSES, type TakeCause, causeOf } from "./take-causes.ts";
 import type { TakeRail } from "./take-rail.ts";
 
@@ -44,7 +44,7 @@ export type Taker = {
   readonly begin: () => Promise<void>;
   readonly epoch: () => string | undefined;
   /** Returns the check with which the mailbox takes the request whose message ID is `id`. */
-  readonly gateFor: (hold: Hold, id: string) => EntryGate;
+  readonly claimFor: (hold: Hold, id: string) => EntryClaim;
   /** Call `down` when the connection drops, and `up` when it is restored. */
   readonly down: () => void;
   readonly up: () => void;
@@ -121,7 +121,7 @@ export function createTaker(options: TakerOptions): Taker {
     options.onReady();
   };
 
-  const handleMismatch = async (hold: Hold): Promise<GateDecision> => {
+  const handleMismatch = async (hold: Hold): Promise<ClaimDecision> => {
     const cause = await refreshEpoch();
     if (cause !== undefined) return retryLater(cause);
     if (hold.settled()) return "gone";
@@ -135,7 +135,7 @@ export function createTaker(options: TakerOptions): Taker {
    * Returns the function that takes one request. `hold` tracks the unacknowledged message. The result tells the mailbox
    * to deliver it (`show`), discard it (`gone`) or try again (`later`).
    */
-  const claim = (hold: Hold, id: string) => async (): Promise<GateDecision> => {
+  const claim = (hold: Hold, id: string) => async (): Promise<ClaimDecision> => {
     for (let tries = 0; tries < MAX_TAKES; tries += 1) {
       if (hold.settled()) return "gone";
       if (!isUp() || closed) return "later";
@@ -174,7 +174,7 @@ export function createTaker(options: TakerOptions): Taker {
   return {
     begin: startOrResume,
     epoch: () => epoch,
-    gateFor: (hold, id) => ({ open: claim(hold, id), isGone: () => hold.settled() }),
+    claimFor: (hold, id) => ({ open: claim(hold, id), isGone: () => hold.settled() }),
     down: () => {
       disconnectCount += 1;
       rail.down();

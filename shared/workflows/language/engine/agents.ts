@@ -15,7 +15,7 @@ import { type Completion, failure } from "./outcomes.ts";
 import { Replies } from "./replies.ts";
 
 export class Agents {
-  /** What `spawn` and `participant` returned to the program, by agent id. These are unrelated to signed handles. */
+  /** What `spawn` and `participant` returned to the program, by agent id. */
   readonly #handles = new Map<string, AgentHandle>();
   readonly #respawnedIds = new Map<string, string>();
   readonly #lastInQueue = new Map<string, Promise<void>>();

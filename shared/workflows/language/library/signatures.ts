@@ -105,8 +105,8 @@ const line = (length: number): z.ZodString =>
     .string()
     .max(length)
     .refine((text) => !NOT_ONE_LINE.test(text), "expected one line of text");
-/** What `notify` tells agents. Unrelated to the stored facts of submissions. */
-const Fact = z.strictObject({
+/** What `notify` tells agents. */
+const Notice = z.strictObject({
   decision: line(128).min(1),
   outcome: line(128).min(1),
   detail: z
@@ -232,7 +232,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     ["every", "deadline"],
   ),
   notify: signature(
-    { agents, fact: { schema: Fact, code: "L3043", standard: { schema: StandardFact } } },
+    { agents, fact: { schema: Notice, code: "L3043", standard: { schema: StandardFact } } },
     { name: optionalName },
     ["agents", "fact"],
   ),

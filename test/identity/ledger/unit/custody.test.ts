@@ -13,7 +13,7 @@ import { admit } from "../../../../shared/identity/server/lifecycle/obligations.
 import { SERVICE_CUSTODY, readReservation } from "../../../../shared/identity/server/lifecycle/reservation.ts";
 import { restoredOp, adoptRestored } from "../../../../shared/identity/server/lifecycle/restored.ts";
 import { beginRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
-import { servingLedger } from "../../../../shared/identity/server/instances/serving.ts";
+import { registrationLedger } from "../../../../shared/identity/server/instances/registration.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import { takeOver } from "../../../../shared/identity/server/lifecycle/takeover.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
@@ -149,7 +149,7 @@ describe("W131S.02 a UID that is reserved for service custody", () => {
     const barrier = () => Promise.resolve();
     const gatePage = () => Promise.resolve({ rows: [] });
     const parts = { space: "main", accountKey: ACCOUNT, barrier, gatePage, now: () => 1, random: randomBytes };
-    const serving = servingLedger({ ...parts, ledger: ledger.store() });
+    const serving = registrationLedger({ ...parts, ledger: ledger.store() });
     await serving.assign({ endpoint: "com.example.echo", owner: OWNER, by: alice });
     const asked = { endpoint: "com.example.echo", owner: OWNER, userKey: `U${"A".repeat(55)}` };
     const { instanceId } = await serving.begin(asked);

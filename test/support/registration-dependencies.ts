@@ -1,10 +1,10 @@
 /** Fixtures for endpoint registration on an in-memory ledger. */
 import type {
   PendingRegistration,
-  ServingLedger,
-  ServingLedgerDeps,
+  RegistrationLedger,
+  RegistrationLedgerDeps,
 } from "../../shared/identity/server/instances/types.ts";
-import { servingLedger } from "../../shared/identity/server/instances/serving.ts";
+import { registrationLedger } from "../../shared/identity/server/instances/registration.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../shared/identity/rows/endpoints.ts";
@@ -24,7 +24,10 @@ export const B = userKey("B");
 export const C = userKey("C");
 export const D = userKey("D");
 
-export function servingDeps(ledger: LedgerStore, over: Partial<ServingLedgerDeps> = {}): ServingLedgerDeps {
+export function registrationDeps(
+  ledger: LedgerStore,
+  over: Partial<RegistrationLedgerDeps> = {},
+): RegistrationLedgerDeps {
   return {
     ledger,
     space: "main",
@@ -37,14 +40,17 @@ export function servingDeps(ledger: LedgerStore, over: Partial<ServingLedgerDeps
   };
 }
 
-export const servingOver = (ledger: LedgerStore, over: Partial<ServingLedgerDeps> = {}): ServingLedger =>
-  servingLedger(servingDeps(ledger, over));
+export const servingOver = (ledger: LedgerStore, over: Partial<RegistrationLedgerDeps> = {}): RegistrationLedger =>
+  registrationLedger(registrationDeps(ledger, over));
 
-export const assigned = (serving: ServingLedger): Promise<void> =>
+export const assigned = (serving: RegistrationLedger): Promise<void> =>
   serving.assign({ endpoint: ENDPOINT, owner: OWNER, by: OPERATOR });
 
 /** A ledger in which the endpoint is assigned, and nobody serves it yet. */
-export async function assignedLedger(): Promise<{ readonly ledger: MemoryLedger; readonly serving: ServingLedger }> {
+export async function assignedLedger(): Promise<{
+  readonly ledger: MemoryLedger;
+  readonly serving: RegistrationLedger;
+}> {
   const ledger = memoryLedger();
   const serving = servingOver(ledger.store());
   await assigned(serving);
@@ -75,7 +81,10 @@ export type Registration = {
 };
 
 /** Runs a registration's ledger steps in order. */
-export async function registered(serving: ServingLedger, registration: Registration): Promise<PendingRegistration> {
+export async function registered(
+  serving: RegistrationLedger,
+  registration: Registration,
+): Promise<PendingRegistration> {
   const { userKey: key, instanceId, revision = 7, owner = OWNER } = registration;
   const begun = await serving.begin({ endpoint: ENDPOINT, owner, userKey: key, instanceId });
   await serving.open({ ...begun, endpoint: ENDPOINT, registrationRevision: revision });

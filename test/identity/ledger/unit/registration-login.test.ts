@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { expiryBarrier } from "../../../../shared/identity/server/instances/barrier.ts";
 import { recordLogin } from "../../../../shared/identity/server/instances/login.ts";
-import { servingLedger } from "../../../../shared/identity/server/instances/serving.ts";
+import { registrationLedger } from "../../../../shared/identity/server/instances/registration.ts";
 import { RETRY_AFTER } from "../../../../shared/core/contract/errors.ts";
 import { ledgerKey } from "../../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
@@ -16,7 +16,12 @@ const host = { owner: OWNER, actor: "clock", uid: "h".repeat(26) };
 async function takeOverAfter(kinds: readonly ("callout" | "direct" | "earlier version")[]) {
   const deps = memoryPlaneDeps(memoryLedger().store());
   const gatePage = () => Promise.resolve({ rows: [] });
-  const serving = servingLedger({ ...deps, accountKey: deps.frontAccount, barrier: expiryBarrier(deps), gatePage });
+  const serving = registrationLedger({
+    ...deps,
+    accountKey: deps.frontAccount,
+    barrier: expiryBarrier(deps),
+    gatePage,
+  });
   await deps.ledger.create("auth", ledgerKey.gate(host.uid), { state: "open", generation: 1 });
   await serving.assign({ ...name, by: host });
   const userKey = newKey("user").publicKey;

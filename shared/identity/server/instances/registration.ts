@@ -17,16 +17,16 @@ import { retryOnConflict } from "../../../core/broker/errors.ts";
 import { canonicalDigest } from "../../../core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 import { dotForm } from "../../../core/contract/principals.ts";
-import { ServiceNameRow, endpointKey } from "../../rows/endpoints.ts";
+import { EndpointNameRow, endpointKey } from "../../rows/endpoints.ts";
 import { recordServeCredential } from "./credential.ts";
 import { freezeInstanceGate, openInstanceGate } from "./gate.ts";
 import { frozenGatesIn } from "./frozen-gates.ts";
-import type { AssignRequest, ServeCredentialRequest, ServingLedger, ServingLedgerDeps } from "./types.ts";
+import type { AssignRequest, ServeCredentialRequest, RegistrationLedger, RegistrationLedgerDeps } from "./types.ts";
 import { createOrRead } from "../store.ts";
 
 const MAX_ATTEMPTS = 8;
 
-export function servingLedger(deps: ServingLedgerDeps): ServingLedger {
+export function registrationLedger(deps: RegistrationLedgerDeps): RegistrationLedger {
   return {
     assign: (request) => assign(deps, request),
     begin: (request) => retryOnConflict(MAX_ATTEMPTS, () => freezeInstanceGate(deps, request)),
@@ -36,9 +36,9 @@ export function servingLedger(deps: ServingLedgerDeps): ServingLedger {
   };
 }
 
-async function assign({ ledger, space, accountKey }: ServingLedgerDeps, { endpoint, owner, by }: AssignRequest) {
+async function assign({ ledger, space, accountKey }: RegistrationLedgerDeps, { endpoint, owner, by }: AssignRequest) {
   const requestDigest = canonicalDigest({ endpoint, owner });
-  const { value } = await createOrRead(ledger, "auth", endpointKey.name(endpoint), ServiceNameRow, {
+  const { value } = await createOrRead(ledger, "auth", endpointKey.name(endpoint), EndpointNameRow, {
     v: 1,
     kind: "service-name",
     accountPublicKey: accountKey,
@@ -53,7 +53,7 @@ async function assign({ ledger, space, accountKey }: ServingLedgerDeps, { endpoi
   throw notExecuted(ErrorCode.AlreadyExists, `the name ${endpoint} belongs to another owner`, "choose another name");
 }
 
-async function recordCredential(deps: ServingLedgerDeps, request: ServeCredentialRequest): Promise<void> {
+async function recordCredential(deps: RegistrationLedgerDeps, request: ServeCredentialRequest): Promise<void> {
   // Shared by all attempts, so that one that loses to a takeover revokes the row that an earlier one created.
   const wrote = { row: false };
   await retryOnConflict(MAX_ATTEMPTS, () => recordServeCredential(deps, request, wrote));

@@ -1,9 +1,9 @@
 /** Authorisation and credential lifetimes of the plane's `serving` command. */
 import { describe, expect, test } from "vitest";
 import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
-import { createServing } from "../../../services/auth/plane/instances.ts";
+import { createRegistrationStep } from "../../../services/auth/plane/instances.ts";
 import { principal, type Caller } from "../../../shared/core/contract/principals.ts";
-import { ServingAnswer, ServingArgs } from "../../../shared/identity/contract/shapes.ts";
+import { RegistrationStepAnswer, RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, STRANGER, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
@@ -16,7 +16,7 @@ import {
   credentialsOf,
   gateOf,
   userKey,
-} from "../../support/serving-dependencies.ts";
+} from "../../support/registration-dependencies.ts";
 
 const UID = "p".repeat(26);
 const caller = (owner: string, actor: string): Caller => ({ principal: principal(owner, actor), uid: UID });
@@ -25,9 +25,9 @@ const A = userKey("A");
 
 function plane(over: Partial<PlaneDeps> = {}) {
   const ledger = memoryLedger();
-  const serving = createServing(memoryPlaneDeps(ledger.store(), over));
-  const ask = async (args: unknown, who: Caller = PROVISIONER): Promise<ServingAnswer> =>
-    serving(who, ServingArgs.parse(args));
+  const serving = createRegistrationStep(memoryPlaneDeps(ledger.store(), over));
+  const ask = async (args: unknown, who: Caller = PROVISIONER): Promise<RegistrationStepAnswer> =>
+    serving(who, RegistrationStepArgs.parse(args));
   return { ledger, ask };
 }
 
@@ -43,7 +43,7 @@ const STEPS = [ASSIGN, BEGIN, OPEN, ENTER, HELD];
 async function opened() {
   const space = plane();
   await space.ask(ASSIGN);
-  const { begun } = ServingAnswer.parse(await space.ask(BEGIN));
+  const { begun } = RegistrationStepAnswer.parse(await space.ask(BEGIN));
   if (begun === undefined) throw new Error("nothing was begun");
   const { instanceId, opId, epoch } = begun;
   await space.ask({ ...OPEN, instanceId, opId, epoch });
@@ -169,7 +169,7 @@ describe("W131L.01 W131L.08 ledger steps of a registration", () => {
       { ...ASSIGN, by: { owner: SYSTEM } },
       { step: "close", ...instance },
     ];
-    expect(bad.filter((args) => ServingArgs.safeParse(args).success)).toEqual([]);
-    for (const args of STEPS) expect(ServingArgs.parse(args)).toEqual(args);
+    expect(bad.filter((args) => RegistrationStepArgs.safeParse(args).success)).toEqual([]);
+    for (const args of STEPS) expect(RegistrationStepArgs.parse(args)).toEqual(args);
   });
 });

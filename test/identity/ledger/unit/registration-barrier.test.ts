@@ -7,7 +7,7 @@ import { principal } from "../../../../shared/core/contract/principals.ts";
 import type { EndpointCredentialRow } from "../../../../shared/identity/rows/endpoints.ts";
 import { NOW_MS, OWNER } from "../../../support/plane-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
-import { ENDPOINT, userKey } from "../../../support/serving-dependencies.ts";
+import { ENDPOINT, userKey } from "../../../support/registration-dependencies.ts";
 
 const instanceId = "i".repeat(26);
 const holder = principal(OWNER, `svc_${instanceId}`);

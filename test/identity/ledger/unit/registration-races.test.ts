@@ -3,7 +3,7 @@
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { ServingLedger, ServingLedgerDeps } from "../../../../shared/identity/server/instances/types.ts";
+import type { RegistrationLedger, RegistrationLedgerDeps } from "../../../../shared/identity/server/instances/types.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../../shared/identity/rows/endpoints.ts";
@@ -25,7 +25,7 @@ import {
   servingOver,
   halfRegisteredInstance,
   userKey,
-} from "../../../support/serving-dependencies.ts";
+} from "../../../support/registration-dependencies.ts";
 import { stepped, observeWrites } from "../../support/stepped-ledger.ts";
 import { runs } from "../../../support/seeded.ts";
 
@@ -74,13 +74,13 @@ class Scene {
     return scene;
   }
 
-  process(death?: Death): ServingLedger {
+  process(death?: Death): RegistrationLedger {
     const judge = (key: string, value: object) => this.#judge(key, value);
     const store = observeWrites(seenWhenDead(this.ledger.store(death), judge), ({ key, value }) => judge(key, value));
     return servingOver(stepped(store, this.scheduler), { barrier: this.#barrier });
   }
 
-  readonly #barrier: ServingLedgerDeps["barrier"] = async (_holder, revoked) => {
+  readonly #barrier: RegistrationLedgerDeps["barrier"] = async (_holder, revoked) => {
     // The gate is already frozen, and every released credential is revoked and reported.
     const before = gateOf(this.ledger, this.instanceId);
     const op = before.state === "open" ? undefined : before.op.opId;

@@ -27,7 +27,7 @@ import { follow } from "./follow.ts";
 
 export type ReadList = Pick<AclRow, "name" | "allowSubscribe" | "durables">;
 
-export type View = {
+export type MemberCache = {
   readonly refresh: () => Promise<void>;
   readonly memberships: MembershipIndex;
   readonly list: (lifecycle: string) => ReadList | undefined;
@@ -52,7 +52,7 @@ export type View = {
   readonly changed: () => void;
 };
 
-export type ViewOptions = {
+export type MemberCacheOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
   /** The index of this writer's member group, out of `groups`. */
@@ -62,7 +62,7 @@ export type ViewOptions = {
   readonly sweptAcl: number;
 };
 
-export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions): View {
+export function createMemberCache({ nc, space, group, groups, sweptAcl }: MemberCacheOptions): MemberCache {
   const { bucket } = spaceNames(space);
   const memberships = createMembershipIndex();
   const lists = new Map<string, ReadList>();

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import type { PrincipalConnections } from "../../../../shared/core/broker/cluster/principal-connections.ts";
 import { expiryBarrier } from "../../../../shared/identity/server/instances/barrier.ts";
-import type { ServingLedger } from "../../../../shared/identity/server/instances/types.ts";
+import type { RegistrationLedger } from "../../../../shared/identity/server/instances/types.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
@@ -27,7 +27,7 @@ import {
   served,
   servingOver,
   halfRegisteredInstance,
-} from "../../../support/serving-dependencies.ts";
+} from "../../../support/registration-dependencies.ts";
 
 const gone: PrincipalConnections = { kind: "none" };
 const live: PrincipalConnections = { kind: "some", count: 1 };
@@ -61,7 +61,7 @@ async function frozen(): Promise<Instance> {
   return { ledger, instanceId };
 }
 
-const begin = (serving: ServingLedger, instanceId: string) =>
+const begin = (serving: RegistrationLedger, instanceId: string) =>
   serving.begin({ endpoint: ENDPOINT, owner: OWNER, userKey: B, instanceId });
 
 /** Records the gate's subsequent states in order. */

@@ -20,7 +20,7 @@ import {
   registered,
   served,
   servingOver,
-} from "../../../support/serving-dependencies.ts";
+} from "../../../support/registration-dependencies.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import type { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { LIFECYCLE_UID } from "../../../../shared/core/contract/grammar.ts";

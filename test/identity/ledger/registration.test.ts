@@ -4,7 +4,7 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import type { Serving, SpaceContext } from "../../../services/provisioner/context.ts";
+import type { Registration, SpaceContext } from "../../../services/provisioner/context.ts";
 import { type InstanceRegistration, updateGovernanceHead } from "../../../services/provisioner/endpoints/governance.ts";
 import { readSpec, specOf } from "../../../services/provisioner/endpoints/instance-records.ts";
 import { endpointAssign } from "../../../services/provisioner/endpoints/assign.ts";
@@ -39,11 +39,11 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { OWNER, STRANGER, SYSTEM } from "../../support/plane-dependencies.ts";
 import { put } from "../../support/raw-jetstream.ts";
 import { failure } from "../../support/refusal.ts";
-import { servingDeps } from "../../support/serving-dependencies.ts";
+import { registrationDeps } from "../../support/registration-dependencies.ts";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import { RETRY_AFTER } from "../../../shared/core/contract/errors.ts";
 import { unlimitedBuckets } from "../../support/unpaced.ts";
-import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
+import { registrationLedger } from "../../../shared/identity/server/instances/registration.ts";
 
 const names = spaceNames("main");
 const OPERATOR: Caller = { principal: principal(SYSTEM, "operator"), uid: "o".repeat(26) };
@@ -84,7 +84,7 @@ afterAll(async () => {
 afterEach(() => void vi.restoreAllMocks());
 
 /** A context with an in-memory ledger and crash injection. */
-function contextOver(serving: Serving | undefined, crashAt?: WriteCrashPoint): SpaceContext {
+function contextOver(registration: Registration | undefined, crashAt?: WriteCrashPoint): SpaceContext {
   return {
     space: "main",
     names,
@@ -93,7 +93,7 @@ function contextOver(serving: Serving | undefined, crashAt?: WriteCrashPoint): S
     writer: createWriter({ nc: connection.nc, crashAt }),
     settings,
     authority: undefined,
-    serving,
+    registration,
     registrations: unlimitedBuckets,
     daemon: (name) => ({ owner: "sys", actor: name }),
     purger: undefined,
@@ -103,9 +103,14 @@ function contextOver(serving: Serving | undefined, crashAt?: WriteCrashPoint): S
   };
 }
 
-function servingOf(ledger: MemoryLedger, over: Partial<Parameters<typeof servingLedger>[0]> = {}): Serving {
+function servingOf(ledger: MemoryLedger, over: Partial<Parameters<typeof registrationLedger>[0]> = {}): Registration {
   return {
-    ledger: servingLedger({ ...servingDeps(ledger.store(), over), now: Date.now, random: randomBytes, ...over }),
+    ledger: registrationLedger({
+      ...registrationDeps(ledger.store(), over),
+      now: Date.now,
+      random: randomBytes,
+      ...over,
+    }),
     accountKey: account.publicKey,
     signer: account,
     lifeSeconds: 600,
@@ -117,9 +122,9 @@ function servingOf(ledger: MemoryLedger, over: Partial<Parameters<typeof serving
 /** An endpoint name owned by OWNER, and its ledger. */
 async function named(endpoint = freshName()) {
   const ledger = memoryLedger();
-  const serving = servingOf(ledger);
-  await endpointAssign({ serving }, OPERATOR, { endpoint, owner: OWNER });
-  return { endpoint, ledger, serving };
+  const registration = servingOf(ledger);
+  await endpointAssign({ registration }, OPERATOR, { endpoint, owner: OWNER });
+  return { endpoint, ledger, registration };
 }
 
 const run: CommandDeclaration = {
@@ -196,9 +201,9 @@ async function moving(
 
 describe("a registration", () => {
   test("PA.07 PA.08 W131L.08 publishes, moves the head, writes the record, opens the gate, and hands out a credential", async () => {
-    const { endpoint, ledger, serving } = await named();
+    const { endpoint, ledger, registration } = await named();
     const userKey = key();
-    const answer = await register(contextOver(serving), { endpoint, userKey, contract: ONE });
+    const answer = await register(contextOver(registration), { endpoint, userKey, contract: ONE });
     const { instanceId, registrationRevision } = answer;
     expect(answer.epoch).toBe(1);
     expect(await specRow(endpoint, instanceId)).toEqual({
@@ -224,8 +229,8 @@ describe("a registration", () => {
   });
 
   test("W132.01 W132.16 rejects single-label, unowned and invalid names before writing", async () => {
-    const { endpoint, ledger, serving } = await named();
-    const context = contextOver(serving);
+    const { endpoint, ledger, registration } = await named();
+    const context = contextOver(registration);
     const before = ledger.writes.length;
     const refused = async (name: string, owner: string) =>
       (await failure(register(context, { endpoint: name, userKey: key(), contract: ONE }, owner))).code;
@@ -238,29 +243,29 @@ describe("a registration", () => {
     expect(ledger.writes.length).toBe(before);
     expect(context.writer.count()).toBe(0);
     const assign = async (name: string) =>
-      (await failure(endpointAssign({ serving }, OPERATOR, { endpoint: name, owner: OWNER }))).code;
+      (await failure(endpointAssign({ registration }, OPERATOR, { endpoint: name, owner: OWNER }))).code;
     expect([await assign("deploy"), await assign("com.acme.>")]).toEqual(["permission-denied", "bad-request"]);
-    expect((await failure(endpointAssign({ serving }, OPERATOR, { endpoint, owner: STRANGER }))).code).toBe(
+    expect((await failure(endpointAssign({ registration }, OPERATOR, { endpoint, owner: STRANGER }))).code).toBe(
       "already-exists",
     );
-    expect((await failure(endpointAssign({ serving: undefined }, OPERATOR, { endpoint, owner: OWNER }))).code).toBe(
-      "failed-precondition",
-    );
+    expect(
+      (await failure(endpointAssign({ registration: undefined }, OPERATOR, { endpoint, owner: OWNER }))).code,
+    ).toBe("failed-precondition");
   });
 
   test.each(["before", "after"] as const)(
     "W131.15 PB.06 that crashes %s each write converges on one instance, head and credential",
     async (when) => {
       for (let at = 1; ; at += 1) {
-        const { endpoint, ledger, serving } = await named();
+        const { endpoint, ledger, registration } = await named();
         // Artifacts of its own, so that publishing them is among the writes.
         const contract = contractOf(1, [run, { ...list, name: `l${counter}` }]);
         const asked = { endpoint, userKey: key(), contract };
-        const died = await register(contextOver(serving, { at, when }), asked).then(
+        const died = await register(contextOver(registration, { at, when }), asked).then(
           () => false,
           (error: unknown) => (error as Error).name === "SimulatedCrash",
         );
-        const { instanceId, registrationRevision, epoch } = await register(contextOver(serving), asked);
+        const { instanceId, registrationRevision, epoch } = await register(contextOver(registration), asked);
         expect([at, epoch, activeOf(ledger)]).toEqual([at, 1, [asked.userKey]]);
         expect(ledger.keys("records")).toEqual([`uid.${instanceId}`]);
         const spec = await specRow(endpoint, instanceId);
@@ -281,8 +286,8 @@ describe("a registration", () => {
   );
 
   test("PA.08 the same contract again keeps the revision; another one advances it, without a takeover", async () => {
-    const { endpoint, ledger, serving } = await named();
-    const context = contextOver(serving);
+    const { endpoint, ledger, registration } = await named();
+    const context = contextOver(registration);
     const userKey = key();
     const first = await register(context, { endpoint, userKey, contract: ONE });
     const again = await register(context, { endpoint, userKey, contract: ONE });
@@ -297,17 +302,17 @@ describe("a registration", () => {
   });
 
   test("PA.01 deduplicates a repeated cluster", async () => {
-    const { endpoint, ledger, serving } = await named();
+    const { endpoint, ledger, registration } = await named();
     const asked = argsOf({ endpoint, userKey: key(), contract: ONE });
     const twice = { ...asked, clusterDigests: [...asked.clusterDigests, ...asked.clusterDigests] };
-    const { instanceId } = await registerService(contextOver(serving), caller(), twice);
+    const { instanceId } = await registerService(contextOver(registration), caller(), twice);
     expect((await specRow(endpoint, instanceId))?.spec.clusterDigests).toEqual(ONE.clusterDigests);
     expect(gateOf(ledger, endpoint, instanceId).state).toBe("open");
   });
 
   test("PA.12 PA.11 W131.07 a rejected contract leaves the existing instance serving", async () => {
-    const { endpoint, ledger, serving } = await named();
-    const context = contextOver(serving);
+    const { endpoint, ledger, registration } = await named();
+    const context = contextOver(registration);
     const userKey = key();
     const { instanceId } = await register(context, { endpoint, userKey, contract: TWO });
     const before = [gateOf(ledger, endpoint, instanceId), await headOf(endpoint), activeOf(ledger)];
@@ -325,9 +330,9 @@ describe("a registration", () => {
   });
 
   test("W131.07 rejects an invalid key or oversized contract before writing", async () => {
-    const { endpoint, ledger, serving } = await named();
+    const { endpoint, ledger, registration } = await named();
     const before = ledger.writes.length;
-    const context = contextOver(serving);
+    const context = contextOver(registration);
     expect((await failure(register(context, { endpoint, userKey: `U${"A".repeat(55)}`, contract: ONE }))).code).toBe(
       "bad-request",
     );
@@ -338,15 +343,15 @@ describe("a registration", () => {
   });
 
   test("W131.07 a blocked takeover leaves the record unchanged and can be retried", async () => {
-    const { endpoint, ledger, serving } = await named();
-    const { instanceId } = await register(contextOver(serving), { endpoint, userKey: key(), contract: ONE });
+    const { endpoint, ledger, registration } = await named();
+    const { instanceId } = await register(contextOver(registration), { endpoint, userKey: key(), contract: ONE });
     const spec = await specRow(endpoint, instanceId);
     const stuck = servingOf(ledger, { barrier: () => Promise.reject(new Error("not proved")) });
     const asked = { endpoint, userKey: key(), contract: TWO, instanceId };
     await expect(register(contextOver(stuck), asked)).rejects.toThrow("not proved");
     expect(await specRow(endpoint, instanceId)).toEqual(spec);
     expect((await headOf(endpoint)).clusters.map(({ revision }) => revision)).toEqual([1]);
-    const taken = await register(contextOver(serving), asked);
+    const taken = await register(contextOver(registration), asked);
     expect([taken.epoch, activeOf(ledger)]).toEqual([2, [asked.userKey]]);
     expect((await statusOf(endpoint, instanceId)).epoch).toBe(2);
   });
@@ -371,12 +376,17 @@ describe("a process superseded during registration", () => {
   }
 
   async function overtaken(loser: Contract, winner: Contract) {
-    const { endpoint, ledger, serving } = await named();
-    const { instanceId } = await register(contextOver(serving), { endpoint, userKey: key(), contract: ONE });
-    const slow = slowAtRecord(contextOver(serving));
+    const { endpoint, ledger, registration } = await named();
+    const { instanceId } = await register(contextOver(registration), { endpoint, userKey: key(), contract: ONE });
+    const slow = slowAtRecord(contextOver(registration));
     const first = failure(register(slow.context, { endpoint, userKey: key(), contract: loser, instanceId }));
     await slow.stands;
-    const second = await register(contextOver(serving), { endpoint, userKey: key(), contract: winner, instanceId });
+    const second = await register(contextOver(registration), {
+      endpoint,
+      userKey: key(),
+      contract: winner,
+      instanceId,
+    });
     slow.letGo();
     const { code } = await first;
     return { code, second, spec: await specRow(endpoint, instanceId), gate: gateOf(ledger, endpoint, instanceId) };
@@ -400,8 +410,8 @@ describe("a process superseded during registration", () => {
 
 describe("a renewal", () => {
   test("W131L.01 W132.16 extends only the current process's credential", async () => {
-    const { endpoint, ledger, serving } = await named();
-    const context = contextOver(serving);
+    const { endpoint, ledger, registration } = await named();
+    const context = contextOver(registration);
     const userKey = key();
     const { instanceId, registrationRevision } = await register(context, { endpoint, userKey, contract: ONE });
     const renewed = await renewService(context, caller(), { endpoint, instanceId, epoch: 1, userKey });
@@ -543,9 +553,9 @@ describe("PA.12 PB.06 the governance head", () => {
   });
 
   test("PB.06 a crash between head and record blocks no one and converges on retry", async () => {
-    const { endpoint, ledger, serving } = await named();
+    const { endpoint, ledger, registration } = await named();
     const first = { endpoint, userKey: key(), contract: ONE };
-    const context = contextOver(serving);
+    const context = contextOver(registration);
     // Crash just before writing the record.
     const count = context.writer.count();
     const spied = { ...context, writer: { ...context.writer } };
@@ -561,11 +571,11 @@ describe("PA.12 PB.06 the governance head", () => {
     const { instanceId: dead } = abandoned.registration;
     expect(await specRow(endpoint, dead)).toBeUndefined();
     // Another instance can register.
-    const other = await register(contextOver(serving), { endpoint, userKey: key(), contract: TWO });
+    const other = await register(contextOver(registration), { endpoint, userKey: key(), contract: TWO });
     expect(other.instanceId).not.toBe(dead);
     expect((await headOf(endpoint)).registration.instanceId).toBe(other.instanceId);
     // The crashed one retries.
-    const again = await register(contextOver(serving), first);
+    const again = await register(contextOver(registration), first);
     expect([again.instanceId, again.epoch]).toEqual([dead, 1]);
     const late = await headOf(endpoint);
     expect(late.registration.specDigest).toBe(canonicalDigest((await specRow(endpoint, dead))?.spec));
@@ -605,10 +615,10 @@ describe("PA.12 PB.06 the governance head", () => {
 
 describe("registration rate limit", () => {
   test("W131.15 limits each owner separately and reports the retry delay", async () => {
-    const { endpoint, serving } = await named();
+    const { endpoint, registration } = await named();
     let at = 0;
     const registrations = createBuckets({ burst: 2, perMinute: 6 }, 10, () => at);
-    const context = { ...contextOver(serving), registrations };
+    const context = { ...contextOver(registration), registrations };
     const once = () => register(context, { endpoint, userKey: key(), contract: ONE });
     await once();
     await once();
