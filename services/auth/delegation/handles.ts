@@ -10,7 +10,7 @@
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
-import { recordDerivedCredential } from "../../../shared/identity/server/credentials/derived.ts";
+import { recordDerivedCredential, revokeHandle } from "../../../shared/identity/server/credentials/derived.ts";
 import {
   addDelegation,
   connectionNameOf,
@@ -19,7 +19,6 @@ import {
 } from "../../../shared/delegation/server/delegations.ts";
 import { readChain } from "../../../shared/delegation/server/handle-access.ts";
 import { rightsOf, verifyChain } from "../../../shared/delegation/server/verify-handle.ts";
-import { revokeHandle } from "../../../shared/identity/server/issuance/revoke.ts";
 import { createOrRead } from "../../../shared/identity/server/store.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
@@ -27,7 +26,7 @@ import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../share
 import { generateNonce, parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { chainEntry } from "../../../shared/identity/rows/sources.ts";
+import { handleEntry } from "../../../shared/identity/rows/sources.ts";
 import { type Anchor, Revocation } from "../../../shared/delegation/contract/anchors.ts";
 import type { IssueArgs, ListedHandle, RevokeArgs } from "../../../shared/delegation/contract/commands.ts";
 import {
@@ -136,7 +135,7 @@ async function store(
   if (leafOf(value.chain).sig !== leaf.sig)
     throw artifactRefused("replayed", `another handle has the id ${fullIdOf(leaf)}`);
   const entry = {
-    source: chainEntry.handle(sourceOf(leaf)),
+    source: handleEntry(sourceOf(leaf)),
     holder: leaf.holder.lifecycleUid,
     issuers: issuers.map(({ uid }) => uid),
     exp: leaf.exp,
@@ -167,8 +166,8 @@ export async function redeem(deps: DelegationDeps, holder: Caller, text: string,
 export async function revoke(deps: DelegationDeps, caller: Caller, args: RevokeArgs): Promise<void> {
   const { ledger } = deps;
   const [keyId = "", id = ""] = args.id.split(".");
-  const handle = { kind: "handle", issuerKeyId: keyId, id } as const;
-  const source = chainEntry.handle(handle);
+  const handle = { issuerKeyId: keyId, id };
+  const source = handleEntry(handle);
   const chain = await readChain(ledger, source);
   if (chain === undefined && args.live !== true) {
     throw notExecuted(

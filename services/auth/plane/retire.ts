@@ -18,7 +18,7 @@ import {
   completeRetirement,
   managedRetirementOpId,
 } from "../../../shared/identity/server/lifecycle/retirement.ts";
-import { disconnectHolders, hostedInstances } from "./disconnect.ts";
+import { hostedInstances } from "./disconnect.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
@@ -71,10 +71,7 @@ export async function disconnectLifecycle(deps: PlaneDeps, who: Principal, uid: 
   return results.find(({ kind }) => kind !== "none") ?? { kind: "none" };
 }
 
-/**
- * Runs the whole retirement. Throws until it has confirmed the disconnection of the actor and of everyone whose
- * permissions were issued from this lifecycle (`retirement.others`).
- */
+/** Runs the whole retirement. Throws until it has confirmed that the actor is disconnected. */
 export async function finishActorRetirement(deps: PlaneDeps, who: Principal, uid: string): Promise<void> {
   await deps.lifecycleQueue(uid, () => finishOnce(deps, who, uid));
 }
@@ -84,7 +81,6 @@ async function finishOnce(deps: PlaneDeps, who: Principal, uid: string): Promise
   const retirement = await startActorRetirement(deps, who, uid);
   if (retirement === undefined) return;
   assertDisconnected(await disconnectLifecycle(deps, who, uid), who, deps.now());
-  await disconnectHolders(deps, retirement.others);
   await complete(deps, who, uid, retirement.opId);
 }
 
@@ -105,7 +101,6 @@ export async function tryActorRetirement(deps: PlaneDeps, who: Principal, uid: s
     const connections = await disconnectLifecycle(deps, who, uid);
     try {
       assertDisconnected(connections, who, deps.now());
-      await disconnectHolders(deps, retirement.others);
       await complete(deps, who, uid, opId);
       return { opId, connections };
     } catch (error) {

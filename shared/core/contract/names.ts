@@ -41,8 +41,8 @@ export function spaceNames(space: string) {
       records: `cotal_records_${space}`, // Lifecycle heads and endpoint registrations.
       auth: `cotal_auth_${space}`, // Grants, gates and credentials.
       sessions: `cotal_sessions_${space}`, // Two-way streams with endpoints.
-      issued: `cotal_issued_${space}`, // Issuances.
-      accepted: `cotal_accepted_${space}`, // Each credential's issuance.
+      issued: `cotal_issued_${space}`, // Unused (§13.15).
+      accepted: `cotal_accepted_${space}`, // Unused (§13.15).
       admission: `cotal_admission_${space}`, // Who started each workflow run, and what it may do.
       workflow: `cotal_workflow_${space}`, // Programs, results and schedules of workflow runs.
       acl: `cotal_acl_${space}`, // Each lifecycle's read list.

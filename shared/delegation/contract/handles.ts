@@ -117,7 +117,7 @@ export function presentsHandle(auth: string | undefined): auth is string {
 }
 
 export const leafOf = (chain: Chain): Handle => chain.at(-1) ?? chain[0];
-export const sourceOf = ({ issuer, id }: Handle): HandleSource => ({ kind: "handle", issuerKeyId: issuer.keyId, id });
+export const sourceOf = ({ issuer, id }: Handle): HandleSource => ({ issuerKeyId: issuer.keyId, id });
 
 /** The id that users see. */
 export const fullIdOf = ({ issuer, id }: Handle): string => `${issuer.keyId}.${id}`;

@@ -9,7 +9,7 @@
  */
 import { RECORD_KINDS } from "../../endpoints/rows/record-kinds.ts";
 
-export type FamilyBucket = "auth" | "records" | "acl" | "sessions" | "issued" | "accepted";
+export type FamilyBucket = "auth" | "records" | "acl" | "sessions";
 
 /**
  * Retention of each family in the auth bucket. `with-gate` rows may be pruned after their gate is retired. Nothing
@@ -43,8 +43,6 @@ export function isPrunable(bucket: FamilyBucket, key: string): boolean {
     case "acl":
       return true;
     case "sessions":
-    case "issued":
-    case "accepted":
       return false;
     case "auth":
       return Object.hasOwn(AUTH_FAMILIES, family) && AUTH_FAMILIES[family as keyof typeof AUTH_FAMILIES] === "prunable";

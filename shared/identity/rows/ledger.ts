@@ -113,7 +113,7 @@ export const CredentialRow = z.strictObject({
   credentialId: CredentialId,
   holderPrincipal: z.string(),
   lifecycleUid: uid,
-  /** What the credential derives from: `root`, or handles and issuances (see `source-rows.ts`). */
+  /** What the credential derives from: `root`, or handles and a session (see `sources.ts`). */
   sourceChain: z.array(z.string()).min(1),
   state: z.enum(["active", "revoked"]),
   /** Unix seconds; 0 for none. */

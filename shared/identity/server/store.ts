@@ -15,11 +15,8 @@ export type RawRow =
   | { readonly kind: "marker"; readonly revision: number }
   | { readonly kind: "value"; readonly revision: number; readonly value: unknown };
 
-/**
- * The buckets that the ledger writes (§13.1, §13.15). `auth` holds grants, gates and credentials, `issued` holds
- * issuances, and `accepted` maps each credential to its issuance.
- */
-export type LedgerBucket = "auth" | "records" | "acl" | "issued" | "accepted";
+/** The buckets that the ledger writes (§13.1). `auth` holds grants, gates and credentials. */
+export type LedgerBucket = "auth" | "records" | "acl";
 /** `sessions` is read-only here, because it is written with a separate credential (§10). */
 export type ReadBucket = LedgerBucket | "sessions";
 
@@ -86,7 +83,7 @@ export function parseLedgerRow<Schema extends z.ZodType>(
   return { value: parsed.data, revision: raw.revision };
 }
 
-function corrupt(key: string, reason: string): CotalError {
+export function corrupt(key: string, reason: string): CotalError {
   return new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} ${reason}`, {
     outcome: Outcome.NotExecuted,
     next: "the row is corrupt; compare it with a backup, or restore the space",

@@ -204,9 +204,8 @@ const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   auth: { allow_msg_ttl: true, deny_delete: true, deny_purge: true },
   // Attach sessions (§13.6).
   sessions: { deny_purge: true },
-  // Issuances: the upper bound on a lifecycle's permissions, and its sources.
+  // The specification's buckets for issued authority (§13.15), which is not implemented. Backups include both.
   issued: { deny_delete: true, deny_purge: true },
-  // One row for each credential handed out under an issuance.
   accepted: { allow_direct: true, deny_delete: true, deny_purge: true },
   // The permissions with which each workflow run was admitted.
   admission: { allow_msg_ttl: true, deny_delete: true, deny_purge: true },

@@ -1,5 +1,5 @@
 /**
- * Records a credential whose permissions were delegated through handles or come from an issuance (§13.1). Its row lists
+ * Records and revokes credentials that were obtained with handles or for a session (§13.1). A credential's row lists
  * those sources (its lineage), so that revoking any of them revokes it too. Like a lifecycle, each handle has a gate
  * row, which a revocation freezes before it looks for credentials.
  *
@@ -11,6 +11,7 @@
  *    fails and the new credential is revoked here. A later revocation finds the credential's row and revokes it.
  * 2. A credential's lineage never changes. An existing row with a different one is an error.
  */
+import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
 import { isConflict } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../core/contract/principals.ts";
@@ -19,15 +20,17 @@ import {
   type HandleSource,
   SourceGateRow,
   SourceIndexRow,
-  chainEntry,
+  handleEntry,
+  parseSourceIndexKey,
   sourceKey,
   sessionKey,
 } from "../../rows/sources.ts";
 import { notCurrent } from "../lifecycle/activation.ts";
+import { revokeRow } from "./family.ts";
 import { rollBackCredential } from "./record.ts";
-import { readGate, readHead } from "../transitions.ts";
+import { applyLedgerTransition, readGate, readHead } from "../transitions.ts";
 import { readReservation } from "../lifecycle/reservation.ts";
-import { type LedgerStore, type Row, createOrRead, readRow } from "../store.ts";
+import { type LedgerStore, type Row, LEDGER_CONCURRENCY, corrupt, createOrRead, readRow } from "../store.ts";
 
 export type DerivedEntry = {
   readonly principal: Principal;
@@ -37,8 +40,6 @@ export type DerivedEntry = {
   readonly expires: number;
   /** Every handle in the delegation chain, including the last. */
   readonly handles: readonly HandleSource[];
-  /** Identifies the issuance that the credential belongs to. */
-  readonly generation?: string;
   /** Identifies the endpoint session (a two-way stream, §13.6) that the credential belongs to. */
   readonly sessionId?: string;
 };
@@ -88,32 +89,36 @@ async function recordOnce(store: LedgerStore, entry: DerivedEntry, wrote: { row:
   if (!isSameLineage(found.value, row)) throw lineageMismatch(keyOf(entry));
   if (found.value.exp < row.exp) await store.cas("auth", keyOf(entry), row, found.revision);
   await Promise.all(
-    handles.map(({ issuerKeyId, id }) =>
-      createOrRead(
-        store,
-        "auth",
-        sourceKey.index({ kind: "handle", issuerKeyId, id }, uid, credentialId),
-        SourceIndexRow,
-        {
-          v: 1,
-          issuerKeyId,
-          id,
-          lifecycleUid: uid,
-          credentialId,
-        },
-      ),
-    ),
+    handles.map(({ issuerKeyId, id }) => {
+      const index = { v: 1, issuerKeyId, id, lifecycleUid: uid, credentialId } as const;
+      return createOrRead(store, "auth", sourceKey.index(index, uid, credentialId), SourceIndexRow, index);
+    }),
   );
   await Promise.all(handles.map((handle, index) => rewriteHandleGate(store, handle, handleGates[index])));
   await store.cas("auth", ledgerKey.gate(uid), gate.value, gate.revision);
 }
 
-function lineageOf({ handles, generation, sessionId }: DerivedEntry): string[] {
-  const chain = [
-    ...handles.map(chainEntry.handle),
-    ...(sessionId === undefined ? [] : [sessionKey(sessionId)]),
-    ...(generation === undefined ? [] : [chainEntry.issued(generation)]),
-  ];
+/**
+ * Revokes a handle and the credentials obtained with it or its descendants. The caller must then disconnect their
+ * holders. A retry also returns the credentials that were revoked earlier, because those may still be connected.
+ */
+export async function revokeHandle(store: LedgerStore, handle: HandleSource): Promise<readonly CredentialRow[]> {
+  const gateKey = sourceKey.gate(handle);
+  await applyLedgerTransition<SourceGateRow>(
+    () => readRow(store, "auth", gateKey, SourceGateRow),
+    (gate) => (gate?.state === "frozen" ? { kind: "done" } : { kind: "move", row: { state: "frozen" } }),
+    (row, revision) =>
+      revision === undefined ? store.create("auth", gateKey, row) : store.cas("auth", gateKey, row, revision),
+  );
+  return mapConcurrent(await store.keys("auth", sourceKey.indexOf(handle)), LEDGER_CONCURRENCY, (key) => {
+    const entry = parseSourceIndexKey(handle, key);
+    if (entry === undefined) throw corrupt(key, "does not match its index");
+    return revokeRow(store, ledgerKey.cred(entry.uid, entry.credentialId), entry.uid);
+  });
+}
+
+function lineageOf({ handles, sessionId }: DerivedEntry): string[] {
+  const chain = [...handles.map(handleEntry), ...(sessionId === undefined ? [] : [sessionKey(sessionId)])];
   return chain.length === 0 ? ["root"] : chain;
 }
 

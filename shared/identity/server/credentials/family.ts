@@ -11,7 +11,6 @@
  */
 import { isConflict } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
-import { type Principal, parseDotForm } from "../../../core/contract/principals.ts";
 import { CredentialRow, ledgerKey } from "../../rows/ledger.ts";
 import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
 import { describeGate, readGate } from "../transitions.ts";
@@ -35,28 +34,6 @@ export async function revokeFamily(store: LedgerStore, uid: string): Promise<rea
     ({ key, ...row }) => revoke(store, key, uid, row),
   );
   return rows.map(({ value }) => ({ ...value, state: "revoked" }));
-}
-
-/** Revokes the credentials that derive from any of `sources`, which name handles or issuances. */
-export async function revokeByLineage(
-  store: LedgerStore,
-  uid: string,
-  sources: ReadonlySet<string>,
-): Promise<readonly CredentialRow[]> {
-  const keys = await store.keys("auth", ledgerKey.credsOf(uid));
-  const rows = await mapConcurrent(keys, LEDGER_CONCURRENCY, async (key) => {
-    const row = await readRow(store, "auth", key, CredentialRow);
-    return row?.value.sourceChain.some((entry) => sources.has(entry)) === true ? revokeRow(store, key, uid) : undefined;
-  });
-  return rows.filter((row) => row !== undefined);
-}
-
-export function holdersOf(rows: readonly CredentialRow[]): readonly Principal[] {
-  return [...new Set(rows.map(({ holderPrincipal }) => holderPrincipal))].map((text) => {
-    const holder = parseDotForm(text);
-    if (holder === undefined) throw lifecycleMismatch(text);
-    return holder;
-  });
 }
 
 export async function revokeRow(store: LedgerStore, key: string, uid: string): Promise<CredentialRow> {

@@ -2,8 +2,7 @@
  * Retires a lifecycle in two phases (§13.1). The caller closes its connections in between.
  *
  * `beginRetirement` freezes the gate, which durably records the intent, marks the head `retiring`, and revokes the
- * lifecycle's credentials and everything issued from it. It returns the credential IDs, because a broker without the
- * auth callout must be told to reject them.
+ * lifecycle's credentials. It returns their IDs, because a broker without the auth callout must be told to reject them.
  *
  * `completeRetirement` repeats the revocation, settles pending work (`obligations.ts`), records the stream positions,
  * runs `cleanUp`, then retires the gate and the head.
@@ -20,8 +19,7 @@ import { type Principal, dotForm } from "../../../core/contract/principals.ts";
 import { stepGate } from "../../rows/gate-machine.ts";
 import { stepHead } from "../../rows/head-machine.ts";
 import { FrontierRow, type GateRow, ledgerKey } from "../../rows/ledger.ts";
-import { holdersOf, revokeFamily } from "../credentials/family.ts";
-import { retireBySource } from "../issuance/revoke.ts";
+import { revokeFamily } from "../credentials/family.ts";
 import { type Settle, drainObligations, failOnUnsettledObligation } from "./obligations.ts";
 import { requireHeadTransition, describeGate, moveGate, moveHead, readGate, readHead } from "../transitions.ts";
 import { readReservation } from "./reservation.ts";
@@ -32,8 +30,6 @@ export type StartedRetirement = {
   readonly opId: string;
   /** IDs of the revoked credentials. In a static space they are NATS user nkeys. */
   readonly users: readonly string[];
-  /** Holders of authority issued from this lifecycle (§13.15). They must be disconnected too. */
-  readonly others: readonly Principal[];
 };
 
 /**
@@ -69,9 +65,7 @@ export async function beginRetirement(
   const op = { opId, kind: "retirement" } as const;
   requireHeadTransition(await moveHead(store, principal, { kind: "retire", lifecycleUid: uid, op }), principal);
   const family = await revokeFamily(store, uid);
-  const issued = await retireBySource(store, { kind: "lifecycle", ...principal, uid }, opId);
-  const users = [...family, ...issued].map(({ credentialId }) => credentialId);
-  return { uid, opId, users, others: holdersOf(issued) };
+  return { uid, opId, users: family.map(({ credentialId }) => credentialId) };
 }
 
 /** Returns `opId`, or the ID of the retirement that has already frozen the gate. */
@@ -118,7 +112,6 @@ export async function completeRetirement(
   }
   // A mint that raced with the freeze may have crashed before revoking its row. Its credential was never handed out.
   await revokeFamily(store, uid);
-  await retireBySource(store, { kind: "lifecycle", ...principal, uid }, opId);
   // Settle the work that endpoints accepted for the actor before recording the final stream positions (§13.8).
   const retiringHead = { key: ledgerKey.head(principal), revision: head.revision };
   await drainObligations(store, uid, retiringHead, settle);

@@ -101,8 +101,6 @@ describe("prunable key families", () => {
     expect(isPrunable("auth", "unheard-of.x")).toBe(false);
     expect(isPrunable("records", "unheard-of.x")).toBe(false);
     expect(isPrunable("sessions", "session.x")).toBe(false);
-    expect(isPrunable("issued", "attempt.v1.x")).toBe(false);
-    expect(isPrunable("accepted", "accepted.v1.x")).toBe(false);
   });
 
   test("PB.02 a marker in a prunable family means that the row is absent", async () => {

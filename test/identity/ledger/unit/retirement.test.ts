@@ -42,7 +42,7 @@ describe("the two phases", () => {
     const ledger = await born();
     const before = ledger.writes.length;
     const begun = await beginRetirement(ledger.store(), alice, "end");
-    expect(begun).toEqual({ uid: UID, opId: "end", users: [USER], others: [] });
+    expect(begun).toEqual({ uid: UID, opId: "end", users: [USER] });
     expect(ledger.writes.slice(before)).toEqual([`auth/gate.${UID}`, `records/${HEAD}`, `auth/cred.${UID}.${USER}`]);
     expect(ledger.row("auth", `gate.${UID}`)).toMatchObject({
       state: "frozen",
@@ -120,7 +120,7 @@ describe("a crashed activation whose key is lost", () => {
     const dying = activate(ledger.store(), request, () => Promise.reject(new Error("died")));
     await expect(dying).rejects.toThrow("died");
     const begun = await beginRetirement(ledger.store(), alice, "end");
-    expect(begun).toEqual({ uid: UID, opId: "end", users: [], others: [] });
+    expect(begun).toEqual({ uid: UID, opId: "end", users: [] });
     await expect(activate(ledger.store(), request, async () => undefined)).rejects.toMatchObject({
       code: "failed-precondition",
     });
@@ -199,7 +199,6 @@ describe("rejections", () => {
       uid: UID,
       opId: "end1",
       users: [USER],
-      others: [],
     });
   });
 
