@@ -5,6 +5,9 @@ import { type Finding, type Tree } from "./tree.ts";
 const FENCED_CODE = /^ *```[^]*?^ *```/gm;
 const RELATIVE_LINK = /\]\((?![a-z]+:)([^)\s]+)\)/g;
 const MANUAL_PATH = /(?<![\w/.-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g;
+/** The npm package has `docs` but not the source. Only the pages for contributors may link there. */
+const USER_PAGE = /^docs\/(?!development\/|appendix\/conformance\.md)/;
+const SOURCE = /^(?:shared|services)\//;
 
 export function checkLinks(tree: Tree): Finding {
   const problems: string[] = [];
@@ -12,6 +15,7 @@ export function checkLinks(tree: Tree): Finding {
   for (const file of tree.files.filter((path) => !path.startsWith("test/"))) {
     for (const target of targetsOf(file, tree.read(file))) {
       if (!exists(tree, target)) problems.push(`${file}: broken link to ${target}`);
+      else if (USER_PAGE.test(file) && SOURCE.test(target)) problems.push(`${file}: ${target} is not in the package`);
     }
   }
   return { problems };

@@ -37,7 +37,7 @@ const OTHERS =
   "ask backup call cast channels deprovision describe dm do doctor down endpoints history init join leave login logout mint " +
   "pending pool restore scatter send status submit tail trace up who whoami";
 
-const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
+const PAGES = globSync(["README.md", "docs/**/*.md", "{shared,services}/**/README.md"], { cwd: ROOT });
 
 async function listed(...path: string[]): Promise<string> {
   const { code, out } = await cli([...path, "--help"]);

@@ -29,3 +29,9 @@ test.each([
 test("reports a missing page that source code mentions", () => {
   expect(problemsOf("// See docs/b.md and docs/c.md.", "cli/a.ts")).toEqual(["cli/a.ts: broken link to docs/c.md"]);
 });
+
+test("only a page for contributors may link to the source, which is not in the package", () => {
+  const link = "[x](../../shared/pools/README.md)";
+  const tree = memoryTree({ "shared/pools/README.md": "", "docs/guides/a.md": link, "docs/development/a.md": link });
+  expect(checkLinks(tree).problems).toEqual(["docs/guides/a.md: shared/pools/README.md is not in the package"]);
+});
