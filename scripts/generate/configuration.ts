@@ -1,5 +1,6 @@
 /**
- * Generates docs/reference/settings.md: daemon settings, CLI environment variables and the layout of the state directory.
+ * Generates docs/reference/settings.md: daemon settings, CLI environment variables and the layout of the state
+ * directory.
  */
 import { KeyFile, LedgerFile, REQUESTER_FILE } from "../../shared/identity/keys/daemon-folder.ts";
 import { DAEMONS, DAEMON_NAMES, type DaemonName, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";

@@ -1,5 +1,5 @@
 /**
- * Generates the JSON Schemas in docs/schema from the Zod schemas in shared/protocol. Messages use draft-07, as §5
+ * Generates the JSON Schemas in docs/schema from the Zod schemas of the contracts. Messages use draft-07, as §5
  * requires. The others use 2020-12, like contracts.
  *
  * The output is more lenient than Zod in two ways. It does not restrict the characters of a holder's name in

@@ -8,8 +8,8 @@
  * Invariants
  * 1. Store exports are private, single-response services. Importing one needs an activation token that the store signed
  *    for its own front account; no other account can use it.
- * 2. All exports are defined in `shared/core/contract/exports.ts`. The system account's one export is public, but only stores
- *    import it, and user grants control who may call it.
+ * 2. All exports are defined in `shared/core/contract/exports.ts`. The system account's one export is public, but only
+ *    stores import it, and user grants control who may call it.
  * 3. The callout can place connections only in its space's front account, or in the auth account itself, which the
  *    broker always allows.
  * 4. Revocation is permanent, whatever a JWT's issue time. This makes it immune to clock skew, and keys are never

@@ -1,5 +1,5 @@
 /**
- * Mints NATS user JWTs with a profile's permissions (`shared/grants`), and reads the holder's identity back from them.
+ * Mints NATS user JWTs with a profile's permissions (`matrix.ts`), and reads the holder's identity back from them.
  *
  * Invariants
  * 1. Permissions come only from an implemented profile.

@@ -1,4 +1,4 @@
-/** Scenarios for long lists. They run small in the browser suite and at full size in test/long. */
+/** Scenarios for long lists. They run small in the browser suite and at full size in the long tests. */
 import { expect } from "vitest";
 import { expectText } from "./browser.ts";
 import type { ConsoleSpace } from "./space.ts";

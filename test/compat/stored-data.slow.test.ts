@@ -51,7 +51,7 @@ async function expectActionRuns(cli: Cli, server: string, principal: string) {
   expect(await cli.node("action.mjs", server)).toMatchObject({ exitCode: 0, stdout: matching(/built/) });
 }
 
-// unfinished-work.test.ts covers the second release with user auth.
+// unfinished-work.slow.test.ts covers the second release with user auth.
 test.runIf(hasRelease).each([
   { release: FIRST_RELEASE, auth: "user" },
   { release: FIRST_RELEASE, auth: "static" },

@@ -28,7 +28,7 @@ const AT_ONCE = 64;
 /** Exceeds a listener's connection limit. The baseline covers two waves, to include one-time TLS costs. */
 const SLOW = 600;
 const MOST_MB = 20;
-/** The per-minute limit on rejection logs across all spaces (`services/auth/spaces.ts`), plus a margin. */
+/** The per-minute limit on rejection logs across all spaces (`services/auth/main.ts`), plus a margin. */
 const LINES_A_MINUTE = 120;
 const OTHER_LINES = 50;
 

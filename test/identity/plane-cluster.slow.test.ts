@@ -1,6 +1,6 @@
 /**
  * The plane holder dies with its server in a three-node cluster, so no server can confirm that it disconnected. Slower
- * cases are in test/long/plane-crashes.
+ * cases are in plane-crashes.long.test.ts.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { AuthService } from "../support/auth-service.ts";

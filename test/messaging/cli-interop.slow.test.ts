@@ -1,6 +1,6 @@
 /**
  * The interoperability scenario of §12: between two owners with static credentials, and in full with sign-in.
- * cli-open.test.ts covers step 6 in an open space.
+ * cli-open.slow.test.ts covers step 6 in an open space.
  */
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";

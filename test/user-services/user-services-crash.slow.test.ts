@@ -54,7 +54,7 @@ function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext 
     ...base,
     accountKey,
     ledger: brokerLedgerStore(store, writer, "main"),
-    // No instance connects here. `user-services.test.ts` covers disconnection.
+    // No instance connects here. `user-services.slow.test.ts` covers disconnection.
     barrier: () => Promise.resolve(),
     gatePage: () => expect.unreachable(),
     sentinel: ({ userKey }) => userKey,

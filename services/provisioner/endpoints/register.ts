@@ -1,5 +1,5 @@
 /**
- * `register`: records a daemon instance's status, or issues a credential to a custom endpoint (`../serving/`).
+ * `register`: records a daemon instance's status, or issues a credential to a custom endpoint (`registration.ts`).
  *
  * Daemons send no contract, because theirs is built in. Each may register only its own endpoint and instances.
  */

@@ -1,8 +1,9 @@
 /**
  * Registers user-defined endpoints and renews their credentials (§13.7).
  *
- * Steps: validate the contract, freeze the instance's gate (`shared/identity/server/instances`), publish the artifacts, write the
- * governance head, spec and status, open the gate, then record and return the credential. Every step is idempotent.
+ * Steps: validate the contract, freeze the instance's gate (`shared/identity/server/instances`), publish the artifacts,
+ * write the governance head, spec and status, open the gate, then record and return the credential. Every step is
+ * idempotent.
  *
  * Invariants
  * 1. The name, contract and key are validated before the first write.

@@ -1,4 +1,6 @@
-/** The persona: the settings and instructions from which the manager starts an agent. See docs/reference/team-files.md. */
+/**
+ * The persona: the settings and instructions from which the manager starts an agent. See docs/reference/team-files.md.
+ */
 import { z } from "zod";
 import { channelPattern } from "../../core/contract/channels.ts";
 import { toCotalError } from "../../core/contract/errors.ts";

@@ -1,7 +1,7 @@
 /**
  * Builders for NATS's own subjects: JetStream API, acks, KV, object store, system account and inboxes.
  *
- * No other file constructs these subjects. `shared/grants` decides who may use them.
+ * No other file constructs these subjects. `shared/profiles` decides who may use them.
  */
 import { connId } from "./principals.ts";
 

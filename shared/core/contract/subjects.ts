@@ -89,9 +89,9 @@ function groupToken(group: number): number {
 
 /**
  * Subject builders for one space. They throw `bad-request` on an invalid token. `live…` subjects carry liveness probes,
- * `dlv…` members' copies of posts, `ep…` endpoint traffic (listed in `../../endpoints/contract/wire/planes.ts`), `wfj…` workflow journals
- * and `srv…` Serving's commands and outcomes. `take…` subjects carry holders' claims on role requests. A name that ends
- * in `Serve` is the subscription of the service that answers.
+ * `dlv…` members' copies of posts, `ep…` endpoint traffic (listed in `../../endpoints/contract/wire/planes.ts`), `wfj…`
+ * workflow journals and `srv…` Serving's commands and outcomes. `take…` subjects carry holders' claims on role
+ * requests. A name that ends in `Serve` is the subscription of the service that answers.
  */
 export function spaceSubjects(space: string) {
   const prefix = `${ROOT}.${spaceToken(space)}`;

@@ -180,7 +180,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     });
   };
   const { connectionFor = () => nc } = options;
-  // Journal commands arrive through `actions/executor.ts`. A user-defined endpoint subscribes to them anyway, so that a
+  // Journal commands arrive through `shared/actions`. A user-defined endpoint subscribes to them anyway, so that a
   // direct call gets the error `class-mismatch`.
   const called = [...commands].filter(
     ([, { contract }]) => contract.class === "ephemeral" || !isCoreEndpoint(endpoint),

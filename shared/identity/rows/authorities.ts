@@ -1,6 +1,6 @@
 /**
  * An instance authority allows one endpoint instance to run on a machine that has no key of the space (§13.1). Its
- * four kinds (families) share the operations in `shared/identity/server/authority`, and differ only as `AUTHORITIES` says.
+ * four kinds (families) share the operations in `../server/authorities.ts`, and differ only as `AUTHORITIES` says.
  */
 import { z } from "zod";
 import type { CotalError } from "../../core/contract/errors.ts";

@@ -1,7 +1,7 @@
 /**
  * Schemas and keys of the ledger rows for endpoints (§13.1): who owns a name, and each instance's gate and credentials.
- * `InstanceSpec` and `InstanceState` are the few fields of a registration (`service-rows.ts`) that the auth service
- * checks before it issues a token for calling one instance.
+ * `InstanceSpec` and `InstanceState` are the few fields of a registration (`shared/endpoints/rows/instances.ts`) that
+ * the auth service checks before it issues a token for calling one instance.
  *
  * Invariants
  * 1. The gate schema is strict. An unknown field means corruption, even if the specification defines it.
@@ -15,7 +15,7 @@ import { CredentialRow, GateOperation } from "./ledger.ts";
 
 const count = z.int().nonnegative();
 
-/** The type of instance that an instance authority allows. `authority-rows.ts` describes each. */
+/** The type of instance that an instance authority allows. `authorities.ts` describes each. */
 export const AuthorityFamily = z.enum([
   "manager-service",
   "platform-control",

@@ -1,4 +1,4 @@
-/** Manager scenarios that run with a few agents in CI, and at full size in test/long. */
+/** Manager scenarios that run with a few agents in CI, and at full size in the long tests. */
 import { readdirSync } from "node:fs";
 import { expect } from "vitest";
 import { planePaths } from "../../../launcher/state-folder.ts";

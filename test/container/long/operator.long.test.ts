@@ -248,7 +248,7 @@ test("W9.02 A.07 wiped and restored: every message, membership, limit and pendin
   await presentBearer(project.server, former.bearer);
   await run(WIPE);
   for (const command of commandsOf(blockWith("operations/backup.md", "spaces cotal restore"))) {
-    // Without --no-wait, restore exits with 3 because no daemon runs yet. agents.test.ts uses the flag.
+    // Without --no-wait, restore exits with 3 because no daemon runs yet. agents.long.test.ts uses the flag.
     await run(command.replace("--no-wait", ""), command.includes("cotal restore") ? 3 : 0);
   }
   await run(DOCTOR);

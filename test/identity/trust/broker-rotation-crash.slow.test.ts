@@ -1,4 +1,4 @@
-/** One interrupted rotation of the broker's keys. test/long/broker-rotation has every kill point, and a cluster. */
+/** One interrupted rotation of the broker's keys. broker-rotation.long.test.ts has every kill point and a cluster. */
 import { expect, onTestFinished, test } from "vitest";
 import { ensureBrokerTrust } from "../../../services/trust/broker-trust.ts";
 import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "../support/broker-rotation.ts";

@@ -1,8 +1,8 @@
 /**
  * Cooperative CPU budgets. Code reports its work in units, and the meter reads the clock at intervals.
  *
- * The clock measures CPU time instead of wall time, so a busy machine does not cause rejections. It is the only clock
- * in `shared/protocol` and is always injected.
+ * The clock measures CPU time instead of wall time, so a busy machine does not cause rejections. Contracts do no I/O,
+ * so the clock is always injected.
  *
  * Invariant: the work between two clock reads is bounded, so a budget overruns by at most one interval.
  */

@@ -1,5 +1,5 @@
 /**
- * Converts the Zod schemas of built-in contracts to JSON Schema 2020-12. For users' schemas, see `serve/user-schema`.
+ * Converts the Zod schemas of built-in contracts to JSON Schema 2020-12. For users' schemas, see `server/user-schema`.
  *
  * The result describes the Zod input type: fields with defaults are optional, and unknown fields are allowed unless the
  * schema is strict. Refinements and transforms cannot be expressed, so they apply only when the handler parses the

@@ -3,8 +3,8 @@
  *
  * Invariants
  * 1. The protocol fixes the order of the checks in `checkRequest`. The provenance headers, subject, version and shape
- *    are checked earlier. Afterwards, `shared/endpoints/server/answer.ts` checks that the target actor's lifecycle is current,
- *    validates the arguments and calls the endpoint's `guard` hook.
+ *    are checked earlier. Afterwards, `shared/endpoints/server/answer.ts` checks that the target actor's lifecycle is
+ *    current, validates the arguments and calls the endpoint's `guard` hook.
  * 2. Every error has the outcome `not-executed`.
  * 3. The caller and its authority come from the subject. The body can never widen them.
  */
