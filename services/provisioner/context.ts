@@ -10,7 +10,6 @@ import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contr
 import type { SpaceNames } from "../../shared/core/contract/names.ts";
 import type { Principal, RandomBytes } from "../../shared/core/contract/principals.ts";
 import type { SpaceSubjects } from "../../shared/core/contract/subjects.ts";
-import type { BuiltinEndpoint } from "../../shared/profiles/builtin-contracts.ts";
 import type { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import type { InstanceLogin } from "../../shared/identity/rows/logins.ts";
 import type { Buckets } from "../../shared/endpoints/server/token-buckets.ts";
@@ -18,6 +17,7 @@ import type { SigningKey } from "../../shared/core/keys/keys.ts";
 import type { ProvisionerKeys } from "./keys.ts";
 import type { AuthorityFamily } from "../../shared/identity/rows/endpoints.ts";
 import type { StepAnswer, StepArgs } from "../../shared/user-services/contract.ts";
+import type { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 
 export type GateReader = (uid: string) => Promise<StoredEntry | undefined>;
 
@@ -65,7 +65,7 @@ export type SpaceContext = {
   /** Limits the rate of registrations per owner. */
   readonly registrations: Buckets;
   /** Returns a daemon's principal in this space. */
-  readonly daemon: (name: BuiltinEndpoint) => Principal;
+  readonly daemon: (name: EndpointName) => Principal;
   /** Opens a connection for one history purge. An open space needs none. */
   readonly purger: (() => Promise<Connection>) | undefined;
   /** Opens a connection that may create one manager's transfer bucket. Absent in an open space. */

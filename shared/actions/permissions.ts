@@ -6,33 +6,24 @@
  */
 import { inboxGrant, jsAck, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
-import { EndpointName, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { planeGrants } from "../endpoints/contract/wire/planes.ts";
 import * as journal from "./contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
-import { ReadCommand } from "../core/contract/command-names.ts";
 import { Account, type Row, pub, queueSub, sub } from "../core/contract/permission-row.ts";
-import { poolOwnerRows } from "../pools/permissions.ts";
 import type { Caller } from "../core/contract/principals.ts";
 
 const { Front: front, Store: store } = Account;
 
 type Holder = { readonly space: string; readonly holder: Caller };
 
-export function goalReadRows({ space, holder }: Holder): Row[] {
-  return [ReadCommand.Goal, ReadCommand.Goals].map((command) =>
-    pub(front, endpointSubjects(space).oneGrant(EndpointName.Delivery, command, holder), "§13.4 read own goals"),
-  );
-}
-
 /** Allows submitting these commands, and following, cancelling and resuming the holder's own goals. */
 export function submitterRows(
-  scope: Holder,
+  { space, holder }: Holder,
   endpoint: string,
   commands: readonly string[],
   target?: TargetBlock,
 ): Row[] {
-  const { space, holder } = scope;
   const submitter = journal.submitterOf(holder);
   return [
     ...commands.map((command) =>
@@ -41,7 +32,6 @@ export function submitterRows(
     ...Object.values(journal.GoalCommand).map((command) =>
       pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), "§13.6 cancel and resume own goals"),
     ),
-    ...goalReadRows(scope),
     sub(front, journal.noticeFilter(space, { submitter }), "§13.4 own decisions and results"),
     sub(front, journal.progressGrant(space, submitter), "§13.6 progress of own goals"),
   ];
@@ -80,7 +70,6 @@ export function canonicalizerRows(
       pub(store, `${jsApi.consumerCreate(stream, "*")}.>`, "§13.4 durables per endpoint"),
       pub(store, jsApi.consumerInfo(stream, "*"), "verify consumer configuration"),
     ]),
-    ...poolOwnerRows(space),
     pub(store, jsApi.consumerList(epj), "find endpoints that take submissions"),
     pub(store, jsApi.next(epj, "*"), "§13.4 consume submissions"),
     pub(store, jsAck.stream(epj), "§13.4 consume submissions"),
@@ -100,7 +89,7 @@ export function canonicalizerRows(
 }
 
 /** Allows a retirement to reject undecided submissions that target the retiring lifecycle. */
-export function obligationDrainRows(space: string): Row[] {
+export function obligationDrainRows({ space }: Holder): Row[] {
   const { epf, bucket } = spaceNames(space);
   return [journal.factFilter(space, "dec"), jsApi.messageGet(epf), kvKey(bucket.records, recordFilter("oblig"))].map(
     (subject) => pub(store, subject, "§13.1 settle obligations at retirement"),

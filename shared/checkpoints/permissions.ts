@@ -1,28 +1,20 @@
 /**
- * NATS permissions for approving and watching, and for writing checkpoints, timers and endpoints' own records. The
+ * NATS permissions for watching, and for writing checkpoints, timers and endpoints' own records. The
  * streams hold events (`epe`), facts (`epf`), timers (`ept`) and requests to set a timer (`eptRequest`).
  */
-import { inboxGrant, jsAck, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
+import { jsAck, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
 import { spaceSubjects } from "../core/contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { settlementFilter, timerDurables } from "./rows.ts";
 import { WATCHED_RECORDS, customRecordFilter } from "../endpoints/rows/records.ts";
-import { Account, type HolderScope, type Row, pub, sub } from "../core/contract/permission-row.ts";
-import { StateCommand } from "./contract/commands.ts";
-import { EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { Account, type HolderScope, type Row, pub, sub, inbox } from "../core/contract/permission-row.ts";
 import { eventFilter } from "../endpoints/contract/events.ts";
 
 const store = Account.Store;
 
-/** Granted by the `approve` capability. */
-export function approvalRows({ space, holder }: HolderScope): Row[] {
-  const subject = endpointSubjects(space).oneGrant(EndpointName.Provisioner, StateCommand.Approvals, holder);
-  return [pub(Account.Front, subject, "list and answer approvals")];
-}
-
 /** Lets the delivery service answer `watch`. */
-export function watchRows(space: string): Row[] {
+export function watchRows({ space }: HolderScope): Row[] {
   const { bucket, epe } = spaceNames(space);
   return [
     pub(store, jsApi.messageGet(epe), "§13.5 read events"),
@@ -58,12 +50,13 @@ export function stateRecordRows(space: string): Row[] {
 }
 
 /** The `state-writer` profile, with which the provisioner writes these records and runs checkpoints and timers. */
-export function stateWriterRows({ space, holder, inboxNonce }: HolderScope): Row[] {
+export function stateWriterRows(scope: HolderScope): Row[] {
+  const { space } = scope;
   const { bucket, epf, ept, eptRequest } = spaceNames(space);
   const subjects = spaceSubjects(space);
   const durables = timerDurables(space);
   return [
-    sub(store, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox"),
+    inbox(store, scope),
     ...[bucketStream(bucket.records), bucketStream(bucket.acl), epf, ept, eptRequest].map((stream) =>
       pub(store, jsApi.messageGet(stream), "§13.9 leader reads"),
     ),

@@ -12,7 +12,7 @@ import { pause } from "../core/async/wait.ts";
 import { createCheckpoints } from "../checkpoints/client/checkpoints.ts";
 import type { Call } from "../endpoints/client/caller.ts";
 import { ProvisionerCommand } from "../core/contract/command-names.ts";
-import { type BuiltinEndpoint, builtinContract } from "../profiles/builtin-contracts.ts";
+import { builtinContract } from "../profiles/builtin-contracts.ts";
 import { RegisterAnswer } from "../spaces/contract/provisioner-shapes.ts";
 import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { createExecutor } from "../actions/server/executor.ts";
@@ -28,7 +28,7 @@ const STOP_DEADLINE_MS = 1_000;
 const BACKOFF = { baseMs: 200, capMs: 10_000 };
 
 export type DaemonEndpoint = {
-  readonly endpoint: BuiltinEndpoint;
+  readonly endpoint: EndpointName;
   readonly maxGoals?: number;
   /** Disconnects a caller that floods the endpoint. */
   readonly disconnect?: Disconnect | undefined;

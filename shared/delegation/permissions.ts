@@ -1,12 +1,13 @@
 /** NATS permissions for attach sessions and capability handles (§13.6). */
-import { inboxGrant, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
+import { jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
-import { EndpointName, Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import type { LentCommand } from "./contract/handle-rights.ts";
 import { submitterRows } from "../actions/permissions.ts";
-import { Account, type HolderScope, type Row, pub, sub } from "../core/contract/permission-row.ts";
+import { Account, type HolderScope, type Row, pub, sub, inbox } from "../core/contract/permission-row.ts";
 import { sessionKey } from "../identity/rows/sources.ts";
+import { callerRows } from "../endpoints/permissions.ts";
 
 export type SessionServerScope = HolderScope & {
   readonly session: { readonly endpoint: string; readonly sessionId: string; readonly epoch: number };
@@ -14,32 +15,9 @@ export type SessionServerScope = HolderScope & {
 export type HandleHolderScope = HolderScope & { readonly commands: readonly LentCommand[] };
 
 const { Front: front, Store: store } = Account;
-const SESSION_COMMANDS = ["session-signer", "session-open", "session-close"];
-const HANDLE_COMMANDS = ["handle-issue", "handle-redeem", "handle-revoke", "handle-list"];
-export const DELEGATION_COMMANDS: readonly string[] = [...SESSION_COMMANDS, ...HANDLE_COMMANDS];
-
-const inbox = (account: Account, { holder, inboxNonce }: HolderScope): Row =>
-  sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox");
-
-const callRows = ({ space, holder }: HolderScope, endpoint: string, commands: readonly string[], why: string): Row[] =>
-  commands.map((command) => pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), why));
-
-export const handleCallerRows = (scope: HolderScope): Row[] =>
-  callRows(scope, EndpointName.Auth, HANDLE_COMMANDS, "§13.6 lend and borrow rights");
-
-export const sessionOpenerRows = (scope: HolderScope): Row[] =>
-  callRows(scope, EndpointName.Auth, SESSION_COMMANDS, "§13.6 open and close sessions");
-
-export const delegationOperatorRows = (scope: HolderScope): Row[] =>
-  callRows(scope, EndpointName.Auth, ["session-close", "handle-revoke"], "§13.6 end any session or handle");
-
-export const attachRows = (scope: HolderScope): Row[] => [
-  ...callRows(scope, EndpointName.Manager, ["attach"], "§13.6 attach to an agent"),
-  ...callRows(scope, EndpointName.Auth, ["session-close"], "§13.6 close own sessions"),
-];
 
 /** For the auth service's ledger connection. */
-export function delegationRecordRows(space: string): Row[] {
+export function delegationRecordRows({ space }: HolderScope): Row[] {
   return [
     recordFilter("signer", "spec"),
     recordFilter("handle", "spec"),
@@ -73,8 +51,7 @@ export function sessionServerRows(scope: SessionServerScope): Row[] {
 export function handleHolderRows(scope: HandleHolderScope): Row[] {
   const ep = endpointSubjects(scope.space);
   return [
-    inbox(front, scope),
-    sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
+    ...callerRows(scope),
     ...scope.commands.flatMap(({ endpoint, instanceId, command, target, journal }) => {
       if (journal) return submitterRows(scope, endpoint, [command], target);
       const route = instanceId === undefined ? { route: Route.One } : { route: Route.Inst, instanceId };

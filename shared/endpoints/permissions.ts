@@ -1,9 +1,15 @@
-/** NATS permissions for serving the commands of an endpoint. */
+/** NATS permissions for calling and serving the commands of an endpoint. */
 import { Route, endpointSubjects, type AuthzMode } from "./contract/wire/grammar.ts";
-import { type Row, pub, queueSub, sub, Account, type HolderScope } from "../core/contract/permission-row.ts";
+import { type Row, pub, queueSub, sub, Account, type HolderScope, inbox } from "../core/contract/permission-row.ts";
 
 /** A serving daemon's instance id and process epoch (§13.1). */
 export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
+
+/** The subscriptions that a holder needs to call any command. */
+export const callerRows = (scope: HolderScope): Row[] => [
+  inbox(Account.Front, scope),
+  sub(Account.Front, endpointSubjects(scope.space).replyGrant(scope.holder), "§13.2 reply rail"),
+];
 
 const SERVE_REASONS: Readonly<Record<Route, string>> = {
   [Route.One]: "§13.9 serve, class rail",

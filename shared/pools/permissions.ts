@@ -18,7 +18,7 @@ export const workerRows = ({ space, holder }: HolderScope, capabilities: readonl
   );
 
 /** Lets the provisioner run the pools: their items (`epw` stream), leases and results (`wrk` facts). */
-export function poolOwnerRows(space: string): Row[] {
+export function poolOwnerRows({ space }: HolderScope): Row[] {
   const { epw, bucket } = spaceNames(space);
   const queues = [
     spaceSubjects(space).epwAll,

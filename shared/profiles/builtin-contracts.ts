@@ -1,13 +1,12 @@
 /**
  * Contracts of the built-in endpoints. Each is compiled on first use, so a CLI command pays only for those it needs.
  *
- * Their descriptors are public. The grants control who may call each command.
+ * Their descriptors are public. The profiles control who may call each command.
  */
 import { type Contract, compileContract } from "../endpoints/contract/schema/contract.ts";
-import { type ClusterDeclaration } from "../endpoints/contract/schema/declare.ts";
 import { AUTH_CLUSTER } from "../identity/contract/commands.ts";
 import { DELIVERY_CLUSTER } from "../messaging/contract/delivery.ts";
-import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import type { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
 import { READS_CLUSTER } from "../spaces/contract/reads.ts";
 import { STATE_CLUSTER } from "../checkpoints/contract/commands.ts";
@@ -25,53 +24,46 @@ import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/con
 import { REMOTE_CLUSTER } from "../agents/contract/remote.ts";
 import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../agents/contract/transfer.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contract/retention.ts";
+import { type BuiltinCluster } from "../endpoints/contract/builtin.ts";
 
-const CLUSTERS = {
-  [EndpointName.Provisioner]: [
-    PROVISIONER_CLUSTER,
-    STATE_CLUSTER,
-    ANCHOR_CLUSTER,
-    TRAIT_CLUSTER,
-    SERVICE_CLUSTER,
-    HANDLE_CHECK_CLUSTER,
-    POOLS_CLUSTER,
-    TRANSFER_BUCKET_CLUSTER,
-    RETENTION_CLUSTER,
-  ],
-  [EndpointName.Auth]: [
-    AUTH_CLUSTER,
-    SERVICE_AUTHORITY_CLUSTER,
-    DELEGATION_CLUSTER,
-    AUTHORITY_CLUSTER,
-    IDENTITY_RETENTION_CLUSTER,
-  ],
-  [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
-  [EndpointName.Manager]: [
-    MANAGER_CLUSTER,
-    ATTACH_CLUSTER,
-    REMOTE_CLUSTER,
-    TRANSFER_CLUSTER,
-    WORKSPACE_CLUSTER,
-    CUSTOM_SPAWN_CLUSTER,
-  ],
-  [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
-  [EndpointName.Serving]: [SERVING_CLUSTER],
-} as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;
+export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
+  PROVISIONER_CLUSTER,
+  STATE_CLUSTER,
+  ANCHOR_CLUSTER,
+  TRAIT_CLUSTER,
+  SERVICE_CLUSTER,
+  HANDLE_CHECK_CLUSTER,
+  POOLS_CLUSTER,
+  TRANSFER_BUCKET_CLUSTER,
+  RETENTION_CLUSTER,
+  AUTH_CLUSTER,
+  SERVICE_AUTHORITY_CLUSTER,
+  DELEGATION_CLUSTER,
+  AUTHORITY_CLUSTER,
+  IDENTITY_RETENTION_CLUSTER,
+  DELIVERY_CLUSTER,
+  READS_CLUSTER,
+  MANAGER_CLUSTER,
+  ATTACH_CLUSTER,
+  REMOTE_CLUSTER,
+  TRANSFER_CLUSTER,
+  WORKSPACE_CLUSTER,
+  CUSTOM_SPAWN_CLUSTER,
+  WORKFLOW_CLUSTER,
+  SERVING_CLUSTER,
+];
 
-/** A built-in endpoint that has a contract. */
-export type BuiltinEndpoint = keyof typeof CLUSTERS;
-
-export function isBuiltinEndpoint(name: string): name is BuiltinEndpoint {
-  return Object.hasOwn(CLUSTERS, name);
+export function isBuiltinEndpoint(name: string): name is EndpointName {
+  return BUILTIN_CLUSTERS.some(({ endpoint }) => endpoint === name);
 }
 
-const compiled = new Map<BuiltinEndpoint, Contract>();
+const compiled = new Map<EndpointName, Contract>();
 
-export function builtinContract(endpoint: BuiltinEndpoint): Contract {
+export function builtinContract(endpoint: EndpointName): Contract {
   const cached = compiled.get(endpoint);
   if (cached !== undefined) return cached;
   // A unit test checks that these schemas compile, so daemons need not verify that at every start.
-  const contract = compileContract(CLUSTERS[endpoint]);
+  const contract = compileContract(BUILTIN_CLUSTERS.filter((cluster) => cluster.endpoint === endpoint));
   compiled.set(endpoint, contract);
   return contract;
 }

@@ -1,6 +1,6 @@
 /**
  * NATS permissions for untrusted clients (§9). Each `…Rows` function lists permissions for the credential holder that
- * its `scope` argument describes.
+ * its `scope` argument describes. `matrix.ts` adds the built-in commands that the profile may call.
  *
  * Invariants
  * 1. The only `$JS.API` subjects granted are pulls from the holder's own consumers.
@@ -9,49 +9,19 @@
  * 4. A capability that names an endpoint grants only commands of user-defined endpoints. Targeted commands are limited
  *    to the `self` and `owner` modes (§13.2).
  */
-import {
-  AuthzMode,
-  DESCRIBE,
-  EndpointName,
-  Route,
-  type TargetBlock,
-  endpointSubjects,
-} from "../endpoints/contract/wire/grammar.ts";
+import { AuthzMode, DESCRIBE, Route, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { Plane, spaceSubjects } from "../core/contract/subjects.ts";
-import { inboxGrant, jsAck, jsApi, kvAll, kvKey } from "../core/contract/broker-subjects.ts";
+import { jsAck, jsApi, kvAll, kvKey } from "../core/contract/broker-subjects.ts";
 import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../core/contract/names.ts";
 import { dotForm } from "../core/contract/principals.ts";
-import { builtinCapabilityRows } from "./capability-grants.ts";
-import { goalReadRows, submitterRows } from "../actions/permissions.ts";
+import { submitterRows } from "../actions/permissions.ts";
 import { Account, type HolderScope, type Row, pub, sub } from "../core/contract/permission-row.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/names.ts";
 import { badRequest } from "../core/contract/errors.ts";
-import {
-  ANYCAST_COMMANDS,
-  AnchorCommand,
-  ServiceCommand,
-  TraitCommand,
-  FEED_COMMANDS,
-  MEMBER_COMMANDS,
-  MEMBER_READS,
-  OPERATOR_AUTH_COMMANDS,
-  OPERATOR_COMMANDS,
-  OPERATOR_DELIVERY_COMMANDS,
-  OPERATOR_READS,
-  DELIVERY_STATUS_COMMANDS,
-  ProvisionerCommand,
-  ReadCommand,
-  SERVE_COMMANDS,
-  POOLS_COMMAND,
-} from "../core/contract/command-names.ts";
-import { runOperatorRows } from "../workflows/permissions/callers.ts";
-import { ServingCommand } from "../serving/contract/command-names.ts";
-import { managerStatusRows } from "../agents/permissions/callers.ts";
-import { delegationOperatorRows, handleCallerRows } from "../delegation/permissions.ts";
-import { authorityOperatorRows } from "../agents/permissions/remote-manager.ts";
 import { workerRows } from "../pools/permissions.ts";
-import { RetentionCommand } from "../spaces/contract/retention.ts";
-import type { GrantedCommand } from "../endpoints/permissions.ts";
+import { type GrantedCommand, callerRows } from "../endpoints/permissions.ts";
+import { callRows } from "./command-rows.ts";
+import { CALLER_CAPABILITIES } from "../endpoints/contract/builtin.ts";
 
 /** The `AgentScope` fields of an agent that may neither call nor serve user-defined endpoints. */
 export const NO_COMMANDS: Pick<AgentScope, "commands" | "serves"> = { commands: [], serves: false };
@@ -64,41 +34,14 @@ export type AgentScope = HolderScope & {
   readonly commands: readonly GrantedCommand[];
   /** Whether the agent may register and serve endpoints assigned to its owner. */
   readonly serves: boolean;
-  /** The grant's capabilities, some of which add built-in commands (`capability-grants.ts`). */
+  /** The grant's capabilities, some of which add built-in commands. */
   readonly capabilities?: readonly string[];
 };
 
 const front = Account.Front;
 
-/** The reply subscriptions needed to call any command. */
-function callerRows(scope: HolderScope): Row[] {
-  return [
-    sub(front, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox"),
-    sub(front, endpointSubjects(scope.space).replyGrant(scope.holder), "§13.2 reply rail"),
-  ];
-}
-
 function describeRow(scope: HolderScope): Row {
   return pub(front, endpointSubjects(scope.space).oneGrant("*", DESCRIBE, scope.holder), "§13.9 describe any endpoint");
-}
-
-/** Allows calling each command on any one instance of `endpoint`. `why` documents the permission. */
-function commandRows(
-  scope: HolderScope,
-  commands: readonly string[],
-  why: string,
-  endpoint: EndpointName = EndpointName.Provisioner,
-): Row[] {
-  const ep = endpointSubjects(scope.space);
-  return commands.map((command) => pub(front, ep.oneGrant(endpoint, command, scope.holder), why));
-}
-
-/** Allows reading the space settings and calling the given mediated reads. */
-function readRows(scope: HolderScope, reads: readonly ReadCommand[]): Row[] {
-  return [
-    ...commandRows(scope, [ProvisionerCommand.Space], "read space settings"),
-    ...commandRows(scope, reads, "§9 mediated reads", EndpointName.Delivery),
-  ];
 }
 
 /** Allows binding to one durable consumer: pull and ack, but never create, info or delete. */
@@ -129,28 +72,14 @@ export function agentRows(scope: AgentScope): Row[] {
     ...livenessRows(scope),
     pub(front, kvKey(names.bucket.presence, dotForm(me)), "§6 own presence key"),
     describeRow(scope),
-    ...readRows(scope, MEMBER_READS),
-    ...commandRows(scope, ANYCAST_COMMANDS, "§8.1 own requests to a role", EndpointName.Delivery),
-    ...commandRows(scope, MEMBER_COMMANDS, "§7 own durable membership", EndpointName.Delivery),
-    ...commandRows(
-      scope,
-      DELIVERY_STATUS_COMMANDS,
-      "§8 delivery status of own inbox and messages",
-      EndpointName.Delivery,
-    ),
-    ...commandRows(scope, [ReadCommand.Recipients], "whether a message has recipients", EndpointName.Delivery),
-    ...commandRows(scope, [ReadCommand.OwnDms], "history of own direct messages", EndpointName.Delivery),
-    ...goalReadRows(scope),
-    ...handleCallerRows(scope),
-    ...commandRows(scope, [AnchorCommand.List], "§13.10 read trust anchors"),
-    ...commandRows(scope, [ServiceCommand.Service], "§13.1 own services"),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
     pub(front, subjects.handled(me, uid), "§8 report posts handled live"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
     ...(scope.role === undefined ? [] : roleRows(scope, scope.role)),
     ...scope.commands.flatMap((granted) => capabilityRows(scope, granted)),
-    ...(scope.serves ? commandRows(scope, SERVE_COMMANDS, "register own endpoints") : []),
-    ...builtinCapabilityRows(scope, scope.capabilities ?? []),
+    ...CALLER_CAPABILITIES.filter((name) =>
+      name === "serve" ? scope.serves : scope.capabilities?.includes(name),
+    ).flatMap((name) => callRows(scope, `cap:${name}`)),
     ...workerRows(scope, scope.capabilities ?? []),
   ];
 }
@@ -203,8 +132,6 @@ export function observerRows(scope: HolderScope): Row[] {
     ...callerRows(scope),
     sub(front, spaceSubjects(scope.space).chatAll, "§9 observer, all chat"),
     sub(front, kvAll(spaceNames(scope.space).bucket.presence), "§9 observer, presence"),
-    ...readRows(scope, MEMBER_READS),
-    ...commandRows(scope, FEED_COMMANDS, "§8 observer, membership feed, mediated", EndpointName.Delivery),
   ];
 }
 
@@ -214,32 +141,9 @@ export function adminRows(scope: HolderScope): Row[] {
     ...observerRows(scope),
     sub(front, subjects.instAll, "§9 admin, live direct messages"),
     sub(front, subjects.svcAll, "§9 admin, live anycast"),
-    ...commandRows(scope, [ReadCommand.DmHistory], "§9 admin, DM history, mediated", EndpointName.Delivery),
   ];
 }
 
 export function operatorRows(scope: HolderScope): Row[] {
-  return [
-    ...callerRows(scope),
-    describeRow(scope),
-    ...commandRows(scope, [...OPERATOR_COMMANDS, RetentionCommand.Limits], "administer the space"),
-    ...commandRows(scope, OPERATOR_READS, "operator, mediated reads", EndpointName.Delivery),
-    ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
-    ...commandRows(scope, Object.values(ServingCommand), "manage HTTP services", EndpointName.Serving),
-    ...runOperatorRows(scope),
-    ...delegationOperatorRows(scope),
-    ...commandRows(scope, Object.values(AnchorCommand), "§13.10 manage trust anchors"),
-    ...commandRows(scope, Object.values(TraitCommand), "§13.7 sign governed traits"),
-    ...commandRows(scope, [ServiceCommand.Service], "§13.1 manage any owner's services"),
-    ...managerStatusRows(scope),
-    ...authorityOperatorRows(scope),
-    ...commandRows(scope, [POOLS_COMMAND], "inspect work pools"),
-    ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
-    ...livenessRows(scope),
-  ];
-}
-
-/** The `probe` profile, which only runs the provisioner's space checks. */
-export function probeRows(scope: HolderScope): Row[] {
-  return [...callerRows(scope), ...commandRows(scope, [ProvisionerCommand.Check], "run space checks")];
+  return [...callerRows(scope), describeRow(scope), ...livenessRows(scope)];
 }

@@ -1,57 +1,29 @@
 /**
  * The profile matrix: every credential profile of a space, in one table (§9). A row is one permission of a profile.
  *
+ * A daemon serves commands in the front account and accesses its data in the store account, so each row names its
+ * account. Each feature's `permissions` has the rows that its daemons need.
+ *
  * Invariants
  * 1. Default deny: a credential can do only what its rows allow. No profile allows everything.
  * 2. A profile without an implementation is `unbuilt` and cannot be minted.
  */
 import { type ObserverScope, membershipObserverRows, membershipRwRows } from "../messaging/permissions/feed.ts";
-import { credentialRequesterRows } from "../identity/permissions.ts";
-import { canonicalizerRows } from "../actions/permissions.ts";
-import { Account, type Row, type HolderScope } from "../core/contract/permission-row.ts";
-import { type AgentScope, adminRows, agentRows, observerRows, operatorRows, probeRows } from "./client-profiles.ts";
+import { canonicalizerRows, obligationDrainRows } from "../actions/permissions.ts";
+import { Account, type Row, type HolderScope, inbox } from "../core/contract/permission-row.ts";
+import { type AgentScope, adminRows, agentRows, observerRows, operatorRows } from "./client-profiles.ts";
 import {
   type ManagerCallerScope,
   type SessionCallerScope,
   type TransferWriterScope,
-  channelPurgerRows,
-  channelWriterRows,
-  deployerRows,
   dmReaderRows,
   managerCallerRows,
-  purgerRows,
   sessionCallerRows,
   transferWriterRows,
 } from "./view-profiles.ts";
-import {
-  type EvictorScope,
-  type ScannerScope,
-  type ServiceScope,
-  type TargetScope,
-  authCalloutRows,
-  authEdgeRows,
-  authLedgerRows,
-  authServerRows,
-  connectionEvictorRows,
-  deliveryReaderRows,
-  deliveryRows,
-  deprovisionerRows,
-  daemonBootstrapRows,
-  historyPurgerRows,
-  ledgerReaderRows,
-  ledgerRows,
-  ledgerScannerRows,
-  provisionerAdminRows,
-  provisionerRows,
-  registrarRows,
-  serviceRows,
-  storeUpgraderRows,
-  systemAdministratorRows,
-} from "./daemon-profiles.ts";
 import { trafficMonitorRows } from "../messaging/permissions/monitor.ts";
-
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
-import { stateWriterRows } from "../checkpoints/permissions.ts";
+import { stateWriterRows, watchRows } from "../checkpoints/permissions.ts";
 import { runJournalRows, runPrunerRows, workflowRows } from "../workflows/permissions/host.ts";
 import { type ApplicationScope, servingCallerRows, servingRows } from "../serving/permissions.ts";
 import { supervisorRows } from "../agents/permissions/manager.ts";
@@ -61,6 +33,7 @@ import {
   handleHolderRows,
   sessionServerRows,
   sessionWriterRows,
+  delegationRecordRows,
 } from "../delegation/permissions.ts";
 import {
   type RemoteManagerScope,
@@ -68,8 +41,33 @@ import {
   remoteManagerRows,
 } from "../agents/permissions/remote-manager.ts";
 import { type TransferBucketScope, transferCreatorRows, transferReaderRows } from "../agents/permissions/transfer.ts";
-import type { ServeScope } from "../endpoints/permissions.ts";
+import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { CredentialLifetime } from "../core/keys/lifetimes.ts";
+import {
+  type EvictorScope,
+  type ScannerScope,
+  type TargetScope,
+  authCalloutRows,
+  authLedgerRows,
+  authServerRows,
+  connectionEvictorRows,
+  deprovisionerRows,
+  ledgerReaderRows,
+  ledgerRows,
+  ledgerScannerRows,
+} from "../identity/permissions.ts";
+import { deliveryReaderRows, deliveryRows } from "../messaging/permissions/delivery.ts";
+import {
+  historyPurgerRows,
+  provisionerRows,
+  storeUpgraderRows,
+  systemAdministratorRows,
+} from "../spaces/permissions.ts";
+import { type ServiceScope, serviceRows } from "../user-services/permissions.ts";
+import { poolOwnerRows } from "../pools/permissions.ts";
+import { callRows, servesRows } from "./command-rows.ts";
+import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import { type CallerProfile } from "../endpoints/contract/builtin.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -84,6 +82,7 @@ type Built<Scope> = {
   readonly lifeSeconds: number;
   /** Allows one reply to each received message, on any reply subject, within this time. */
   readonly replyWithinSeconds?: number;
+  /** `profileRows` adds the built-in commands whose `callers` list the profile. */
   readonly rows: (scope: Scope) => Row[];
 };
 type Unbuilt = { readonly state: "unbuilt"; readonly summary: string };
@@ -94,6 +93,10 @@ const built = <Scope>(profile: Omit<Built<Scope>, "state">): Built<Scope> => ({ 
 /** Defines a view: a narrow, short-lived profile for an untrusted client (§9, §10). */
 const view = <Scope>(summary: string, rows: (scope: Scope) => Row[]): Built<Scope> =>
   built({ summary, accounts: [Front], trusted: false, lifeSeconds: CredentialLifetime.OneShot, rows });
+const combine =
+  <Scope>(...parts: ((scope: Scope) => Row[])[]) =>
+  (scope: Scope): Row[] =>
+    parts.flatMap((rows) => rows(scope));
 const unbuilt = (summary: string): Unbuilt => ({ state: "unbuilt", summary });
 
 export const PROFILES = {
@@ -125,16 +128,19 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Static,
     rows: operatorRows,
   }),
-  "channel-writer": view<HolderScope>("edits channel settings and nothing else", channelWriterRows),
-  "channel-purger": view<HolderScope>("removes the history of one channel", channelPurgerRows),
-  purger: view<HolderScope>("removes history, of one channel or of all chat", purgerRows),
+  "channel-writer": view<HolderScope>("edits channel settings and nothing else", callerRows),
+  "channel-purger": view<HolderScope>("removes the history of one channel", callerRows),
+  purger: view<HolderScope>("removes history, of one channel or of all chat", callerRows),
   // A manifest is the space's desired configuration.
-  deployer: view<HolderScope>("compares a manifest with the space, and applies it", deployerRows),
+  deployer: view<HolderScope>("compares a manifest with the space, and applies it", callerRows),
   "manager-caller": view<ManagerCallerScope>("calls one manager instance and nothing else", managerCallerRows),
   // Here and in `session-writer`, a session is an attach session: a two-way stream with an agent (§13.6).
   "session-caller": view<SessionCallerScope>("sends and receives in one session", sessionCallerRows),
   "session-server": view<SessionServerScope>("serves one session", sessionServerRows),
-  "handle-holder": view<HandleHolderScope>("calls the commands that one capability handle lends", handleHolderRows),
+  "handle-holder": view<HandleHolderScope>("calls the commands that one capability handle lends", (scope) => [
+    ...handleHolderRows(scope),
+    ...(scope.commands.some(({ journal }) => journal) ? callRows(scope, "lent-submitter") : []),
+  ]),
   "transfer-writer": view<TransferWriterScope>("uploads one transcript for transfer", transferWriterRows),
   "dm-reader": view<HolderScope>("reads one direct-message inbox with its own durable and nothing else", dmReaderRows),
   service: built<ServiceScope>({
@@ -163,42 +169,42 @@ export const PROFILES = {
     accounts: [Front],
     trusted: false,
     lifeSeconds: CredentialLifetime.OneShot,
-    rows: probeRows,
+    rows: callerRows,
   }),
   provisioner: built<ServeScope>({
     summary: "sets up the space, mints credentials, manages limits and settings",
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: provisionerRows,
+    rows: combine(provisionerRows, servesRows(EndpointName.Provisioner)),
   }),
   "provisioner-desk": built<ServeScope>({
     summary: "the provisioner's second connection, for administrative commands",
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: provisionerAdminRows,
+    rows: combine((scope) => [inbox(Front, scope)], servesRows(EndpointName.Provisioner, "provisioner-desk")),
   }),
   canonicalizer: built<ServeScope>({
     summary: "the provisioner's journal connections: decides on submissions and stores the results of goals",
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: canonicalizerRows,
+    rows: combine(canonicalizerRows, poolOwnerRows),
   }),
   ledger: built<HolderScope>({
     summary: "writes the identity ledger: reservations, gates, heads, credential rows",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: ledgerRows,
+    rows: combine(ledgerRows, obligationDrainRows),
   }),
   registrar: built<HolderScope>({
     summary: "the provisioner, when it asks the auth service to record a daemon's credentials",
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
-    rows: registrarRows,
+    rows: callerRows,
   }),
   "auth-callout": built<HolderScope>({
     summary: "answers the broker's auth callout requests",
@@ -213,7 +219,7 @@ export const PROFILES = {
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: authLedgerRows,
+    rows: combine(authLedgerRows, delegationRecordRows, obligationDrainRows),
   }),
   "ledger-reader": built<HolderScope>({
     summary: "reads the ledger rows that decide a login",
@@ -234,7 +240,7 @@ export const PROFILES = {
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: authServerRows,
+    rows: combine(authServerRows, servesRows(EndpointName.Auth)),
   }),
   // An activation creates an actor's lifecycle (§13.1).
   "auth-edge": built<HolderScope>({
@@ -242,7 +248,7 @@ export const PROFILES = {
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: authEdgeRows,
+    rows: callerRows,
   }),
   deprovisioner: built<TargetScope>({
     summary: "deletes one retired lifecycle's resources by exact name",
@@ -306,14 +312,14 @@ export const PROFILES = {
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: deliveryRows,
+    rows: combine(deliveryRows, servesRows(EndpointName.Delivery)),
   }),
   "delivery-reader": built<ServeScope>({
     summary: "the delivery service's read-only connections, for mediated reads",
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: deliveryReaderRows,
+    rows: combine(deliveryReaderRows, watchRows, servesRows(EndpointName.Delivery, "delivery-reader")),
   }),
   "traffic-monitor": built<HolderScope>({
     summary: "the delivery service's connections that find wildcard reply subjects and pulls without an expiry",
@@ -327,14 +333,14 @@ export const PROFILES = {
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: supervisorRows,
+    rows: combine(supervisorRows, servesRows(EndpointName.Manager)),
   }),
   workflow: built<ServeScope>({
     summary: "serves the workflow commands, stores run records and reads what runs wait for",
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: workflowRows,
+    rows: combine(workflowRows, servesRows(EndpointName.Workflow)),
   }),
   "run-journal": built<HolderScope & { readonly runId: string }>({
     summary: "appends to the journal of one workflow run",
@@ -369,7 +375,7 @@ export const PROFILES = {
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: servingRows,
+    rows: combine(servingRows, servesRows(EndpointName.Serving)),
   }),
   "serving-caller": built<ApplicationScope>({
     summary: "delivers commands sent over HTTP to one application",
@@ -383,7 +389,7 @@ export const PROFILES = {
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
-    rows: daemonBootstrapRows,
+    rows: callerRows,
   }),
   "credential-requester": built<HolderScope>({
     summary: "lets a daemon without signing keys request its own short-lived credentials",
@@ -391,7 +397,7 @@ export const PROFILES = {
     trusted: true,
     // It stands in for a signing key, so it must outlast any downtime. A key rotation replaces it.
     lifeSeconds: 3650 * DAY,
-    rows: credentialRequesterRows,
+    rows: callerRows,
   }),
   "connection-evictor": built<EvictorScope>({
     summary: "lists the connections of one space and closes those of a revoked principal",
@@ -425,7 +431,7 @@ export const PROFILES = {
   "effects-canceller": unbuilt("cancels effects of drained work"),
   "pool-cleaner": unbuilt("settles a retired lifecycle's work in the named pools"),
   "settlement-executor": unbuilt("settles expired and orphaned work items in one pool"),
-} as const satisfies Record<string, Built<never> | Unbuilt>;
+} as const satisfies Record<string, Built<never> | Unbuilt> & Record<CallerProfile, Built<never>>;
 
 export type ProfileName = keyof typeof PROFILES;
 export type BuiltProfile = {
@@ -441,5 +447,6 @@ export function isBuilt(name: string): name is BuiltProfile {
 /** Lists a profile's permissions for the credential holder that `scope` describes. */
 export function profileRows<Name extends BuiltProfile>(name: Name, scope: ScopeOf<Name>): Row[] {
   const profile = PROFILES[name] as unknown as Built<ScopeOf<Name>>;
-  return profile.rows(scope);
+  // No command lists a profile that is not a `CallerProfile`.
+  return [...profile.rows(scope), ...callRows(scope, name as CallerProfile)];
 }

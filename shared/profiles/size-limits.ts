@@ -3,10 +3,11 @@
  * because the broker silently drops a connection that exceeds its control line limit.
  */
 import { type CotalError, ErrorCode, notExecuted } from "../core/contract/errors.ts";
-import { type AgentScope, agentRows } from "./client-profiles.ts";
+import type { AgentScope } from "./client-profiles.ts";
 import { type Permissions, permissionsOf } from "./permissions.ts";
 import { Account } from "../core/contract/permission-row.ts";
 import { MAX_JWT_BYTES } from "../identity/keys/user-jwt.ts";
+import { profileRows } from "./matrix.ts";
 
 /**
  * Maximum total size of the subjects that a grant adds for its channels and for commands of user-defined endpoints.
@@ -72,7 +73,7 @@ export function checkGrantSize(scope: AgentScope): void {
 }
 
 function subjectBytes(scope: AgentScope): number {
-  const { pub, sub } = permissionsOf(agentRows(scope), Account.Front);
+  const { pub, sub } = permissionsOf(profileRows("agent", scope), Account.Front);
   return Buffer.byteLength([...pub.allow, ...sub.allow, ...sub.deny].join(""));
 }
 

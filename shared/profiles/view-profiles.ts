@@ -9,18 +9,13 @@
  * 3. Every row applies to the front account. Unlike in the specification, a client never requests stream info or a last
  *    message from the store.
  */
-import { inboxGrant, jsAck, jsApi, objectChunks, objectMeta } from "../core/contract/broker-subjects.ts";
+import { jsAck, jsApi, objectChunks, objectMeta } from "../core/contract/broker-subjects.ts";
 import { dmDurable, spaceNames, transferBucket, transferObject } from "../core/contract/names.ts";
-import { EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
-import {
-  DEPLOYER_COMMANDS,
-  DEPLOYER_READS,
-  FEED_COMMANDS,
-  MANAGER_COMMANDS,
-  ProvisionerCommand,
-  ReadCommand,
-} from "../core/contract/command-names.ts";
-import { Account, type Row, pub, sub, type HolderScope } from "../core/contract/permission-row.ts";
+import { EndpointName, endpointSubjects, DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
+import { Account, type Row, pub, sub, type HolderScope, inbox } from "../core/contract/permission-row.ts";
+import { callerRows } from "../endpoints/permissions.ts";
+import { commandsFor } from "./command-rows.ts";
+import { Scope } from "../endpoints/contract/wire/views.ts";
 
 export type ManagerCallerScope = HolderScope & {
   readonly managerInstanceId: string;
@@ -40,55 +35,12 @@ export type TransferWriterScope = HolderScope & {
 
 const front = Account.Front;
 
-const inbox = ({ holder, inboxNonce }: HolderScope): Row =>
-  sub(front, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox");
-
-const replies = ({ space, holder }: HolderScope): Row =>
-  sub(front, endpointSubjects(space).replyGrant(holder), "§13.2 reply rail");
-
-/** Allows calling the given provisioner commands and mediated reads, and receiving the replies. */
-function callerRows(
-  scope: HolderScope,
-  commands: readonly ProvisionerCommand[],
-  why: string,
-  reads: readonly ReadCommand[] = [ReadCommand.Channels],
-): Row[] {
-  const ep = endpointSubjects(scope.space);
-  return [
-    inbox(scope),
-    replies(scope),
-    ...commands.map((command) => pub(front, ep.oneGrant(EndpointName.Provisioner, command, scope.holder), why)),
-    ...reads.map((command) => pub(front, ep.oneGrant(EndpointName.Delivery, command, scope.holder), why)),
-  ];
-}
-
-const { ChannelSet, ChannelPurge, HistoryPurge } = ProvisionerCommand;
-
-export const channelWriterRows = (scope: HolderScope): Row[] =>
-  callerRows(scope, [ChannelSet], "edit channel settings");
-
-export const channelPurgerRows = (scope: HolderScope): Row[] => callerRows(scope, [ChannelPurge], "§10 channel-purger");
-
-export const purgerRows = (scope: HolderScope): Row[] =>
-  callerRows(scope, [ChannelPurge, HistoryPurge], "purge history");
-
-export function deployerRows(scope: HolderScope): Row[] {
-  const ep = endpointSubjects(scope.space);
-  return [
-    ...callerRows(scope, DEPLOYER_COMMANDS, "compare and apply a manifest", DEPLOYER_READS),
-    ...FEED_COMMANDS.map((command) =>
-      pub(front, ep.oneGrant(EndpointName.Delivery, command, scope.holder), "§8 deployer, list channel members"),
-    ),
-  ];
-}
-
 export function managerCallerRows(scope: ManagerCallerScope): Row[] {
   const ep = endpointSubjects(scope.space);
-  const commands = scope.capabilities.flatMap((scopeName) => MANAGER_COMMANDS.get(scopeName) ?? []);
+  const commands = scope.capabilities.includes(Scope.Spawn) ? commandsFor("pinned-spawner") : [];
   return [
-    inbox(scope),
-    replies(scope),
-    ...["describe", ...new Set(commands)].map((command) =>
+    ...callerRows(scope),
+    ...[DESCRIBE, ...commands.map(({ name }) => name)].map((command) =>
       pub(
         front,
         ep.instGrant(EndpointName.Manager, scope.managerInstanceId, command, scope.holder),
@@ -102,7 +54,7 @@ export function sessionCallerRows(scope: SessionCallerScope): Row[] {
   const ep = endpointSubjects(scope.space);
   const { endpoint, sessionId, epoch } = scope.session;
   return [
-    inbox(scope),
+    inbox(front, scope),
     pub(front, ep.session(endpoint, sessionId, epoch, "in"), "§13.6 send session input"),
     sub(front, ep.session(endpoint, sessionId, epoch, "out"), "§13.6 receive session output"),
   ];
@@ -112,7 +64,7 @@ export function transferWriterRows(scope: TransferWriterScope): Row[] {
   const { instanceId, hex } = scope.transferWriter;
   const bucket = transferBucket(scope.space, instanceId);
   return [
-    inbox(scope),
+    inbox(front, scope),
     pub(front, objectChunks(bucket, hex), "§8 chunks of one transcript"),
     pub(front, objectMeta(bucket, transferObject(hex)), "§8 metadata that commits the transcript"),
   ];
@@ -122,7 +74,7 @@ export function dmReaderRows(scope: HolderScope): Row[] {
   const { dm } = spaceNames(scope.space);
   const durable = dmDurable(scope.holder.principal, scope.holder.uid);
   return [
-    inbox(scope),
+    inbox(front, scope),
     pub(front, jsApi.next(dm, durable), "§9 dm-reader, own inbox"),
     pub(front, jsAck.of(dm, durable), "§9 dm-reader, own inbox"),
   ];

@@ -8,25 +8,20 @@
 import { jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, leaseGrant, spaceNames } from "../core/contract/names.ts";
 import { spaceSubjects } from "../core/contract/subjects.ts";
-import { DESCRIBE, EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { servingSubjects } from "./contract/subjects.ts";
-import { ProvisionerCommand } from "../core/contract/command-names.ts";
 import { Account, type Row, pub, sub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
-import { ApplicationCommand, ServingCommand } from "./contract/command-names.ts";
-import { type ServeScope, serveRows } from "../endpoints/permissions.ts";
+import { callerRows } from "../endpoints/permissions.ts";
+import { APPLICATION_CLUSTER } from "./contract/application-contract.ts";
 
 const { Front: front, Store: store } = Account;
 
-export function servingRows(scope: ServeScope): Row[] {
-  const { space, holder } = scope;
-  const ep = endpointSubjects(space);
+export function servingRows(scope: HolderScope): Row[] {
+  const { space } = scope;
   const { srv, bucket } = spaceNames(space);
   const { commits } = servingSubjects(space);
   return [
-    inbox(front, scope),
-    ...serveRows(scope, EndpointName.Serving, [...Object.values(ServingCommand), DESCRIBE]),
-    sub(front, ep.replyGrant(holder), "§13.2 reply rail"),
-    pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, holder), "service record"),
+    ...callerRows(scope),
     inbox(store, scope),
     pub(store, spaceSubjects(space).srvAll, "write names, inputs and records"),
     pub(store, jsApi.messageGet(srv), "read names, inputs and records"),
@@ -51,10 +46,9 @@ export function servingCallerRows(scope: ApplicationScope): Row[] {
   const { space, holder, endpoint = "" } = scope;
   const ep = endpointSubjects(space);
   return [
-    inbox(front, scope),
-    sub(front, ep.replyGrant(holder), "§13.2 reply rail"),
-    ...Object.values(ApplicationCommand).map((command) =>
-      pub(front, ep.oneGrant(endpoint, command, holder), "call the application"),
+    ...callerRows(scope),
+    ...APPLICATION_CLUSTER.commands.map(({ name }) =>
+      pub(front, ep.oneGrant(endpoint, name, holder), "call the application"),
     ),
   ];
 }

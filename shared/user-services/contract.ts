@@ -2,7 +2,8 @@
 import { z } from "zod";
 import { CallerViewAnswer } from "../endpoints/contract/caller-view.ts";
 import { RegisterAnswer, ServiceRegisterArgs, ServiceRenewArgs } from "../spaces/contract/provisioner-shapes.ts";
-import { defineCluster } from "../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, write } from "../endpoints/contract/builtin.ts";
+import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { InstanceLogin } from "../identity/rows/logins.ts";
 import { LifecycleRef } from "../identity/rows/runs.ts";
 import { Proposal } from "./rows.ts";
@@ -11,7 +12,6 @@ const { endpoint, instanceId, name } = Proposal.shape;
 const { clusterDigests, artifacts, userKey } = ServiceRegisterArgs.shape;
 const actor = LifecycleRef.omit({ uid: true });
 const count = z.int().nonnegative();
-const write = { class: "ephemeral", effect: "write" } as const;
 
 const variant = <const Op extends string, Shape extends z.ZodRawShape>(op: Op, shape: Shape) =>
   z.strictObject({ op: z.literal(op), ...shape });
@@ -71,10 +71,11 @@ export const ServiceAnswer = z
   .partial();
 export type ServiceAnswer = z.infer<typeof ServiceAnswer>;
 
-export const SERVICE_CLUSTER = defineCluster({
+export const SERVICE_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.services.v1",
   revision: 1,
-  commands: [{ name: "service", ...write, input: ServiceArgs, output: ServiceAnswer }],
+  commands: [write("service", ServiceArgs, ServiceAnswer, { callers: ["agent", "operator"] })],
 });
 
 /** Steps on a service's instance authority. `stage` freezes the instance's gate, and `activate` opens it. */
@@ -95,8 +96,9 @@ export const StagedInstance = z.object({ instanceId, opId: z.string(), epoch: co
 export const StepAnswer = z.object({ staged: StagedInstance, jwt: z.string() }).partial();
 export type StepAnswer = z.infer<typeof StepAnswer>;
 
-export const SERVICE_AUTHORITY_CLUSTER = defineCluster({
+export const SERVICE_AUTHORITY_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Auth,
   urn: "ai.cotal.service-authority.v1",
   revision: 1,
-  commands: [{ name: "service-authority", ...write, input: StepArgs, output: StepAnswer }],
+  commands: [write("service-authority", StepArgs, StepAnswer, { callers: ["registrar"] })],
 });

@@ -11,8 +11,8 @@ import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
 import { type EndpointClient, createEndpointClient } from "../../shared/endpoints/client/endpoint-client.ts";
 import { type RequestTransport, createTransport } from "../../shared/endpoints/client/transport.ts";
 import { pooledRandom } from "../../shared/core/random.ts";
-import { agentRows } from "../../shared/profiles/client-profiles.ts";
-import { serviceRows } from "../../shared/profiles/daemon-profiles.ts";
+import { profileRows } from "../../shared/profiles/matrix.ts";
+import { serviceRows } from "../../shared/user-services/permissions.ts";
 import { permissionsOf } from "../../shared/profiles/permissions.ts";
 import { Account, type Row } from "../../shared/core/contract/permission-row.ts";
 import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
@@ -122,7 +122,7 @@ async function startServer(setup: CallServerSetup): Promise<{ readonly stop: () 
 
 /** An agent with a few channels and a capability for each benchmark endpoint. */
 function callerRows(holder: Caller, inboxNonce: string): Row[] {
-  return agentRows({
+  return profileRows("agent", {
     space: SPACE,
     holder,
     inboxNonce,

@@ -11,7 +11,7 @@
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { sys } from "../../../shared/core/contract/broker-subjects.ts";
-import { CALLOUT_QUEUE } from "../../../shared/profiles/daemon-profiles.ts";
+import { CALLOUT_QUEUE } from "../../../shared/identity/permissions.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";

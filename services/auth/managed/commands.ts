@@ -6,8 +6,7 @@
  * ledger.
  */
 import { setMaxListeners } from "node:events";
-import { AuthCommand as Name, ServiceCommand } from "../../../shared/core/contract/command-names.ts";
-import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/identity/permissions.ts";
+import { AuthCommand as Name } from "../../../shared/core/contract/command-names.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
 import type { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
@@ -23,16 +22,22 @@ import { createAgentQuota, enrolAgent, resumeAgent, retireAgent, takeOverAgent }
 import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
 import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
-import { DELEGATION_COMMANDS } from "../../../shared/delegation/permissions.ts";
-import { AUTHORITY_COMMANDS } from "../../../shared/agents/permissions/remote-manager.ts";
+import { commandsFor } from "../../../shared/profiles/command-rows.ts";
+import { DELEGATION_CLUSTER } from "../../../shared/delegation/contract/commands.ts";
+import { AUTHORITY_CLUSTER } from "../../../shared/identity/contract/authorities.ts";
+import { SERVICE_AUTHORITY_CLUSTER } from "../../../shared/user-services/contract.ts";
+import { type BuiltinCluster } from "../../../shared/endpoints/contract/builtin.ts";
 
-const OWN_LANES = new Set([
-  ...AGENT_IDENTITY_COMMANDS,
-  ...RUN_IDENTITY_COMMANDS,
-  ...DELEGATION_COMMANDS,
-  ServiceCommand.Authority,
-  ...AUTHORITY_COMMANDS,
-]);
+const OWN_LANES: ReadonlySet<string> = new Set(
+  [
+    ...[...commandsFor("supervisor"), ...commandsFor("workflow")].filter(
+      ({ endpoint }) => endpoint === EndpointName.Auth,
+    ),
+    ...[DELEGATION_CLUSTER, AUTHORITY_CLUSTER, SERVICE_AUTHORITY_CLUSTER].flatMap(
+      ({ commands }: BuiltinCluster) => commands,
+    ),
+  ].map(({ name }) => name),
+);
 
 /** Commands in one lane share a concurrency limit. Separate lanes stop a burst of spawns blocking the operator. */
 export const authLane = (command: string): string => (OWN_LANES.has(command) ? command : "default");

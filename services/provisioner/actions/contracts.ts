@@ -2,11 +2,7 @@
 import { LRUCache } from "lru-cache";
 import type { FactReader } from "../../../shared/actions/server/facts.ts";
 import { allRows, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
-import {
-  type BuiltinEndpoint,
-  builtinContract,
-  isBuiltinEndpoint,
-} from "../../../shared/profiles/builtin-contracts.ts";
+import { builtinContract, isBuiltinEndpoint } from "../../../shared/profiles/builtin-contracts.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -16,7 +12,7 @@ import { orEmptyObject, precheck } from "../../../shared/endpoints/contract/sche
 import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
-import { endpointToken } from "../../../shared/endpoints/contract/wire/names.ts";
+import { endpointToken, type EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
@@ -84,7 +80,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
   };
 }
 
-function builtinCommands(endpoint: BuiltinEndpoint): Known {
+function builtinCommands(endpoint: EndpointName): Known {
   const commands = [...builtinContract(endpoint).commands.values()].map(({ document, declaration }) => ({
     document,
     checkArgs: (args: unknown) => void readArgs(declaration.input, args),

@@ -9,17 +9,18 @@
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
-import { type BuiltinEndpoint, builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationSpec, RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import { publishArtifacts } from "./artifacts.ts";
 import type { SpaceContext } from "../context.ts";
 import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import type { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 
 type Store = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
 
 export type Instance = {
-  readonly endpoint: BuiltinEndpoint;
+  readonly endpoint: EndpointName;
   readonly instanceId: string;
   /** The serving principal's owner token. */
   readonly owner: string;

@@ -2,7 +2,8 @@
 import { z } from "zod";
 import { AgentInfo, AgentRef } from "./manager-shapes.ts";
 import { USER_NKEY } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { SessionGrant } from "../../delegation/contract/sessions.ts";
 
 /**
@@ -14,8 +15,9 @@ export type AttachAnswer = z.infer<typeof AttachAnswer>;
 
 const AttachArgs = z.strictObject({ agent: AgentRef, userKey: z.string().regex(USER_NKEY) });
 
-export const ATTACH_CLUSTER = defineCluster({
+export const ATTACH_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Manager,
   urn: "ai.cotal.attach.v1",
   revision: 1,
-  commands: [{ name: "attach", class: "ephemeral", effect: "write", input: AttachArgs, output: AttachAnswer }],
+  commands: [write("attach", AttachArgs, AttachAnswer, { callers: ["cap:approve", "cap:admin"] })],
 });

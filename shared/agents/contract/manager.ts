@@ -1,43 +1,53 @@
 /**
  * Contract of the `manager` endpoint. The manager that receives a request forwards it to other managers as needed,
- * with the command `peer`. `shared/grants` defines who may call.
+ * with the command `peer`, and limits each caller to its owner's agents. The specification's `slots` is omitted on
+ * purpose.
  */
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import * as shape from "./manager-shapes.ts";
 
-// An `ephemeral` command is plain request-reply. A `journal` command is stored before it runs.
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
+// A `journal` command is stored before it runs.
 const journal = {
   class: "journal",
   effect: "write",
   admissionCeiling: { maxBytes: 200_000, maxDepth: 8, maxItems: 1000 },
+  callers: ["cap:spawn"],
 } as const;
 const untilReady = { readinessDeadlineMs: shape.SPAWN_READINESS_MS };
 
-export const MANAGER_CLUSTER = defineCluster({
+export const MANAGER_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
   revision: 1,
   commands: [
-    { name: "spawn", ...journal, action: untilReady, input: shape.SpawnArgs, output: shape.AgentInfo },
+    {
+      name: "spawn",
+      ...journal,
+      action: untilReady,
+      input: shape.SpawnArgs,
+      output: shape.AgentInfo,
+      callers: ["cap:spawn", "pinned-spawner"],
+    },
     { name: "turn", ...journal, action: {}, input: shape.TurnArgs, output: shape.TurnResult },
     { name: "ask", ...journal, action: {}, input: shape.AskArgs, output: shape.AskResult },
-    { name: "ps", ...read, input: shape.PsArgs, output: shape.PsAnswer },
-    { name: "inspect", ...read, input: shape.InspectArgs, output: shape.AgentInfo },
-    { name: "logs", ...read, input: shape.LogsArgs, output: shape.LogsAnswer },
-    { name: "control", ...write, input: shape.ControlArgs, output: shape.AgentInfo },
-    { name: "membership", ...write, input: shape.MembershipArgs, output: shape.AgentInfo },
-    { name: "despawn", ...write, input: shape.DespawnArgs, output: shape.AgentInfo },
-    { name: "personas", ...read, input: shape.PersonasArgs, output: shape.PersonasAnswer },
-    { name: "persona-set", ...write, input: shape.PersonaSetArgs, output: shape.PersonaSetAnswer },
-    { name: "status", ...read, input: shape.NoArgs, output: shape.StatusAnswer },
-    { name: "models", ...read, input: shape.NoArgs, output: shape.ModelsAnswer },
-    { name: "resolve-cwd", ...read, input: shape.CwdShape, output: shape.CwdShape },
-    { name: "peer", ...write, input: shape.PeerArgs, output: shape.PeerAnswer },
+    read("ps", shape.PsArgs, shape.PsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
+    read("inspect", shape.InspectArgs, shape.AgentInfo, { callers: ["cap:spawn", "cap:approve"] }),
+    read("logs", shape.LogsArgs, shape.LogsAnswer, { callers: ["cap:approve"] }),
+    write("control", shape.ControlArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
+    write("membership", shape.MembershipArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
+    write("despawn", shape.DespawnArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
+    read("personas", shape.PersonasArgs, shape.PersonasAnswer, { callers: ["cap:spawn"] }),
+    write("persona-set", shape.PersonaSetArgs, shape.PersonaSetAnswer, { callers: ["cap:spawn"] }),
+    read("status", shape.NoArgs, shape.StatusAnswer, { callers: ["cap:spawn", "operator", "pinned-spawner"] }),
+    read("models", shape.NoArgs, shape.ModelsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
+    read("resolve-cwd", shape.CwdShape, shape.CwdShape, { callers: ["cap:spawn", "pinned-spawner"] }),
+    write("peer", shape.PeerArgs, shape.PeerAnswer, { callers: ["supervisor"], byInstance: true }),
   ],
 });
 
-export const CUSTOM_SPAWN_CLUSTER = defineCluster({
+export const CUSTOM_SPAWN_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Manager,
   urn: "ai.cotal.custom-spawn.v1",
   revision: 1,
   commands: [

@@ -1,7 +1,9 @@
 /** The `manager` commands that concern remote managers. The space's own managers serve them. */
 import { z } from "zod";
 import { ManagerInfo, NoArgs, PeerAnswer, PeerArgs } from "./manager-shapes.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { AuthorityTerms } from "../../identity/rows/authorities.ts";
 
 /** `status` is absent if the manager did not answer. */
@@ -21,16 +23,15 @@ const RemoveArgs = z.strictObject({ manager: AuthorityTerms.shape.name });
 export const RemoveAnswer = z.object({ instanceId: z.string(), agents: z.array(z.string()) });
 export type RemoveAnswer = z.infer<typeof RemoveAnswer>;
 
-const write = { class: "ephemeral", effect: "write" } as const;
-
-export const REMOTE_CLUSTER = defineCluster({
+export const REMOTE_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Manager,
   urn: "ai.cotal.remote-managers.v1",
   revision: 1,
   commands: [
     // `epoch` is that of the calling remote manager.
-    { name: "relay", ...write, input: PeerArgs.extend({ epoch: z.int().positive() }), output: PeerAnswer },
-    { name: "remote-list", class: "ephemeral", effect: "read", input: NoArgs, output: RemoteListAnswer },
-    { name: "remote-remove", ...write, input: RemoveArgs, output: RemoveAnswer },
+    write("relay", PeerArgs.extend({ epoch: z.int().positive() }), PeerAnswer, { callers: ["remote-manager"] }),
+    read("remote-list", NoArgs, RemoteListAnswer, { callers: ["cap:supervise", "operator"] }),
+    write("remote-remove", RemoveArgs, RemoveAnswer, { callers: ["cap:supervise", "operator"] }),
   ],
 });
 
@@ -38,5 +39,5 @@ export const REMOTE_CLUSTER = defineCluster({
 export const PEER_CLUSTER = defineCluster({
   urn: "ai.cotal.manager-peer.v1",
   revision: 1,
-  commands: [{ name: "peer", ...write, input: PeerArgs, output: PeerAnswer }],
+  commands: [{ name: "peer", class: "ephemeral", effect: "write", input: PeerArgs, output: PeerAnswer }],
 });

@@ -1,7 +1,8 @@
 /** The commands that move an agent's transcript to a manager (§8). A transcript is named by its SHA-256, in hex. */
 import { z } from "zod";
 import { LIFECYCLE_UID } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { count } from "../../endpoints/contract/schema/documents.ts";
 
 /** About twice the size of the transcript that a manager retains for an agent. */
@@ -26,21 +27,21 @@ export const ReceiveAnswer = z.discriminatedUnion("state", [
 ]);
 export type ReceiveAnswer = z.infer<typeof ReceiveAnswer>;
 
-const write = { class: "ephemeral", effect: "write" } as const;
-
 /** Served by the manager. The command takes a transfer as far as it can go, and is safe to repeat. */
-export const TRANSFER_CLUSTER = defineCluster({
+export const TRANSFER_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Manager,
   urn: "ai.cotal.transfer.v1",
   revision: 1,
-  commands: [{ name: "transcript-receive", ...write, input: TransferRef, output: ReceiveAnswer }],
+  commands: [write("transcript-receive", TransferRef, ReceiveAnswer, { callers: ["cap:admin"] })],
 });
 
 /**
  * Creates the object store bucket to which a manager's transcripts are uploaded. Served by the provisioner, because a
  * manager that could create a stream could copy other streams into it.
  */
-export const TRANSFER_BUCKET_CLUSTER = defineCluster({
+export const TRANSFER_BUCKET_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.transfer-bucket.v1",
   revision: 1,
-  commands: [{ name: "transfer-bucket", ...write, input: z.strictObject({ instanceId }), output: z.object({}) }],
+  commands: [write("transfer-bucket", z.strictObject({ instanceId }), z.object({}), { callers: ["supervisor"] })],
 });

@@ -4,7 +4,8 @@
  */
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { NoArgs } from "./manager-shapes.ts";
 
 const count = z.number().int().min(0);
@@ -150,7 +151,6 @@ export type RemovedWorktree = z.infer<typeof RemovedWorktree>;
 export const AdoptArgs = z.strictObject({ worktree: id, run: id, fork: id });
 export type AdoptArgs = z.infer<typeof AdoptArgs>;
 
-const write = { class: "ephemeral", effect: "write" } as const;
 const action = {
   class: "journal",
   effect: "write",
@@ -158,16 +158,17 @@ const action = {
   action: {},
 } as const;
 
-export const WORKSPACE_CLUSTER = defineCluster({
+export const WORKSPACE_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Manager,
   urn: "ai.cotal.workspace.v1",
   revision: 1,
   commands: [
-    { name: "exec", ...action, input: ExecArgs, output: ExecResult },
-    { name: "diff", ...action, input: DiffArgs, output: Change },
-    { name: "land", ...action, input: LandArgs, output: LandResult },
-    { name: "patch", class: "ephemeral", effect: "read", input: PatchArgs, output: PatchPart },
-    { name: "worktrees", class: "ephemeral", effect: "read", input: NoArgs, output: WorktreesAnswer },
-    { name: "worktree-remove", ...write, input: WorktreeRef, output: RemovedWorktree },
-    { name: "worktree-adopt", ...write, input: AdoptArgs, output: NoArgs },
+    { name: "exec", ...action, input: ExecArgs, output: ExecResult, callers: ["cap:spawn"] },
+    { name: "diff", ...action, input: DiffArgs, output: Change, callers: ["cap:spawn"] },
+    { name: "land", ...action, input: LandArgs, output: LandResult, callers: ["cap:spawn"] },
+    read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn"] }),
+    read("worktrees", NoArgs, WorktreesAnswer, { callers: ["cap:spawn"] }),
+    write("worktree-remove", WorktreeRef, RemovedWorktree, { callers: ["cap:spawn"] }),
+    write("worktree-adopt", AdoptArgs, NoArgs, { callers: ["cap:spawn"] }),
   ],
 });

@@ -1,19 +1,19 @@
 /** Contract of the provisioner commands that store endpoints' checkpoints and records. */
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { ApprovalsAnswer, ApprovalsArgs, CheckpointAnswer, CheckpointArgs } from "./shapes.ts";
 import { RecordAnswer, RecordArgs } from "../../endpoints/contract/records.ts";
 
 /** Each command has several operations, because every granted command makes a credential larger. */
 export const StateCommand = { Checkpoint: "checkpoint", Approvals: "approvals", Record: "record" } as const;
 
-const write = { class: "ephemeral", effect: "write" } as const;
-
-export const STATE_CLUSTER = defineCluster({
+export const STATE_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.state.v1",
   revision: 1,
   commands: [
-    { name: StateCommand.Checkpoint, ...write, input: CheckpointArgs, output: CheckpointAnswer },
-    { name: StateCommand.Approvals, ...write, input: ApprovalsArgs, output: ApprovalsAnswer },
-    { name: StateCommand.Record, ...write, input: RecordArgs, output: RecordAnswer },
+    write("checkpoint", CheckpointArgs, CheckpointAnswer, { callers: ["cap:serve", "supervisor", "workflow"] }),
+    write("approvals", ApprovalsArgs, ApprovalsAnswer, { callers: ["cap:approve"] }),
+    write("record", RecordArgs, RecordAnswer, { callers: ["cap:serve"] }),
   ],
 });

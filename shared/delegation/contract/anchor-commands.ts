@@ -1,20 +1,22 @@
 /** Contract of the provisioner commands that manage trust anchors. */
 import { z } from "zod";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { Anchor, AnchorSpec, KeyId } from "./anchors.ts";
 
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
 const cursor = z.int().nonnegative().optional();
 
 export const AnchorsAnswer = z.object({ anchors: z.array(Anchor), cursor });
 
-export const ANCHOR_CLUSTER = defineCluster({
+export const ANCHOR_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.anchors.v1",
   revision: 1,
   commands: [
-    { name: "anchors", ...read, input: z.strictObject({ keyId: KeyId.optional(), cursor }), output: AnchorsAnswer },
-    { name: "anchor-add", ...write, input: AnchorSpec, output: Anchor },
-    { name: "anchor-revoke", ...write, input: z.strictObject({ keyId: KeyId }), output: Anchor },
+    read("anchors", z.strictObject({ keyId: KeyId.optional(), cursor }), AnchorsAnswer, {
+      callers: ["agent", "operator"],
+    }),
+    write("anchor-add", AnchorSpec, Anchor, { callers: ["operator"] }),
+    write("anchor-revoke", z.strictObject({ keyId: KeyId }), Anchor, { callers: ["operator"] }),
   ],
 });

@@ -1,17 +1,15 @@
 /** Contracts of the commands for attach sessions and capability handles. */
 import { z } from "zod";
 import { COMMAND_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import { type TargetBlock, blockTokens } from "../../endpoints/contract/wire/modes.ts";
 import type { LifecycleRef } from "../../identity/rows/runs.ts";
-import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
+import { EndpointName, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { Anchor, UnixSeconds } from "./anchors.ts";
 import { Handle, HandleHolder, MAX_CHAIN_BYTES } from "./handles.ts";
 import { SessionGrant, SessionId } from "./sessions.ts";
 
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
 const userKey = z.string().regex(USER_NKEY);
 const handle = z.string().max(MAX_CHAIN_BYTES);
 const Empty = z.object({});
@@ -59,18 +57,21 @@ export type ListedHandle = z.infer<typeof ListedHandle>;
 export const ListAnswer = z.object({ handles: z.array(ListedHandle) });
 
 /** Served by the auth service. */
-export const DELEGATION_CLUSTER = defineCluster({
+export const DELEGATION_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Auth,
   urn: "ai.cotal.delegation.v1",
   revision: 1,
   commands: [
     // Certifies a manager's key as a trust anchor, so that the manager can sign session grants with it.
-    { name: "session-signer", ...write, input: z.strictObject({ publicKey: userKey }), output: Anchor },
-    { name: "session-open", ...write, input: SessionOpenArgs, output: SessionOpenAnswer },
-    { name: "session-close", ...write, input: SessionCloseArgs, output: Empty },
-    { name: "handle-issue", ...write, input: IssueArgs, output: IssueAnswer },
-    { name: "handle-redeem", ...write, input: z.strictObject({ handle, userKey }), output: RedeemAnswer },
-    { name: "handle-revoke", ...write, input: RevokeArgs, output: Empty },
-    { name: "handle-list", ...read, input: Empty, output: ListAnswer },
+    write("session-signer", z.strictObject({ publicKey: userKey }), Anchor, { callers: ["supervisor"] }),
+    write("session-open", SessionOpenArgs, SessionOpenAnswer, { callers: ["supervisor"] }),
+    write("session-close", SessionCloseArgs, Empty, {
+      callers: ["cap:approve", "cap:admin", "operator", "supervisor"],
+    }),
+    write("handle-issue", IssueArgs, IssueAnswer, { callers: ["agent"] }),
+    write("handle-redeem", z.strictObject({ handle, userKey }), RedeemAnswer, { callers: ["agent"] }),
+    write("handle-revoke", RevokeArgs, Empty, { callers: ["agent", "operator"] }),
+    read("handle-list", Empty, ListAnswer, { callers: ["agent"] }),
   ],
 });
 
@@ -101,8 +102,9 @@ export function presentedOn(
 }
 
 /** Served by the provisioner, for endpoints, which cannot read the ledger. */
-export const HANDLE_CHECK_CLUSTER = defineCluster({
+export const HANDLE_CHECK_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.handle-check.v1",
   revision: 1,
-  commands: [{ name: "handle-check", ...read, input: PresentedHandle, output: Empty }],
+  commands: [read("handle-check", PresentedHandle, Empty, { callers: ["cap:serve"] })],
 });

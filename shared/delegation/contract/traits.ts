@@ -1,6 +1,7 @@
 /** Contract of the provisioner commands that store and verify the signatures of governed traits (§13.7). */
 import { z } from "zod";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { GovernedAttachment } from "../../endpoints/contract/schema/traits.ts";
 
 /** Allows a later registration to drop a trait that has this value, or to change the value. */
@@ -24,15 +25,20 @@ export const TraitStatus = DeclaredTrait.extend({
 /** A registered trait and the state of its signature. */
 export type TraitStatus = z.infer<typeof TraitStatus>;
 
-const read = { class: "ephemeral", effect: "read" } as const;
-
-export const TRAIT_CLUSTER = defineCluster({
+export const TRAIT_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.traits.v1",
   revision: 1,
   commands: [
-    { name: "traits", ...read, input: DeclaredTrait.pick({ endpoint: true }), output: z.array(TraitStatus) },
+    read("traits", DeclaredTrait.pick({ endpoint: true }), z.array(TraitStatus), { callers: ["operator"] }),
     // Fails unless the trait has a valid signature.
-    { name: "trait-check", ...read, input: DeclaredTrait },
-    { name: "trait-add", class: "ephemeral", effect: "write", input: TraitStatement },
+    {
+      name: "trait-check",
+      class: "ephemeral",
+      effect: "read",
+      input: DeclaredTrait,
+      callers: ["cap:serve", "operator"],
+    },
+    { name: "trait-add", class: "ephemeral", effect: "write", input: TraitStatement, callers: ["operator"] },
   ],
 });

@@ -1,7 +1,8 @@
 /** The HTTP routes and `auth` commands with which managers register from outside the deployment (§13.6). */
 import { z } from "zod";
 import { HOLDER_SECRET, DERIVED_OWNER_TOKEN, PRINCIPAL_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { AuthorityRow, EnvironmentAgent } from "../rows/authorities.ts";
 
@@ -123,18 +124,17 @@ export type Assignment = z.infer<typeof Assignment>;
 export const PlatformArgs = Assignment.extend({ request: RegistrationStep });
 export type PlatformArgs = z.infer<typeof PlatformArgs>;
 
-const write = { class: "ephemeral", effect: "write" } as const;
-
-export const AUTHORITY_CLUSTER = defineCluster({
+export const AUTHORITY_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Auth,
   urn: "ai.cotal.instance-authority.v1",
   revision: 1,
   commands: [
-    { name: "manager-register", ...write, input: RegisterArgs, output: Registration },
-    { name: "manager-check", ...write, input: CheckArgs, output: AuthorityRow },
-    { name: "environment-admit", ...write, input: AdmitArgs, output: Admitted },
-    { name: "platform-assign", ...write, input: z.strictObject({ predecessor }), output: Assignment },
-    { name: "platform-register", ...write, input: PlatformArgs, output: Registration },
-    { name: "authority-revoke", ...write, input: z.strictObject({ instanceId }), output: z.object({}) },
+    write("manager-register", RegisterArgs, Registration, { callers: ["auth-edge", "auth-server"] }),
+    write("manager-check", CheckArgs, AuthorityRow, { callers: ["supervisor"] }),
+    write("environment-admit", AdmitArgs, Admitted, { callers: ["operator"] }),
+    write("platform-assign", z.strictObject({ predecessor }), Assignment, { callers: ["operator"] }),
+    write("platform-register", PlatformArgs, Registration, { callers: ["operator"] }),
+    write("authority-revoke", z.strictObject({ instanceId }), z.object({}), { callers: ["operator", "supervisor"] }),
   ],
 });
 

@@ -1,42 +1,39 @@
 /** Contract of the `auth` endpoint: actor management, and ledger writes on behalf of other daemons. */
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { InstanceLogin } from "../rows/logins.ts";
 import * as shape from "./shapes.ts";
 import * as identity from "./managed-identities.ts";
 
-// An `ephemeral` command is plain request-reply: the request is not stored.
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
-
-export const AUTH_CLUSTER = defineCluster({
+export const AUTH_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Auth,
   urn: "ai.cotal.auth.v1",
   revision: 1,
   commands: [
-    { name: "actor-grant", ...write, input: shape.ActorGrantArgs, output: shape.ActorAnswer },
-    { name: "actor-narrow", ...write, input: shape.ActorNarrowArgs, output: shape.ActorAnswer },
-    { name: "actor-revoke", ...write, input: shape.ActorRevokeArgs, output: shape.ActorRevokeAnswer },
-    { name: "actor-list", ...read, input: shape.ActorListArgs, output: shape.ActorListAnswer },
-    { name: "retire-lifecycle", ...write, input: shape.RetireLifecycleArgs, output: shape.RetireLifecycleAnswer },
-    { name: "takeover-lifecycle", ...write, input: shape.TakeoverLifecycleArgs, output: shape.TakeoverLifecycleAnswer },
-    { name: "operation-list", ...read, input: shape.OperationListArgs, output: shape.OperationListAnswer },
-    { name: "daemon-enter", ...write, input: shape.DaemonEnterArgs, output: shape.DaemonEnterAnswer },
+    write("actor-grant", shape.ActorGrantArgs, shape.ActorAnswer, { callers: ["operator"] }),
+    write("actor-narrow", shape.ActorNarrowArgs, shape.ActorAnswer, { callers: ["operator"] }),
+    write("actor-revoke", shape.ActorRevokeArgs, shape.ActorRevokeAnswer, { callers: ["operator"] }),
+    read("actor-list", shape.ActorListArgs, shape.ActorListAnswer, { callers: ["operator"] }),
+    write("retire-lifecycle", shape.RetireLifecycleArgs, shape.RetireLifecycleAnswer, { callers: ["operator"] }),
+    write("takeover-lifecycle", shape.TakeoverLifecycleArgs, shape.TakeoverLifecycleAnswer, { callers: ["operator"] }),
+    read("operation-list", shape.OperationListArgs, shape.OperationListAnswer, { callers: ["operator"] }),
+    // Records the credentials that a daemon has minted for itself.
+    write("daemon-enter", shape.DaemonEnterArgs, shape.DaemonEnterAnswer, { callers: ["registrar", "daemon-entrant"] }),
     // Ledger writes for endpoint names and instances.
-    { name: "serving", ...write, input: shape.RegistrationStepArgs, output: shape.RegistrationStepAnswer },
-    { name: "instance-login", ...write, input: InstanceLogin, output: identity.InstanceLoginAnswer },
-    { name: "enrol", ...write, input: shape.EnrolArgs, output: shape.EnrolAnswer },
-    { name: "chat-open", ...write, input: shape.ChatOpenArgs, output: shape.ChatOpenAnswer },
-    {
-      name: "daemon-credential",
-      ...write,
-      input: identity.DaemonCredentialArgs,
-      output: identity.DaemonCredentialAnswer,
-    },
-    { name: "agent-enrol", ...write, input: identity.AgentEnrolArgs, output: identity.EnrolledAgent },
-    { name: "agent-resume", ...write, input: identity.AgentRef, output: identity.EnrolledAgent },
-    { name: "agent-takeover", ...write, input: identity.AgentRef, output: shape.TakeoverLifecycleAnswer },
-    { name: "agent-retire", ...write, input: identity.AgentRef, output: identity.Retired },
-    { name: "run-admit", ...write, input: identity.RunAdmitArgs, output: identity.AdmittedRun },
-    { name: "run-login", ...write, input: identity.RunLoginArgs, output: identity.RunLoginAnswer },
-    { name: "run-retire", ...write, input: identity.RunRef, output: identity.Retired },
+    write("serving", shape.RegistrationStepArgs, shape.RegistrationStepAnswer, { callers: ["registrar"] }),
+    write("instance-login", InstanceLogin, identity.InstanceLoginAnswer, { callers: ["registrar"] }),
+    // An edge requests these two from the instance that holds the authority plane.
+    write("enrol", shape.EnrolArgs, shape.EnrolAnswer, { callers: ["auth-edge", "auth-server"] }),
+    write("chat-open", shape.ChatOpenArgs, shape.ChatOpenAnswer, { callers: ["auth-edge", "auth-server"] }),
+    write("daemon-credential", identity.DaemonCredentialArgs, identity.DaemonCredentialAnswer, {
+      callers: ["credential-requester"],
+    }),
+    write("agent-enrol", identity.AgentEnrolArgs, identity.EnrolledAgent, { callers: ["supervisor"] }),
+    write("agent-resume", identity.AgentRef, identity.EnrolledAgent, { callers: ["supervisor"] }),
+    write("agent-takeover", identity.AgentRef, shape.TakeoverLifecycleAnswer, { callers: ["supervisor"] }),
+    write("agent-retire", identity.AgentRef, identity.Retired, { callers: ["supervisor"] }),
+    write("run-admit", identity.RunAdmitArgs, identity.AdmittedRun, { callers: ["workflow"] }),
+    write("run-login", identity.RunLoginArgs, identity.RunLoginAnswer, { callers: ["workflow"] }),
+    write("run-retire", identity.RunRef, identity.Retired, { callers: ["workflow"] }),
   ],
 });

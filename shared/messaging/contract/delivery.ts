@@ -1,36 +1,42 @@
-/** Contract of the `delivery` endpoint. `shared/grants` defines who may call each command. */
+/** Contract of the `delivery` endpoint. */
 import { z } from "zod";
 import { AnycastStatus } from "./anycast.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import * as shape from "./delivery-shapes.ts";
 import * as statusShape from "./delivery-status-shapes.ts";
 
-// An `ephemeral` command is plain request-reply: the request is not stored.
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
-
-export const DELIVERY_CLUSTER = defineCluster({
+export const DELIVERY_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Delivery,
   urn: "ai.cotal.delivery.v1",
   revision: 5,
   commands: [
-    { name: "evict-principals", ...write, input: shape.PrincipalsArgs, output: shape.PrincipalsAnswer },
-    { name: "durable-join", ...write, input: shape.DurableJoinArgs, output: shape.Membership },
-    { name: "durable-leave", ...write, input: shape.DurableLeaveArgs, output: shape.DurableLeaveAnswer },
-    { name: "durable-list", ...read, input: shape.DurableListArgs, output: shape.DurableListAnswer },
+    write("evict-principals", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
+      callers: ["provisioner", "auth-server"],
+    }),
+    write("durable-join", shape.DurableJoinArgs, shape.Membership, { callers: ["agent"] }),
+    write("durable-leave", shape.DurableLeaveArgs, shape.DurableLeaveAnswer, { callers: ["agent"] }),
+    read("durable-list", shape.DurableListArgs, shape.DurableListAnswer, { callers: ["agent"] }),
     // Reads a member's copies in pages. It is a write because it also acknowledges earlier copies.
-    { name: "durable-page", ...write, input: shape.DurablePageArgs, output: shape.DurablePageAnswer },
-    { name: "principal-liveness", ...read, input: shape.PrincipalsArgs, output: shape.PrincipalsAnswer },
-    { name: "anycast-status", ...read, input: shape.AnycastArgs, output: AnycastStatus },
-    { name: "anycast-cancel", ...write, input: shape.AnycastArgs, output: AnycastStatus },
+    write("durable-page", shape.DurablePageArgs, shape.DurablePageAnswer, { callers: ["agent"] }),
+    read("principal-liveness", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
+      callers: ["provisioner", "auth-server"],
+    }),
+    read("anycast-status", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
+    write("anycast-cancel", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     // Confirms that the service records takes, and returns the epoch (creation time) of the role request stream.
-    { name: "anycast-takes", ...read, input: shape.AnycastTakesArgs, output: shape.AnycastTakesAnswer },
+    read("anycast-takes", shape.AnycastTakesArgs, shape.AnycastTakesAnswer, { callers: ["agent"] }),
     // Whether the copies that a narrowed read list no longer allows have been removed.
-    { name: "acl-swept", ...read, input: shape.AclSweptArgs, output: shape.AclSweptAnswer },
-    { name: "pending", ...read, input: statusShape.PendingArgs, output: statusShape.PendingAnswer },
-    { name: "groups-show", ...read, input: shape.GroupsShowArgs, output: shape.GroupsShowAnswer },
+    read("acl-swept", shape.AclSweptArgs, shape.AclSweptAnswer, { callers: ["auth-server"] }),
+    read("pending", statusShape.PendingArgs, statusShape.PendingAnswer, { callers: ["operator"] }),
+    read("groups-show", shape.GroupsShowArgs, shape.GroupsShowAnswer, { callers: ["operator"] }),
     // The delivery status of the caller's inbox, or of a message that the caller sent.
-    { name: "proof", ...read, input: statusShape.DeliveryStatusArgs, output: statusShape.DeliveryStatusAnswer },
-    { name: "members", ...read, input: shape.MembersArgs, output: z.union([shape.MembersAnswer, shape.ReachedAnswer]) },
-    { name: "reload-creds", ...write, input: shape.ReloadCredsArgs, output: shape.ReloadCredsAnswer },
+    read("proof", statusShape.DeliveryStatusArgs, statusShape.DeliveryStatusAnswer, { callers: ["agent"] }),
+    // Lists a channel's subscribers and members (§8).
+    read("members", shape.MembersArgs, z.union([shape.MembersAnswer, shape.ReachedAnswer]), {
+      callers: ["observer", "admin", "deployer"],
+    }),
+    // Loads renewed credentials.
+    write("reload-creds", shape.ReloadCredsArgs, shape.ReloadCredsAnswer, { callers: ["auth-server"] }),
   ],
 });

@@ -2,17 +2,14 @@
  * NATS permissions for the membership feed, a KV bucket that shows who receives each channel (§8). One profile lists
  * subscriptions and the other writes the feed. Neither can change data that authorization or delivery depends on.
  */
-import { inboxGrant, jsApi, kvKey, sys } from "../../core/contract/broker-subjects.ts";
+import { jsApi, kvKey, sys } from "../../core/contract/broker-subjects.ts";
 import { FEED_DUTY, bucketStream, leaseKey, spaceNames } from "../../core/contract/names.ts";
-import { Account, type Row, pub, sub, type HolderScope } from "../../core/contract/permission-row.ts";
+import { Account, type Row, pub, type HolderScope, inbox } from "../../core/contract/permission-row.ts";
 
 /** Names the front account whose subscriptions the holder may list. */
 export type ObserverScope = HolderScope & { readonly frontAccount: string };
 
 const { Store, System } = Account;
-
-const inbox = (account: Account, { holder, inboxNonce }: HolderScope): Row =>
-  sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox");
 
 /** Allows writing the feed bucket, reading its source rows and holding the writer's lease (§8). */
 export function membershipRwRows(scope: HolderScope): Row[] {

@@ -2,7 +2,8 @@
 import { z } from "zod";
 import { nonJsonPath } from "../../core/contract/canonical.ts";
 import { COMMAND_TOKEN, ID_TOKEN } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { count } from "../../endpoints/contract/schema/documents.ts";
 import { GoalError, GoalOutcome, TERMINAL_STATES } from "../../actions/contract/goal.ts";
 import { ITEM_KEY } from "./subjects.ts";
@@ -91,8 +92,9 @@ export const PoolsArgs = z.strictObject({
 export type PoolsArgs = z.infer<typeof PoolsArgs>;
 export const PoolsAnswer = z.object({ pools: z.array(PoolInfo) });
 
-export const POOLS_CLUSTER = defineCluster({
+export const POOLS_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.pools.v1",
   revision: 1,
-  commands: [{ name: "pools", class: "ephemeral", effect: "read", input: PoolsArgs, output: PoolsAnswer }],
+  commands: [read("pools", PoolsArgs, PoolsAnswer, { callers: ["operator", "supervisor"] })],
 });

@@ -1,8 +1,8 @@
 /** Contract of the `serving` endpoint, through which the operator administers services. */
 import { z } from "zod";
 import { PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
-import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { CallerProfile, Discovery, ServiceName, count, hex } from "./http-shapes.ts";
 import { MAX_ACTIVE, MAX_WAIT_MS } from "../rows/records.ts";
 
@@ -65,16 +65,16 @@ export const PolicyAnswer = z.object({
 export type PolicyAnswer = z.infer<typeof PolicyAnswer>;
 
 export const Empty = z.strictObject({});
-const write = { class: "ephemeral", effect: "write" } as const;
 
-export const SERVING_CLUSTER = defineCluster({
+export const SERVING_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Serving,
   urn: "ai.cotal.serving.v1",
   revision: 1,
   commands: [
-    { name: "publish", ...write, input: PublishArgs, output: ServiceInfo },
-    { name: "retire", ...write, input: z.strictObject(change), output: ServiceInfo },
-    { name: "policy", ...write, input: PolicyArgs, output: PolicyAnswer },
-    { name: "expire", ...write, input: z.strictObject({ name: ServiceName, caller, operation: count }), output: Empty },
-    { name: "services", class: "ephemeral", effect: "read", input: Empty, output: ServicesAnswer },
+    write("publish", PublishArgs, ServiceInfo, { callers: ["operator"] }),
+    write("retire", z.strictObject(change), ServiceInfo, { callers: ["operator"] }),
+    write("policy", PolicyArgs, PolicyAnswer, { callers: ["operator"] }),
+    write("expire", z.strictObject({ name: ServiceName, caller, operation: count }), Empty, { callers: ["operator"] }),
+    read("services", Empty, ServicesAnswer, { callers: ["operator"] }),
   ],
 });

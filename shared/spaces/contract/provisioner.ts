@@ -1,37 +1,47 @@
-/** Contract of the `provisioner` endpoint. `shared/grants` defines who may call each command. */
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+/** Contract of the `provisioner` endpoint. */
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { DaemonEnterAnswer, DaemonEnterArgs } from "../../identity/contract/shapes.ts";
 import { DaemonCredentialAnswer, DaemonCredentialArgs } from "../../identity/contract/managed-identities.ts";
 import { SpaceAnswer } from "../../core/contract/space-settings.ts";
 import * as view from "../../endpoints/contract/caller-view.ts";
 import * as shape from "./provisioner-shapes.ts";
 
-// An `ephemeral` command is plain request-reply: the request is not stored.
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
+// Administrative commands have their own connection, so that members cannot starve the operator.
+const admin = { servedBy: "provisioner-desk" } as const;
 
-export const PROVISIONER_CLUSTER = defineCluster({
+export const PROVISIONER_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.provisioner.v2",
   revision: 1,
   commands: [
-    { name: "space", ...read, input: shape.NoArgs, output: SpaceAnswer },
-    { name: "mint", ...write, input: shape.MintArgs, output: shape.MintAnswer },
-    { name: "deprovision", ...write, input: shape.DeprovisionArgs, output: shape.DeprovisionAnswer },
-    { name: "deprovision-complete", ...write, input: shape.DeprovisionCompleteArgs, output: shape.Done },
-    { name: "channel-set", ...write, input: shape.ChannelSetArgs, output: shape.ChannelSetAnswer },
-    { name: "channel-purge", ...write, input: shape.ChannelPurgeArgs, output: shape.PurgeAnswer },
-    { name: "history-purge", ...write, input: shape.NoArgs, output: shape.PurgeAnswer },
-    { name: "limits-show", ...read, input: shape.NoArgs, output: shape.LimitsAnswer },
-    { name: "limits-set", ...write, input: shape.LimitsSetArgs, output: shape.LimitsAnswer },
-    { name: "limits-preview", ...read, input: shape.LimitsSetArgs, output: shape.LimitsPreviewAnswer },
-    { name: "groups-set", ...write, input: shape.GroupsSetArgs, output: shape.GroupsSetAnswer },
-    { name: "check", ...read, input: shape.NoArgs, output: shape.CheckAnswer },
+    read("space", shape.NoArgs, SpaceAnswer, { callers: ["agent", "observer", "admin", "operator", "deployer"] }),
+    write("mint", shape.MintArgs, shape.MintAnswer, { callers: ["operator"], ...admin }),
+    write("deprovision", shape.DeprovisionArgs, shape.DeprovisionAnswer, { callers: ["operator"], ...admin }),
+    write("deprovision-complete", shape.DeprovisionCompleteArgs, shape.Done, { callers: ["operator"], ...admin }),
+    write("channel-set", shape.ChannelSetArgs, shape.ChannelSetAnswer, {
+      callers: ["operator", "channel-writer", "deployer"],
+      ...admin,
+    }),
+    write("channel-purge", shape.ChannelPurgeArgs, shape.PurgeAnswer, {
+      callers: ["operator", "channel-purger", "purger"],
+      ...admin,
+    }),
+    write("history-purge", shape.NoArgs, shape.PurgeAnswer, { callers: ["operator", "purger"], ...admin }),
+    read("limits-show", shape.NoArgs, shape.LimitsAnswer, { callers: ["operator"], ...admin }),
+    write("limits-set", shape.LimitsSetArgs, shape.LimitsAnswer, { callers: ["operator"], ...admin }),
+    read("limits-preview", shape.LimitsSetArgs, shape.LimitsPreviewAnswer, { callers: ["operator"], ...admin }),
+    write("groups-set", shape.GroupsSetArgs, shape.GroupsSetAnswer, { callers: ["operator"], ...admin }),
+    read("check", shape.NoArgs, shape.CheckAnswer, { callers: ["operator", "deployer", "probe"], ...admin }),
     // Lets an endpoint look up a caller's capabilities.
-    { name: "caller-view", ...read, input: view.CallerViewArgs, output: view.CallerViewAnswer },
+    read("caller-view", view.CallerViewArgs, view.CallerViewAnswer, { callers: ["cap:serve"] }),
     // Records a starting daemon's credentials in the ledger.
-    { name: "daemon-enter", ...write, input: DaemonEnterArgs, output: DaemonEnterAnswer },
-    { name: "daemon-credential", ...write, input: DaemonCredentialArgs, output: DaemonCredentialAnswer },
-    { name: "register", ...write, input: shape.RegisterArgs, output: shape.RegisterAnswer },
-    { name: "endpoint-assign", ...write, input: shape.EndpointAssignArgs, output: shape.EndpointAssignAnswer },
+    write("daemon-enter", DaemonEnterArgs, DaemonEnterAnswer, { callers: ["daemon-entrant"] }),
+    write("daemon-credential", DaemonCredentialArgs, DaemonCredentialAnswer, { callers: ["credential-requester"] }),
+    // Registers or renews an instance.
+    write("register", shape.RegisterArgs, shape.RegisterAnswer, {
+      callers: ["cap:serve", "auth-server", "delivery", "supervisor", "workflow", "serving"],
+    }),
+    write("endpoint-assign", shape.EndpointAssignArgs, shape.EndpointAssignAnswer, { callers: ["operator"], ...admin }),
   ],
 });

@@ -1,33 +1,35 @@
-/**
- * Contract of the mediated reads, a second command cluster of the `delivery` endpoint. `shared/grants` defines who may
- * call each command.
- */
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+/** Contract of the mediated reads, in which the delivery service reads the store on a client's behalf. */
+import { defineBuiltinCluster, read } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { GoalAnswer, GoalArgs, GoalsAnswer, GoalsArgs } from "../../actions/contract/goal-shapes.ts";
 import * as shape from "../../messaging/contract/reads-shapes.ts";
 import { RecipientsAnswer, RecipientsArgs } from "../../messaging/contract/recipients-shapes.ts";
 import { WatchAnswer, WatchArgs } from "../../endpoints/contract/records.ts";
 import { ArtifactsArgs, ArtifactsAnswer, EndpointsArgs, EndpointsAnswer } from "../../endpoints/contract/registry.ts";
 
-// An `ephemeral` command is plain request-reply: the request is not stored.
-const read = { class: "ephemeral", effect: "read" } as const;
+/** The operator is not one of them, so it cannot read messages. */
+const READERS = ["agent", "observer", "admin"] as const;
 
-export const READS_CLUSTER = defineCluster({
+export const READS_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Delivery,
+  servedBy: "delivery-reader",
   urn: "ai.cotal.reads.v1",
   revision: 3,
   commands: [
-    { name: "channels", ...read, input: shape.ChannelsArgs, output: shape.ChannelsAnswer },
-    { name: "roster", ...read, input: shape.RosterArgs, output: shape.RosterAnswer },
-    { name: "frontier", ...read, input: shape.FrontierArgs, output: shape.FrontierAnswer },
-    { name: "history", ...read, input: shape.HistoryArgs, output: shape.HistoryAnswer },
-    { name: "dm-history", ...read, input: shape.DmHistoryArgs, output: shape.HistoryAnswer },
-    { name: "own-dms", ...read, input: shape.DmHistoryArgs, output: shape.HistoryAnswer },
-    { name: "artifacts", ...read, input: ArtifactsArgs, output: ArtifactsAnswer },
-    { name: "endpoints", ...read, input: EndpointsArgs, output: EndpointsAnswer },
-    { name: "records", ...read, input: shape.RecordsArgs, output: shape.RecordsAnswer },
-    { name: "watch", ...read, input: WatchArgs, output: WatchAnswer },
-    { name: "recipients", ...read, input: RecipientsArgs, output: RecipientsAnswer },
-    { name: "goal", ...read, input: GoalArgs, output: GoalAnswer },
-    { name: "goals", ...read, input: GoalsArgs, output: GoalsAnswer },
+    read("channels", shape.ChannelsArgs, shape.ChannelsAnswer, {
+      callers: [...READERS, "operator", "channel-writer", "channel-purger", "purger", "deployer"],
+    }),
+    read("roster", shape.RosterArgs, shape.RosterAnswer, { callers: [...READERS, "operator", "deployer"] }),
+    read("frontier", shape.FrontierArgs, shape.FrontierAnswer, { callers: READERS }),
+    read("history", shape.HistoryArgs, shape.HistoryAnswer, { callers: READERS }),
+    read("dm-history", shape.DmHistoryArgs, shape.HistoryAnswer, { callers: ["admin"] }),
+    read("own-dms", shape.DmHistoryArgs, shape.HistoryAnswer, { callers: ["agent"] }),
+    read("artifacts", ArtifactsArgs, ArtifactsAnswer, { callers: [...READERS, "operator"] }),
+    read("endpoints", EndpointsArgs, EndpointsAnswer, { callers: [...READERS, "operator"] }),
+    read("records", shape.RecordsArgs, shape.RecordsAnswer, { callers: READERS }),
+    read("watch", WatchArgs, WatchAnswer, { callers: READERS }),
+    read("recipients", RecipientsArgs, RecipientsAnswer, { callers: ["agent"] }),
+    read("goal", GoalArgs, GoalAnswer, { callers: ["agent", "lent-submitter"] }),
+    read("goals", GoalsArgs, GoalsAnswer, { callers: ["agent", "lent-submitter"] }),
   ],
 });

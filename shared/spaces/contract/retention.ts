@@ -1,7 +1,8 @@
 /** The commands that limit and prune a space's stored work. */
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { LifecycleRef } from "../../identity/rows/runs.ts";
 
 /** The operator calls `Limits`, and the workflow host the others. The auth service serves only `PruneIdentities`. */
@@ -52,28 +53,22 @@ export type PruneIdentitiesArgs = z.infer<typeof PruneIdentitiesArgs>;
 export const PruneIdentitiesAnswer = z.object({ agents: z.array(z.string()) });
 export type PruneIdentitiesAnswer = z.infer<typeof PruneIdentitiesAnswer>;
 
-const write = { class: "ephemeral", effect: "write" } as const;
 const nothing = z.strictObject({});
 
-export const RETENTION_CLUSTER = defineCluster({
+export const RETENTION_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.retention.v1",
   revision: 1,
   commands: [
-    { name: RetentionCommand.Limits, ...write, input: WorkLimitsChange, output: WorkLimits },
-    {
-      name: RetentionCommand.PruneRuns,
-      ...write,
-      input: z.strictObject({ runs: z.array(PrunedRun) }),
-      output: nothing,
-    },
-    { name: RetentionCommand.ReleaseReserve, ...write, input: nothing, output: nothing },
+    write("work-limits", WorkLimitsChange, WorkLimits, { callers: ["operator"], servedBy: "provisioner-desk" }),
+    write("run-data-prune", z.strictObject({ runs: z.array(PrunedRun) }), nothing, { callers: ["workflow"] }),
+    write("reserve-release", nothing, nothing, { callers: ["workflow"] }),
   ],
 });
 
-export const IDENTITY_RETENTION_CLUSTER = defineCluster({
+export const IDENTITY_RETENTION_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Auth,
   urn: "ai.cotal.identity-retention.v1",
   revision: 1,
-  commands: [
-    { name: RetentionCommand.PruneIdentities, ...write, input: PruneIdentitiesArgs, output: PruneIdentitiesAnswer },
-  ],
+  commands: [write("run-identity-prune", PruneIdentitiesArgs, PruneIdentitiesAnswer, { callers: ["workflow"] })],
 });

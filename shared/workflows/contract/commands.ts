@@ -1,27 +1,29 @@
-/** Contract of the `workflow` endpoint. `shared/grants` defines who may call each command. */
+/**
+ * Contract of the `workflow` endpoint. Its handlers limit a member to its owner's runs. The operator manages every
+ * owner's runs, but cannot read their programs, steps or results.
+ */
 import { z } from "zod";
-import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import * as shape from "./shapes.ts";
 
-const read = { class: "ephemeral", effect: "read" } as const;
-const write = { class: "ephemeral", effect: "write" } as const;
-
-export const WORKFLOW_CLUSTER = defineCluster({
+export const WORKFLOW_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Workflow,
   urn: "ai.cotal.workflow.v1",
   revision: 1,
   commands: [
-    { name: "run-start", ...write, input: shape.StartArgs, output: shape.Started },
-    { name: "run-fork", ...write, input: shape.ForkArgs, output: shape.Started },
-    { name: "run-list", ...read, input: shape.ListArgs, output: shape.RunPage },
-    { name: "run-show", ...read, input: shape.ShowArgs, output: shape.Run },
-    { name: "run-steps", ...read, input: shape.StepsArgs, output: shape.StepPage },
-    { name: "run-answer", ...write, input: shape.AnswerArgs, output: shape.Answered },
-    { name: "run-cancel", ...write, input: shape.CancelArgs, output: shape.RunSummary },
-    { name: "run-resume", ...write, input: shape.RunArgs, output: shape.RunSummary },
-    { name: "run-migrate", ...write, input: shape.MigrateArgs, output: shape.Migrated },
-    { name: "run-prune", ...write, input: shape.PruneArgs, output: shape.Pruned },
-    { name: "schedule-set", ...write, input: shape.ScheduleSetArgs, output: shape.Schedule },
-    { name: "schedule-list", ...read, input: z.strictObject({}), output: shape.ScheduleList },
-    { name: "schedule-delete", ...write, input: shape.ScheduleDeleteArgs, output: shape.Schedule },
+    write("run-start", shape.StartArgs, shape.Started, { callers: ["cap:run"] }),
+    write("run-fork", shape.ForkArgs, shape.Started, { callers: ["cap:run"] }),
+    read("run-list", shape.ListArgs, shape.RunPage, { callers: ["cap:run", "operator"] }),
+    read("run-show", shape.ShowArgs, shape.Run, { callers: ["cap:run"] }),
+    read("run-steps", shape.StepsArgs, shape.StepPage, { callers: ["cap:run"] }),
+    write("run-answer", shape.AnswerArgs, shape.Answered, { callers: ["cap:run"] }),
+    write("run-cancel", shape.CancelArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),
+    write("run-resume", shape.RunArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),
+    write("run-migrate", shape.MigrateArgs, shape.Migrated, { callers: ["cap:run"] }),
+    write("run-prune", shape.PruneArgs, shape.Pruned, { callers: ["operator"] }),
+    write("schedule-set", shape.ScheduleSetArgs, shape.Schedule, { callers: ["cap:run"] }),
+    read("schedule-list", z.strictObject({}), shape.ScheduleList, { callers: ["cap:run", "operator"] }),
+    write("schedule-delete", shape.ScheduleDeleteArgs, shape.Schedule, { callers: ["cap:run"] }),
   ],
 });

@@ -7,40 +7,15 @@
 import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
 import { bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.ts";
 import { spaceSubjects } from "../../core/contract/subjects.ts";
-import { DESCRIBE, EndpointName, endpointSubjects } from "../../endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { RUN_RECORD_KINDS, hostPingSubject, journalSubject, runRecordKey } from "../rows/records.ts";
-import { ProvisionerCommand } from "../../core/contract/command-names.ts";
 import { Account, type Row, pub, sub, inbox, type HolderScope } from "../../core/contract/permission-row.ts";
-import { WORKFLOW_COMMANDS } from "./callers.ts";
-import { runIdentityRows } from "../../identity/permissions.ts";
-import { StateCommand } from "../../checkpoints/contract/commands.ts";
-import { RetentionCommand } from "../../spaces/contract/retention.ts";
-import { type ServeScope, serveRows } from "../../endpoints/permissions.ts";
+import { callerRows } from "../../endpoints/permissions.ts";
 
-const { Front: front, Store: store } = Account;
-
-export function workflowRows(scope: ServeScope): Row[] {
-  const ep = endpointSubjects(scope.space);
-  return [
-    inbox(front, scope),
-    ...serveRows(scope, EndpointName.Workflow, [...WORKFLOW_COMMANDS, DESCRIBE]),
-    sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
-    pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, scope.holder), "service record"),
-    pub(
-      front,
-      ep.oneGrant(EndpointName.Provisioner, StateCommand.Checkpoint, scope.holder),
-      "§13.6 checkpoints of runs",
-    ),
-    ...[RetentionCommand.PruneRuns, RetentionCommand.ReleaseReserve].map((command) =>
-      pub(front, ep.oneGrant(EndpointName.Provisioner, command, scope.holder), "prune finished runs"),
-    ),
-    ...runIdentityRows(scope),
-    ...storeRows(scope),
-  ];
-}
+const store = Account.Store;
 
 /** `wfj` is the stream of run journals, and `epf` that of facts about submissions, such as goals' results. */
-function storeRows(scope: HolderScope): Row[] {
+export function workflowRows(scope: HolderScope): Row[] {
   const { space } = scope;
   const { bucket, wfj, chat, epf } = spaceNames(space);
   const { chatAll, epfAll } = spaceSubjects(space);
@@ -48,6 +23,7 @@ function storeRows(scope: HolderScope): Row[] {
   const buckets = [bucket.workflow, bucket.records, bucket.admission, bucket.acl, bucket.leases].map(bucketStream);
   const watched = [chatAll, epfAll, ...[bucket.workflow, bucket.records].map(kvAll)];
   return [
+    ...callerRows(scope),
     inbox(store, scope),
     ...[...buckets, wfj, chat, epf].map((stream) => pub(store, jsApi.messageGet(stream), "§13.9 leader reads")),
     ...watched.map((subject) => sub(store, subject, "notice what waiting runs wait for")),

@@ -61,8 +61,8 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
   });
 
   test("serve allows only registration and caller lookup at the provisioner", () => {
-    expect(added([], true)).toEqual(
-      ["register", "caller-view", "checkpoint", "record", "handle-check", "trait-check"].map(
+    expect(added([], true).toSorted()).toEqual(
+      ["caller-view", "checkpoint", "handle-check", "record", "register", "trait-check"].map(
         (command) => `front pub cotal.main.ep.one.provisioner.${command}.<me>.*`,
       ),
     );

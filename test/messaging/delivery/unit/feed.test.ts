@@ -318,10 +318,9 @@ describe("W8.19 display only", () => {
       "services/delivery/feed/bucket.ts",
       "services/delivery/feed/feed.ts",
       "services/delivery/feed/members.ts",
-      "shared/core/broker/streams/resources.ts",
-      "shared/profiles/daemon-profiles.ts",
-      "shared/messaging/permissions/feed.ts",
       "shared/core/contract/names.ts",
+      "shared/messaging/permissions/delivery.ts",
+      "shared/messaging/permissions/feed.ts",
     ]);
   });
 });

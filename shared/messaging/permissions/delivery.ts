@@ -1,0 +1,126 @@
+/** NATS permissions of the delivery service. The stream `task` holds role requests, and `dlv` members' copies of posts. */
+import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
+import { type BucketKey, bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.ts";
+import { LIVE_QUEUE, Plane, TAKE_QUEUE, spaceSubjects } from "../../core/contract/subjects.ts";
+import { Account, type Row, pub, queueSub, sub, inbox } from "../../core/contract/permission-row.ts";
+import { type ServeScope, callerRows } from "../../endpoints/permissions.ts";
+
+const { Front: front, Store: store } = Account;
+
+/** Buckets that the delivery service bases its decisions on. */
+const DELIVERY_READS: readonly BucketKey[] = ["acl", "members", "channels", "presence", "leases"];
+
+/** Buckets that it reads only for display (§8). */
+const DELIVERY_DISPLAY_READS: readonly BucketKey[] = ["membership"];
+
+/** Grants for the delivery service's main front and store connections. */
+export function deliveryRows(scope: ServeScope): Row[] {
+  return [
+    ...callerRows(scope),
+    inbox(store, scope),
+    ...livenessRows(scope),
+    ...anycastRows(scope),
+    ...fanoutRows(scope),
+    ...deliveryStatusRows(scope),
+  ];
+}
+
+/** Buckets that a mediated read pages through. */
+const MEDIATED_PAGES: readonly BucketKey[] = ["channels", "presence", "records", "acl", "members"];
+
+/** Buckets in which mediated reads fetch single rows from the leader. */
+const MEDIATED_ROWS: readonly BucketKey[] = ["acl", "channels", "records"];
+
+/** Grants for the delivery service's read-only front and store connections, which serve mediated reads. */
+export function deliveryReaderRows(scope: ServeScope): Row[] {
+  const names = spaceNames(scope.space);
+  const streamOf = (key: BucketKey): string => bucketStream(names.bucket[key]);
+  return [
+    inbox(front, scope),
+    inbox(store, scope),
+    pub(store, jsApi.streamInfo(names.chat), "§7 read the frontier and history bounds"),
+    pub(store, jsApi.directGet(names.chat), "§9 mediated history, paged"),
+    pub(store, jsApi.messageGet(names.dm), "§9 mediated history of direct messages"),
+    pub(store, jsApi.consumerInfo(names.dm, "*"), "first sequence of an actor's direct messages"),
+    pub(store, jsApi.streamInfo(names.dm), "last sequence of direct messages"),
+    pub(store, jsApi.messageGet(names.epc), "read contract artifacts"),
+    ...[jsApi.messageGet(names.epf), jsApi.directGet(names.epf)].map((subject) =>
+      pub(store, subject, "§13.4 read a caller's goals"),
+    ),
+    ...MEDIATED_ROWS.map((key) => pub(store, jsApi.messageGet(streamOf(key)), "leader read of a row")),
+    ...MEDIATED_PAGES.map((key) => pub(store, jsApi.directGet(streamOf(key)), "paged read of rows")),
+  ];
+}
+
+/** Allows answering liveness probes for the delivery plane (§6.1). */
+function livenessRows({ space }: ServeScope): Row[] {
+  const subjects = spaceSubjects(space);
+  return [
+    queueSub(front, subjects.liveServe(Plane.Delivery), LIVE_QUEUE(Plane.Delivery), "§6.1 liveness, serve filter"),
+    pub(front, subjects.liveServeReply(Plane.Delivery), "§6.1 liveness, answers"),
+  ];
+}
+
+/** Fan-out reads posts, ACLs and memberships. It writes copies, progress markers, memberships and group leases. */
+function fanoutRows({ space }: ServeScope): Row[] {
+  const subjects = spaceSubjects(space);
+  const names = spaceNames(space);
+  return [
+    ...[subjects.chatAll, kvAll(names.bucket.acl)].map((subject) =>
+      sub(store, subject, "§4 fan-out, wake on new posts and ACL changes"),
+    ),
+    pub(store, jsApi.directGet(names.chat), "§4 fan-out, posts in order"),
+    ...[names.chat, names.dlv].flatMap((stream) => [
+      pub(store, jsApi.messageGet(stream), "§4 fan-out, leader reads of posts, markers and copies"),
+      pub(store, jsApi.streamInfo(stream), "§7 read the frontier, §8 read the retention limit for copies"),
+    ]),
+    pub(store, jsApi.messageDelete(names.dlv), "§8 delete copies outside a narrowed read ACL"),
+    sub(front, subjects.handledAll, "§8 receive reports of posts handled live"),
+    pub(store, jsApi.directGet(names.dlv), "§8 read a member's copies in pages"),
+    pub(store, jsApi.consumerReset(names.dlv, "*"), "§8 acknowledge a page of copies"),
+    pub(store, subjects.dlvAll, "§8 write channel copies"),
+    pub(store, subjects.dlvMarkers, "§8 write group progress markers"),
+    ...[...DELIVERY_READS, ...DELIVERY_DISPLAY_READS]
+      .map((key) => bucketStream(names.bucket[key]))
+      .flatMap((stream) => [
+        pub(store, jsApi.messageGet(stream), "leader read of a row"),
+        pub(store, jsApi.directGet(stream), "paged read of rows"),
+      ]),
+    pub(store, kvKey(names.bucket.members, ">"), "§7 durable membership"),
+    pub(store, jsApi.streamInfo(bucketStream(names.bucket.membership)), "§8 read the membership feed's age"),
+    pub(store, jsApi.streamInfo(bucketStream(names.bucket.leases)), "read the broker's clock"),
+    pub(store, kvKey(names.bucket.leases, leaseGrant("delivery")), "hold member group leases"),
+  ];
+}
+
+/** Delivery status needs consumer positions and the broker's clock. */
+function deliveryStatusRows({ space }: ServeScope): Row[] {
+  const { dm, dlv, task } = spaceNames(space);
+  return [
+    ...[dm, dlv, task].map((stream) =>
+      pub(store, jsApi.consumerInfo(stream, "*"), "§8 delivery status, consumer counts"),
+    ),
+    pub(store, jsApi.streamInfo(dm), "§8 delivery status, stored messages"),
+  ];
+}
+
+/** Allows serving anycast takes, storing their records and notifying senders (§8.1). */
+function anycastRows({ space, holder }: ServeScope): Row[] {
+  const subjects = spaceSubjects(space);
+  const names = spaceNames(space);
+  const stream = bucketStream(names.bucket.anycast);
+  return [
+    queueSub(front, subjects.takeServe, TAKE_QUEUE, "§8.1 receive takes"),
+    pub(front, subjects.takeServeReply, "§8.1 reply to takes"),
+    pub(store, jsApi.streamInfo(names.task), "§8.1 creation time, before and after a read"),
+    pub(store, jsApi.messageGet(names.task), "§8.1 the stored request, leader read"),
+    pub(store, jsApi.consumerList(names.task), "§8.1 count unacknowledged requests for alerts"),
+    pub(store, jsApi.messageDelete(names.task), "§8.1 delete a cancelled request"),
+    pub(store, jsApi.messageGet(stream), "§8.1 records, leader read"),
+    pub(store, jsApi.directGet(stream), "§8.1 records, paged, for the sweep"),
+    pub(store, jsApi.messageDelete(stream), "§8.1 delete a record by revision"),
+    pub(store, kvKey(names.bucket.anycast, "r.>"), "§8.1 records"),
+    pub(store, subjects.instGrant(holder.principal), "§8.1 send notices as itself"),
+    pub(store, jsApi.messageGet(names.dm), "§8.1 read the original of a duplicate notice"),
+  ];
+}

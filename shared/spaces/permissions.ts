@@ -1,0 +1,118 @@
+/**
+ * NATS permissions for setting up and maintaining a space.
+ *
+ * Streams: `task` holds role requests, `dlv` members' copies of posts, `epj` submissions, `epf` facts, `epw` pool
+ * items, `epr` instances' status reports and `epc` contracts.
+ */
+import { jsAck, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
+import { type BucketKey, bucketStream, recordWriterDurable, spaceNames } from "../core/contract/names.ts";
+import { recordFilter } from "../endpoints/rows/record-kinds.ts";
+import { statusReportFilter } from "../endpoints/contract/wire/status-rail.ts";
+import { spaceSubjects } from "../core/contract/subjects.ts";
+import { Account, type Row, pub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
+import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
+
+const { Front: front, Store: store } = Account;
+
+const READ_BUCKETS: readonly BucketKey[] = ["channels", "acl", "leases", "records"];
+
+const WRITE_BUCKETS: readonly BucketKey[] = ["channels", "leases"];
+
+export function provisionerRows(scope: ServeScope): Row[] {
+  const names = spaceNames(scope.space);
+  const streams = [...Object.values(names).filter((name) => typeof name === "string"), ...allBuckets(scope.space)];
+  return [
+    ...callerRows(scope),
+    pub(front, sys.ownConnections, "§13.1 check whether an instance's predecessor is connected"),
+    inbox(store, scope),
+    pub(store, jsApi.info, "read account limits for space checks"),
+    ...streams.flatMap((stream) => [
+      pub(store, jsApi.streamCreate(stream), "§8 space setup"),
+      pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
+    ]),
+    ...[names.chat, names.dm, names.dlv].map((stream) => pub(store, jsApi.streamUpdate(stream), "§8 history limits")),
+    pub(
+      store,
+      jsApi.consumerCreateFiltered(names.chat, "*", spaceSubjects(scope.space).chatAll),
+      "§8 preview an age limit",
+    ),
+    ...[names.dm, names.dlv, names.task].flatMap((stream) => [
+      pub(store, `${jsApi.consumerCreate(stream, "*")}.>`, "§8 durables per lifecycle and role"),
+      pub(store, jsApi.consumerInfo(stream, "*"), "§8 verify consumer configuration"),
+      pub(store, jsApi.consumerList(stream), "count unacknowledged messages for space checks"),
+      pub(store, jsApi.consumerReset(stream, "*"), "rewind consumers after a stream rollback"),
+    ]),
+    ...[names.epj, names.epf, names.epw].flatMap((stream) =>
+      [jsApi.consumerList(stream), jsApi.consumerInfo(stream, "*"), jsApi.consumerReset(stream, "*")].map((subject) =>
+        pub(store, subject, "rewind consumers after a stream rollback"),
+      ),
+    ),
+    ...READ_BUCKETS.flatMap((key) => {
+      const stream = bucketStream(names.bucket[key]);
+      return [
+        pub(store, jsApi.messageGet(stream), "leader read of a row"),
+        pub(store, jsApi.directGet(stream), "paged read of rows"),
+      ];
+    }),
+    ...WRITE_BUCKETS.map((key) => pub(store, kvKey(names.bucket[key], ">"), "rows this daemon owns")),
+    pub(store, jsApi.messageDelete(bucketStream(names.bucket.leases)), "release the storage reserve"),
+    ...[recordFilter("svc", "spec"), recordFilter("svc", "status"), recordFilter("govern")].map((filter) =>
+      pub(store, kvKey(names.bucket.records, filter), "write service records and governance heads"),
+    ),
+    pub(store, spaceSubjects(scope.space).epcAll, "publish contracts"),
+    pub(store, jsApi.messageGet(names.epc), "read published contracts"),
+    ...recordWriterRows(scope.space),
+  ];
+}
+
+/** Allows one durable consumer, filtered to instance status reports. */
+function recordWriterRows(space: string): Row[] {
+  const { epr } = spaceNames(space);
+  const durable = recordWriterDurable(space, "svc");
+  const why = "consume instance status reports";
+  return [
+    pub(store, jsApi.consumerCreateFiltered(epr, durable, statusReportFilter(space)), why),
+    pub(store, jsApi.consumerInfo(epr, durable), why),
+    pub(store, jsApi.next(epr, durable), why),
+    pub(store, jsAck.of(epr, durable), why),
+    pub(store, jsApi.consumerList(epr), "detect a stream rollback"),
+    pub(store, jsApi.consumerReset(epr, durable), "rewind the consumer after a stream rollback"),
+  ];
+}
+
+function allBuckets(space: string): string[] {
+  return Object.values(spaceNames(space).bucket).map(bucketStream);
+}
+
+/** Grants for a single purge of chat history. */
+export function historyPurgerRows(scope: HolderScope): Row[] {
+  const { chat } = spaceNames(scope.space);
+  return [inbox(store, scope), pub(store, jsApi.streamPurge(chat), "purge chat history")];
+}
+
+/** Grants for upgrading the streams of facts and protected rows that an earlier version created. */
+export function storeUpgraderRows(scope: HolderScope): Row[] {
+  const { bucket, epf } = spaceNames(scope.space);
+  return [
+    inbox(store, scope),
+    ...[epf, ...[bucket.auth, bucket.records, bucket.admission, bucket.workflow].map(bucketStream)].flatMap(
+      (stream) => [
+        pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
+        pub(store, jsApi.streamUpdate(stream), "upgrade stream configuration"),
+      ],
+    ),
+  ];
+}
+
+/** System account grants for the trust program: update account claims and read server settings. */
+export function systemAdministratorRows(scope: HolderScope): Row[] {
+  const { System: system } = Account;
+  return [
+    inbox(system, scope),
+    pub(system, sys.claimsUpdate, "resolver: add or change an account"),
+    pub(system, sys.claimsLookup("*"), "resolver: verify the stored account JWT"),
+    pub(system, sys.ping("VARZ"), "read each server's control line and payload limits"),
+    pub(system, sys.ping("STATSZ"), "check that every server answered"),
+    pub(system, sys.ping("CONNZ"), "list connections after a revocation"),
+  ];
+}
