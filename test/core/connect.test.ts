@@ -2,7 +2,6 @@
 import { type Server, createServer } from "node:net";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import {
   type ConnectOptions,
@@ -105,7 +104,6 @@ describe("broker outages", () => {
     await server.kill();
     const types: string[] = [];
     const opening = open({ servers: [server.url], onStatus: ({ type }) => types.push(type) });
-    await sleep(300);
     await expect.poll(() => types, SOON).toContain("retrying");
     await server.restart();
     const { link } = await opening;
@@ -129,8 +127,9 @@ describe("broker outages", () => {
   test("the initial connect can be aborted", async () => {
     const port = await freePort();
     const stop = new AbortController();
-    const opening = failure(open({ servers: [`127.0.0.1:${port}`], signal: stop.signal }));
-    setTimeout(() => stop.abort(), 100);
+    const opening = failure(
+      open({ servers: [`127.0.0.1:${port}`], signal: stop.signal, onStatus: () => stop.abort() }),
+    );
     expect(await opening).toMatchObject({ code: "cancelled", outcome: "not-executed" });
   });
 

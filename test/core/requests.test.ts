@@ -1,5 +1,4 @@
 /** Requests over a shared subscription behave like those of nats.js. */
-import { setTimeout as sleep } from "node:timers/promises";
 import {
   ClosedConnectionError,
   NoRespondersError,
@@ -73,7 +72,7 @@ test("closing rejects pending and later requests", async () => {
   server.subscribe("silent", { callback: () => undefined });
   await server.flush();
   const pending = thrown(request(nc, "silent", "", LONG));
-  await sleep(50);
+  await nc.flush();
   await nc.close();
   expect(await pending).toBeInstanceOf(RequestError);
   expect(await thrown(request(nc, "silent", "", LONG))).toBeInstanceOf(ClosedConnectionError);

@@ -1,5 +1,4 @@
 /** Durable writes, atomic batches and crash injection on a real broker. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type BatchMessage, publishBatch, stageBatch } from "../../shared/core/broker/storage/batch.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
@@ -12,6 +11,7 @@ import { crashUntilComplete } from "../support/crash.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { ownBroker } from "../support/own-broker.ts";
 import { failure } from "../support/refusal.ts";
+import { streamFacts } from "../support/raw-jetstream.ts";
 
 let broker: TestBroker;
 let link: Connection;
@@ -126,9 +126,9 @@ describe("create and compare-and-set", () => {
 
   test("the submission journal uses the minimum duplicate window", async () => {
     const first = await writer().append("EPJ_s", "cotal.s.epj.x", bytes("x"), { msgId: "seeded" });
-    await sleep(1000);
-    const later = await writer().append("EPJ_s", "cotal.s.epj.x", bytes("x"), { msgId: "seeded" });
-    expect(later).toEqual({ seq: first.seq + 1, duplicate: false });
+    expect((await streamFacts(link.nc, "EPJ_s"))?.config).toMatchObject({ duplicate_window: 100e6 });
+    const again = () => writer().append("EPJ_s", "cotal.s.epj.x", bytes("x"), { msgId: "seeded" });
+    await expect.poll(again).toEqual({ seq: first.seq + 1, duplicate: false });
   });
 });
 
@@ -162,7 +162,6 @@ describe("outages and full stores", () => {
     const frozen = await open(own);
     await ensureStreams(frozen.nc, spaceStreams("s", { replicas: 1 }));
     own.freeze();
-    await sleep(200);
     const error = await failure(
       createWriter({ nc: frozen.nc }).create(ACL, row("silent"), bytes("x"), { timeoutMs: 300 }),
     );

@@ -168,7 +168,7 @@ async function asked(
 ): Promise<[string, unknown][]> {
   const id = `r-${drawNonce()}`;
   requester.nc.publish(subject, JSON.stringify({ ...body, id }), publishOptions(more));
-  await until("it was answered", () => desk.events.some(({ requestId }) => requestId === id), 4000);
+  await until("it was answered", () => desk.events.some(({ requestId }) => requestId === id));
   await server.nc.flush();
   await requester.nc.flush();
   const said = all.messages.filter((message) => message.subject !== subject);

@@ -69,7 +69,7 @@ type Info = {
   };
 };
 const infoOf = async (client: NatsConnection): Promise<Info["data"]> =>
-  (await client.request("$SYS.REQ.USER.INFO", "", { timeout: 3000 })).json<Info>().data;
+  (await client.request("$SYS.REQ.USER.INFO", "", LONG_TIMEOUT)).json<Info>().data;
 
 /** Tries to connect and returns what the broker logged. */
 async function refusedBecause(attempt: () => Promise<NatsConnection> = login): Promise<string> {

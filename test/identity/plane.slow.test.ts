@@ -34,6 +34,7 @@ import {
   dmConsumer,
   roleConsumer,
 } from "../../shared/core/broker/consumers/durables.ts";
+import { until } from "../support/until.ts";
 
 let space: TestSpace;
 let store: Connection;
@@ -271,6 +272,7 @@ describe("one plane per space", () => {
     const claimId = generateLifecycleUid(randomBytes);
     let serving = 0;
     let opened = 0;
+    let checks = 0;
     let cut = (): Promise<void> => Promise.resolve();
     const hold = async (): Promise<ClaimConnections> => {
       const both = [await looker(), await looker()] as const;
@@ -290,7 +292,7 @@ describe("one plane per space", () => {
     const claim = maintainClaim({
       claimId,
       ledger: ledger(),
-      connectionLiveness: (tuple) => connectionLiveness(store, tuple),
+      connectionLiveness: (tuple) => connectionLiveness(store, tuple).finally(() => (checks += 1)),
       openConnections: hold,
       onState: ({ kind }) => said.push(kind),
       whileHeld: () => {
@@ -306,7 +308,15 @@ describe("one plane per space", () => {
       now: Date.now,
       retryMs: 50,
     });
-    return { claim, claimId, said, cut: () => cut(), serving: () => serving, opened: () => opened };
+    return {
+      claim,
+      claimId,
+      said,
+      cut: () => cut(),
+      serving: () => serving,
+      opened: () => opened,
+      checks: () => checks,
+    };
   }
 
   async function looker() {
@@ -326,12 +336,7 @@ describe("one plane per space", () => {
     expect(await holds(first)).toBe(true);
     expect(await planeRow()).toMatchObject({ state: "held", claimId: first.claimId });
     const second = start();
-    await eventually(
-      () => second.said.length,
-      (count) => count > 0,
-      5000,
-    );
-    await new Promise((resolve) => setTimeout(resolve, 400));
+    await until("the second has checked the holder several times", () => second.checks() > 6);
     expect(second.claim.held()).toBe(false);
     // It logged once and opened nothing while waiting.
     expect(second.said).toEqual(["live-peer"]);
@@ -363,12 +368,9 @@ describe("one plane per space", () => {
 
   test("one of many concurrent claims wins", async () => {
     const many = Array.from({ length: 6 }, start);
-    await eventually(
-      () => many.filter(({ claim }) => claim.held()).length,
-      (count) => count > 0,
-      10_000,
+    await until("each holds the claim or has seen its holder", () =>
+      many.every(({ said }) => said.includes("held") || said.includes("live-peer")),
     );
-    await new Promise((resolve) => setTimeout(resolve, 300));
     expect(many.filter(({ claim }) => claim.held())).toHaveLength(1);
     await Promise.all(many.map(({ claim }) => claim.stop()));
   }, 30_000);
@@ -377,10 +379,11 @@ describe("one plane per space", () => {
     const said: ClaimState["kind"][] = [];
     const one = start();
     expect(await holds(one)).toBe(true);
+    let checks = 0;
     const claim = maintainClaim({
       claimId: generateLifecycleUid(randomBytes),
       ledger: ledger(),
-      connectionLiveness: () => Promise.resolve(CHECK_RESULTS.unknown),
+      connectionLiveness: () => Promise.resolve(CHECK_RESULTS.unknown).finally(() => (checks += 1)),
       openConnections: () => Promise.reject(new Error("it must not come to this")),
       onState: ({ kind }) => said.push(kind),
       whileHeld: () => Promise.reject(new Error("it must not come to this")),
@@ -388,7 +391,7 @@ describe("one plane per space", () => {
       retryMs: 20,
     });
     await expect.poll(() => said).not.toEqual([]);
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await until("it has checked the holder several times", () => checks > 6);
     await claim.stop();
     expect(said).toEqual(["inconclusive"]);
     await one.claim.stop();
@@ -403,7 +406,6 @@ describe("one plane per space", () => {
     await eventually(
       () => connectionLiveness(store, tuple),
       ({ kind }) => kind === "gone",
-      5000,
     );
     expect(await connectionLiveness(store, { ...tuple, serverId: `N${"A".repeat(55)}` })).toEqual(GONE);
   });

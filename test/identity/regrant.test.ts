@@ -80,7 +80,7 @@ describe("a space with sign-in", () => {
     expect(await scanPrincipalConnections(front.nc, p)).toEqual({ kind: "some", count: 3 });
     expect(await scanPrincipalConnections(front.nc, principal(answer.owner, "page"))).toEqual({ kind: "none" });
     await Promise.all(live.map((one) => one.close()));
-    await expect.poll(() => scanPrincipalConnections(front.nc, p, sizes), { timeout: 5000 }).toEqual({ kind: "none" });
+    await expect.poll(() => scanPrincipalConnections(front.nc, p, sizes)).toEqual({ kind: "none" });
   });
 
   test("W8.08 W131.06 W131.13 an open connection blocks a regrant, and the successor gets no earlier messages", async () => {

@@ -92,7 +92,7 @@ describe.concurrent("signing in", () => {
     const stop = new AbortController();
     const never = (): Promise<string> => {
       hung += 1;
-      setTimeout(() => stop.abort(), 500);
+      setImmediate(() => stop.abort());
       return new Promise(() => undefined);
     };
     expect(await refused({ ...userWith(never), signal: stop.signal })).toMatchObject({ code: ErrorCode.Cancelled });
@@ -144,7 +144,9 @@ describe.concurrent("bearer token expiry", () => {
     await until("it is down", () => count("down") === 1, 20_000);
     const log = broker.log().length;
     expect(exchange.seen).toHaveLength(1);
-    await sleep(6000);
+    const failures = (): number => count("unrenewed") + count("retrying");
+    const before = failures();
+    await until("it has failed to sign in twice more", () => failures() >= before + 2, 40_000);
     // Not even a login without a credential reached the broker.
     expect(broker.log().slice(log)).not.toMatch(/authentication error|Authorization/i);
     await respond();

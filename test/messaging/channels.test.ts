@@ -1,6 +1,6 @@
 /** Joining, replay, the switch to live delivery, and channel guarantees. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { RejectReason } from "../../shared/messaging/contract/message.ts";
 import { put } from "../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
@@ -63,11 +63,15 @@ describe("in an open space", () => {
 
   test("W7.08 W7.04: the window that is configured just before the join bounds the replay", async () => {
     const alice = await sessions.open("win_a");
+    const clock = vi.spyOn(Date, "now");
+    onTestFinished(() => clock.mockRestore());
     const bob = await sessions.open("win_b");
     await alice.send("window", "old");
-    await new Promise((resolve) => setTimeout(resolve, 4500));
+    const cutoff = Date.now() + 1;
+    await until("the cutoff has passed", () => Date.now() > cutoff);
     await alice.send("window", "young");
-    await space.call("channel-set", { channel: "window", change: { replayWindow: "4s" } });
+    await space.call("channel-set", { channel: "window", change: { replayWindow: "1h" } });
+    clock.mockReturnValue(cutoff + 3_600_000);
     expect(await (await bob.join("window")).replayed).toEqual({ count: 1, complete: true });
     expect(await take(bob, 1)).toMatchObject([{ text: "young", historical: true }]);
   });
@@ -133,8 +137,9 @@ describe("in an open space", () => {
     expect(await bob.leave("only")).toBe(false);
     expect(bob.joined()).toEqual([]);
     await alice.send("only", "unheard");
-    await alice.dm("local.leave_b", "x").catch(() => undefined);
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await bob.listen();
+    await alice.dm("local.leave_b", "later");
+    expect(texts(await take(bob, 1))).toEqual(["later"]);
     expect(bob.stats().received.chat).toBe(0);
   });
 

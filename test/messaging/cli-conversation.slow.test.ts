@@ -4,13 +4,13 @@ import { createHash } from "node:crypto";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { type TestPlane, cli, eventually, including, matching, startCli, startPlane, textsOf } from "../support/cli.ts";
+import { until } from "../support/until.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -243,7 +243,8 @@ describe("credentials", () => {
     const target = resolveTarget({ state: plane.state });
     await renewIfExpiring(target, file, Date.now() / 1000);
     expect(readCredsFile(file).view).toEqual(before);
-    await sleep(1100);
+    const nextSecond = (Math.floor(Date.now() / 1000) + 1) * 1000;
+    await until("a new credential would expire later", () => Date.now() >= nextSecond);
     await renewIfExpiring(target, file, (before.expires ?? 0) - 3600);
     const { expires = 0, ...after } = readCredsFile(file).view;
     expect({ ...after, expires: before.expires }).toEqual(before);

@@ -1,9 +1,10 @@
 /** The main path: sessions that talk in an open space with a real provisioner, and in an authenticated one. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { dump } from "../support/raw-jetstream.ts";
+import { dump, waitingPulls } from "../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
+import { dmDurable } from "../../shared/core/contract/names.ts";
 
 describe("an open space", () => {
   let space: TestSpace;
@@ -157,12 +158,13 @@ describe("an authenticated space", () => {
     const alice = await sessions.minted({ actor: "d_alice" });
     const { text, view } = await space.mint({ actor: "d_bob" });
     const credentials = { kind: "static", text } as const;
+    const [store, durable] = [await space.store(), dmDurable(view.principal, view.uid)];
     // The broker serves a pull that was left behind about every other time; each drain takes two seconds.
     for (let round = 0; round < 2; round += 1) {
       const bob = await sessions.own({ credentials });
       await bob.listen();
       await until("the inbox answers", () => bob.inboxState().dm === "ok");
-      await new Promise((resolve) => setTimeout(resolve, 300));
+      await until("it pulls", async () => (await waitingPulls(store, "DM_main", durable)) > 0);
       await bob.drain();
       await alice.dm(`${view.principal.owner}.d_bob`, `round ${round}`);
       const again = await sessions.own({ credentials });

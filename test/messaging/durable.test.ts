@@ -9,6 +9,8 @@ import { type TestSession, take, texts } from "../support/sessions.ts";
 import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { waitingPulls } from "../support/raw-jetstream.ts";
+import { dlvDurable } from "../../shared/core/contract/names.ts";
 
 let world: DeliveryWorld;
 let store: NatsConnection;
@@ -161,8 +163,19 @@ describe("W4.04 a durable channel", () => {
     const from = await speaker();
     const first = await again(credential);
     await first.join("d5");
+    await first.listen();
+    const pulls = () => waitingPulls(store, "DLV_main", dlvDurable(first.me.principal, first.me.uid));
+    await until("it pulls", async () => (await pulls()) > 0);
     await first.close();
-    await new Promise((resolve) => setTimeout(resolve, 3000));
+    await until("its last pull has expired", async () => (await pulls()) === 0);
+    // The fan-out caches the limit.
+    const probe = await world.sessions.minted({ actor: "probe", ...all });
+    await probe.join("d5probe");
+    await probe.close();
+    await until("copies report the new limit", async () => {
+      await passed((await from.send("d5probe", "x")).seq);
+      return (await copiesOf(store, probe.me)).at(-1)?.limit === "5";
+    });
     let last = 0;
     for (let n = 0; n < 8; n += 1) last = (await from.send("d5", `n${n}`)).seq;
     await passed(last);

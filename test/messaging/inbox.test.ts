@@ -207,14 +207,16 @@ describe.concurrent("acknowledgement", () => {
     expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "handler-failed" }));
   });
 
-  test("W8.16: a slow handler is renewed for many ack waits and gets its item once", async () => {
-    // Long enough to survive a pause on a busy machine.
-    const bob = await reader({ ack_wait: 2e9 }, { ackWaitMs: 2000 });
+  test("W8.16: a slow handler is renewed beyond the ack wait and gets its item once", async () => {
+    // The broker's clock cannot be replaced. This ack wait leaves three seconds for each renewal to arrive.
+    const bob = await reader({ ack_wait: 6e9 }, { ackWaitMs: 6000 });
+    // Renewals are at least a third of the ack wait apart.
+    const renewals = raw.subscribe(`$JS.ACK.DM_main.${durableOf(bob)}.>`, { max: 4, callback: () => undefined });
     await bob.listen();
     let calls = 0;
     const handling = bob.onItem(async () => {
       calls += 1;
-      await new Promise((resolve) => setTimeout(resolve, 7000));
+      await renewals.closed;
     });
     await dmTo(bob, message({}));
     await until("handled", () => bob.stats().acked === 1);

@@ -72,11 +72,6 @@ describe("in an open space", () => {
     await broker.stop();
   });
   afterEach(() => broker.thaw());
-  /** The signal takes a moment to reach every thread. */
-  const freeze = async () => {
-    broker.freeze();
-    await new Promise((resolve) => setTimeout(resolve, 200));
-  };
   const open = (limits = {}) =>
     connect({
       servers: [broker.url],
@@ -132,7 +127,7 @@ describe("in an open space", () => {
 
   test("rejects sends above the in-flight limit", async () => {
     const alice = await open({ maxPending: 10, publishTimeoutMs: 2000 });
-    await freeze();
+    broker.freeze();
     const sends = Array.from({ length: 11 }, () => alice.dm("local.bob", "hi"));
     const settled = Promise.allSettled(sends);
     await expect(sends[10]).rejects.toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
@@ -158,7 +153,8 @@ describe("in an open space", () => {
     })();
     await until("traffic", () => results.length > 100);
     await broker.kill();
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    const atKill = results.length;
+    await until("traffic without a broker", () => results.length > atKill + 100);
     await broker.restart();
     const atRestart = results.length;
     await until("traffic after it", () => results.length > atRestart + 100);
@@ -185,7 +181,7 @@ describe("in an open space", () => {
 
   test("a closed session refuses to send, and closing fails what is under way", async () => {
     const alice = await open();
-    await freeze();
+    broker.freeze();
     const sent = alice.dm("local.bob", "hi");
     await new Promise((resolve) => setTimeout(resolve, 50));
     const settled = Promise.allSettled([sent]);

@@ -1,11 +1,13 @@
 /** What a send reports about its recipients, against a real broker and delivery service. */
 import { type User, decode, encodeUser } from "@nats-io/jwt";
 import { headers } from "@nats-io/transport-node";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Audience, type Sent, resolveRecipient } from "../../shared/sdk/index.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { accountKeys } from "../support/holders.ts";
 import { type TestSession, take, texts } from "../support/sessions.ts";
+import { api } from "../support/raw-jetstream.ts";
+import { stopProcess } from "../support/stopped.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
 
@@ -107,8 +109,14 @@ test("delete markers of retired actors do not count towards the lookup limit", a
     const keys = Array.from({ length: 500 }, (_, n) => `$KV.cotal_acl_main.retired.a${batch}.${n}`);
     await Promise.all(keys.map((key) => store.request(key, "", { headers: marker, timeout: 20_000 })));
   }
+  // Every later lookup would read the markers too, and could miss the short deadline that sessions give it.
+  onTestFinished(async () => {
+    await api(store, "STREAM.PURGE.KV_cotal_acl_main", { filter: "$KV.cotal_acl_main.retired.>" });
+  });
+  const as = await world.space.mint({ actor: "asker" });
   await world.space.mint({ actor: "auditor", role: "audit" });
-  await expect.poll(() => alice.audience({ kind: "ask", role: "audit" })).toEqual({ state: "offline" });
+  const lookUp = () => world.space.call("recipients", { kind: "ask", role: "audit" }, { as });
+  await expect.poll(lookUp).toMatchObject({ state: "offline" });
 });
 
 test("a credential without the lookup permission sends normally and reports no error", async () => {
@@ -146,16 +154,18 @@ test("in a large space, a cached channel audience still checks permissions and e
 });
 
 test("sends succeed while the delivery service is frozen or stopped, and lookups resume afterwards", async () => {
+  // A new session, because earlier timeouts lengthen the pause before lookups resume.
+  const sender = await world.sessions.minted({ actor: "patient", publish: [">"] });
   const sendEachKind = async (name: string): Promise<void> => {
-    const to = `${alice.me.principal.owner}.${name}`;
-    for (const sent of [await alice.send(name, "hi"), await alice.dm(to, "hi"), await alice.ask(name, "hi")]) {
+    const to = `${sender.me.principal.owner}.${name}`;
+    for (const sent of [await sender.send(name, "hi"), await sender.dm(to, "hi"), await sender.ask(name, "hi")]) {
       expect(sent.audience).toEqual({ state: "unknown", reason: "unavailable" });
     }
-    expect(await resolveRecipient(alice, to)).toMatchObject({ actor: name });
+    expect(await resolveRecipient(sender, to)).toMatchObject({ actor: name });
   };
-  process.kill(world.delivery.pid(), "SIGSTOP");
+  stopProcess(world.delivery.pid());
   await sendEachKind("frozen").finally(() => process.kill(world.delivery.pid(), "SIGCONT"));
-  await expectAudience(() => alice.ask("frozen", "hi"), { state: "none" });
+  await expectAudience(() => sender.ask("frozen", "hi"), { state: "none" });
   await world.delivery.kill("SIGTERM");
   await sendEachKind("stopped");
 });

@@ -40,6 +40,11 @@ export async function makeDurable(
   return expectDone(await api(nc, `CONSUMER.CREATE.${stream}.${name}`, body));
 }
 
+/** How many pull requests wait at a consumer. */
+export async function waitingPulls(nc: NatsConnection, stream: string, consumer: string): Promise<number> {
+  return Number(expectDone(await api(nc, `CONSUMER.INFO.${stream}.${consumer}`))["num_waiting"]);
+}
+
 function expectDone(answer: Answer): Answer {
   if (answer.error !== undefined) throw new Error(`the broker refused: ${JSON.stringify(answer.error)}`);
   return answer;

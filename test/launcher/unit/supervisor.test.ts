@@ -1,5 +1,5 @@
 /** A supervised child reports a failed first start and restarts after later exits. */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { Child } from "../../../launcher/child.ts";
 import type { PlaneEvent } from "../../../launcher/events.ts";
 import { supervise } from "../../../launcher/supervisor.ts";
@@ -56,13 +56,16 @@ test("restarts after an exit or failed restart, logging each failure and the rec
 });
 
 test("stopping cancels retries", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
   const { part, tries, children, events } = supervised("lasts", "fails");
   await part.started;
   children[0]?.kill();
-  await expect.poll(() => events.length, { timeout: 10_000 }).toBeGreaterThan(1);
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(events.length).toBeGreaterThan(1);
   await part.stop(100);
   const tried = tries();
-  await new Promise((resolve) => setTimeout(resolve, 1000));
+  await vi.advanceTimersByTimeAsync(60_000);
   expect(tries()).toBe(tried);
 });
 

@@ -124,9 +124,10 @@ describe("while all servers answer", () => {
     const server = carol.info?.server_id ?? "";
     system.nc.publish(sys.server(server, "KICK"), JSON.stringify({ cid: carol.info?.client_id }));
     await system.nc.flush();
-    await sleep(500);
-    expect(carol.isClosed()).toBe(false);
     const answers = await createGather(system)(sys.ping("STATSZ"), "", (sofar) => sofar.length === 3);
+    // Carol's server has answered a later request.
+    await carol.flush();
+    expect(carol.isClosed()).toBe(false);
     const stats = answers.map((one) =>
       one.json<{ statsz: { active_servers: number; jetstream: { meta: { cluster_size: number } } } }>(),
     );

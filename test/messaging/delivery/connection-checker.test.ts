@@ -239,7 +239,8 @@ describe("the daemon", () => {
   test("stopping fails pending checks", async () => {
     const nobody = { owner: space.operator().view.principal.owner, actor: "nobody" };
     const asked = failure(barrier.liveness(nobody));
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    // Once a later request is refused, the service has the first.
+    await failure(barrier.call(EndpointName.Delivery, "principal-liveness", {}));
     await delivery.kill("SIGTERM");
     expect((await asked).code).toBe("unavailable");
     delivery.restart();

@@ -1,19 +1,19 @@
 /** Delivery status with real daemons: pending counts and message traces (§4, §8, §8.1). */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { deliveryStatus } from "../../../services/delivery/status/command.ts";
-import { DEFAULT_LIMITS } from "../../../shared/sdk/index.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { PendingAnswer, DeliveryStatusAnswer } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { cli } from "../../support/cli.ts";
 import { type DeliveryService } from "../../support/delivery-service.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
-import { api } from "../../support/raw-jetstream.ts";
+import { api, waitingPulls } from "../../support/raw-jetstream.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, type TestSession, take } from "../../support/sessions.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { dlvDurable, dmDurable } from "../../../shared/core/contract/names.ts";
 
 let world: DeliveryWorld;
 let space: TestSpace;
@@ -90,7 +90,11 @@ describe("§8 pending messages", () => {
     await take(first, 1);
     await first.drain();
     // Its last pulls could receive messages until they expire.
-    await new Promise((resolve) => setTimeout(resolve, DEFAULT_LIMITS.pullExpiresMs + 100));
+    const [store, { principal, uid }] = [await space.store(), bob.view];
+    await until("no pull waits", async () => {
+      const direct = await waitingPulls(store, "DM_main", dmDurable(principal, uid));
+      return direct + (await waitingPulls(store, "DLV_main", dlvDurable(principal, uid))) === 0;
+    });
     const before = Date.now();
     for (let n = 0; n < 3; n += 1) await from.dm(idOf(bob), `dm ${n}`);
     for (let n = 0; n < 2; n += 1) await from.send("p1", `post ${n}`);

@@ -1,6 +1,6 @@
 /** Session components in isolation: mailbox, deduplication and events. */
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { createEvents } from "../../../shared/messaging/client/events.ts";
 import { Lane, createMailbox } from "../../../shared/messaging/client/inbox/mailbox.ts";
 import { createSeen } from "../../../shared/messaging/client/inbox/seen.ts";
@@ -141,18 +141,19 @@ describe("unacknowledged copies", () => {
     });
     return { holds, sent, clock, lapsed };
   }
-  const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => void vi.useRealTimers());
 
   test("W8.16: are renewed within the ack wait, but not after it may have expired", async () => {
     const { holds, sent, clock, lapsed } = hands();
     holds.track({ key: "k", same: "k" }, { subject: "r1", info }, "m");
     clock.now = 25;
-    await pause(30);
+    await vi.advanceTimersByTimeAsync(30);
     expect(sent).toEqual(["r1 +WPI"]);
     clock.now = 100;
-    await pause(30);
+    await vi.advanceTimersByTimeAsync(30);
     clock.now = 130;
-    await pause(30);
+    await vi.advanceTimersByTimeAsync(30);
     expect(sent).toEqual(["r1 +WPI"]);
     expect(lapsed).toEqual(["m"]);
     holds.stop();
@@ -162,9 +163,9 @@ describe("unacknowledged copies", () => {
     const { holds, sent, clock, lapsed } = hands(false);
     holds.track({ key: "k", same: "k" }, { subject: "r1", info }, "m");
     clock.now = 30;
-    await pause(30);
+    await vi.advanceTimersByTimeAsync(30);
     clock.now = 61;
-    await pause(30);
+    await vi.advanceTimersByTimeAsync(30);
     expect(sent).toEqual([]);
     expect(lapsed).toEqual(["m"]);
     holds.stop();
