@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { type Job, jobsEndpoint } from "../support/jobs-endpoint.ts";
 import { expectRecoveryFromEveryCrash } from "./support/journal-crashes.ts";
-import { expectSettled, runJournal } from "../support/journal-rig.ts";
+import { expectSettled, runJournal } from "../support/journal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 

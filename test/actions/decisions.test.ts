@@ -27,7 +27,7 @@ import {
   rawSubmission,
   refOf,
 } from "../support/jobs-endpoint.ts";
-import { expectSettled, openJournal } from "../support/journal-rig.ts";
+import { expectSettled, openJournal } from "../support/journal.ts";
 import { expectQuarantined } from "./support/malformed-submissions.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";

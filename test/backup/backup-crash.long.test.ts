@@ -15,7 +15,7 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, createPrivate, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { endRestore } from "../../services/trust/backup-credentials.ts";
-import { startDeliveryService } from "../support/delivery-service.ts";
+import { startDeliveryService } from "../support/barrier-caller.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { dump } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";

@@ -13,7 +13,7 @@ import { type InboxItem, connect } from "../../shared/sdk/index.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { parseCreds } from "../../shared/identity/keys/creds.ts";
 import { type CliResult, type TestPlane, cli, stopAllProcesses, eventually, planeOn } from "../support/cli.ts";
-import { startDeliveryService } from "../support/delivery-service.ts";
+import { startDeliveryService } from "../support/barrier-caller.ts";
 import { freePort } from "../support/nats-server.ts";
 import { api, dump } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../shared/sdk/index.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
-import { type TestCluster, startCluster } from "../support/broker-cluster.ts";
+import { type TestCluster, startCluster } from "../support/cluster.ts";
 import { type CliResult, cli, eventually } from "../support/cli.ts";
 import { startDaemon } from "../support/cluster-world.ts";
 import { api, dump } from "../support/raw-jetstream.ts";

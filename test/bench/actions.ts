@@ -5,7 +5,7 @@
 import { fork } from "node:child_process";
 import { join } from "node:path";
 import { echo, jobsEndpoint, rawSubmission, refOf } from "../support/jobs-endpoint.ts";
-import { expectSettled } from "../support/journal-rig.ts";
+import { expectSettled } from "../support/journal.ts";
 import { startSpace } from "../support/space.ts";
 import { bareCaller } from "./actions-bare.ts";
 import { ask, endChild } from "./child.ts";

@@ -15,7 +15,7 @@ import {
   EPOCH,
   SPACE,
 } from "./call-contract.ts";
-import { OPEN_USER } from "./call-world.ts";
+import { OPEN_USER } from "./call-setup.ts";
 import { answerParent } from "./child.ts";
 
 const CONCURRENCY = 20_000;

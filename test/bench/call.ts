@@ -11,7 +11,7 @@ import { runInNewContext } from "node:vm";
 import { Route, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { bareCall, floorCaller, gatherBare } from "./call-bare.ts";
 import { BARE_SILENT, COMMAND, ENDPOINT, SILENT, SPACE, TEXT } from "./call-contract.ts";
-import { type CallWorld, openCallWorld } from "./call-world.ts";
+import { type CallWorld, openCallWorld } from "./call-setup.ts";
 import { complete, perSecond, pipelined } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import { type Both, inTurn } from "./rounds.ts";

@@ -4,7 +4,7 @@
  * Both sides share one broker and run with one process, then two. Cotal makes leader reads of the ledger before and
  * after signing. The baseline only decodes, signs and replies.
  */
-import { type CalloutWorld, type Crowd, openCalloutWorld } from "./callout-world.ts";
+import { type CalloutWorld, type Crowd, openCalloutWorld } from "./callout-setup.ts";
 import type { Taken } from "./callout-load.ts";
 import type { SideName } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";

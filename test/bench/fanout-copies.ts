@@ -12,7 +12,7 @@ import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import type { Lifecycle } from "../../shared/messaging/rows.ts";
-import { type FanoutRig, joining, startFanoutRig } from "../support/fanout-rig.ts";
+import { type FanoutRig, joining, startFanoutRig } from "../support/fanout.ts";
 import { markerOf } from "../support/stored-copies.ts";
 import { BENCH, type FanoutSizes, IN_FLIGHT, TEXT } from "./fanout-sizes.ts";
 import { pause, perSecond, pipelined } from "./jobs.ts";

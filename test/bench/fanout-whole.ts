@@ -11,7 +11,7 @@ import type { Minted } from "../support/space.ts";
 import { ask, endChild } from "./child.ts";
 import type { Return } from "./fanout-reader.ts";
 import { BENCH, type FanoutSizes, TEXT } from "./fanout-sizes.ts";
-import { type FanoutWorld, SPACE, openFanoutWorld } from "./fanout-world.ts";
+import { type FanoutWorld, SPACE, openFanoutWorld } from "./fanout-setup.ts";
 import { type SideName, pause } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import { peakMiB, residentMiB } from "./resident.ts";

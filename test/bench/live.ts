@@ -7,7 +7,7 @@ import { DEFAULT_LIMITS } from "../../shared/sdk/index.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import type { SideName } from "./jobs.ts";
 import { type Both, inTurn } from "./rounds.ts";
-import { type World, openWorld } from "./world.ts";
+import { type World, openWorld } from "./live-setup.ts";
 
 export type LiveSizes = {
   readonly rounds: number;

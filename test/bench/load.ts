@@ -18,7 +18,7 @@ import { type Metric, type Report, benchLine } from "./line.ts";
 import { type Crew, type Outage, type Shift, actorOf } from "./load-crew.ts";
 import { cpuTimeMs, peakMiB, residentMiB } from "./resident.ts";
 import { type Spread, countOf, merged, shareOf } from "./spread.ts";
-import { storeCreds } from "./world.ts";
+import { storeCreds } from "./live-setup.ts";
 
 export type LoadSizes = {
   readonly agents: number;

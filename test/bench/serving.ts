@@ -10,7 +10,7 @@ import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { ServingRoute } from "../../shared/serving/contract/http-shapes.ts";
 import { commandRequest, signRead, signSend } from "../../shared/serving/client/signing.ts";
 import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
-import { enrolCaller, publishJobs } from "../support/serving/plane.ts";
+import { enrolCaller, publishJobs } from "../support/serving/published.ts";
 import { ask, endChild } from "./child.ts";
 import { type Report, benchLine, median } from "./line.ts";
 import { residentMiB } from "./resident.ts";

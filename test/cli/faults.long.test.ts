@@ -17,7 +17,7 @@ import { mintUser } from "../../shared/profiles/jwt.ts";
 import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { type Item, cli, eventually, including, processesUsing, matching, startCli, textsOf } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
-import { ctrlC, planeRig } from "../support/plane-rig.ts";
+import { ctrlC, planeRig } from "../support/foreground.ts";
 import { stopProcess } from "../support/stopped.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 

@@ -11,7 +11,7 @@ import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import type { MarkerRow } from "../../shared/messaging/rows.ts";
 import { cli, startPlane } from "../support/cli.ts";
-import { startFanoutRig } from "../support/fanout-rig.ts";
+import { startFanoutRig } from "../support/fanout.ts";
 import { sessionsOf, take } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";
 import { dmConsumer } from "../../shared/core/broker/consumers/durables.ts";

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { daemonCalls } from "../../shared/daemon/calls.ts";
 import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { barrierCaller } from "../support/delivery-service.ts";
+import { barrierCaller } from "../support/barrier-caller.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { failure } from "../support/refusal.ts";
 import type { TestSpace } from "../support/space.ts";

@@ -32,7 +32,7 @@ import { type ServedEndpoint, handlersOf, serveEndpoint } from "../../shared/end
 import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";
-import { SPACE, ask, bodyOf, connectToBroker } from "../support/serve-rig.ts";
+import { SPACE, ask, bodyOf, connectToBroker } from "../support/desk.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 const ENDPOINT = "com.example.echo";

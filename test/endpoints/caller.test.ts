@@ -10,7 +10,7 @@ import { REQUEST_NONCE } from "../../shared/core/contract/grammar.ts";
 import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
 import { parseReplySubject, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker, me } from "./support/endpoint-rig.ts";
+import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker, me } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,

@@ -23,7 +23,7 @@ import {
   pins,
   startDesk,
   verdict,
-} from "../support/serve-rig.ts";
+} from "../support/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;

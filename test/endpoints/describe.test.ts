@@ -22,7 +22,7 @@ import {
   legacy,
   startDesk,
   verdict,
-} from "../support/serve-rig.ts";
+} from "../support/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;

@@ -17,7 +17,7 @@ import { handlersOf } from "../../shared/endpoints/server/handlers.ts";
 import { MODES } from "./support/endpoint-subjects.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { type Tap, publishOptions, tap } from "../support/probe.ts";
-import { type Desk, connectToBroker, startDesk } from "../support/serve-rig.ts";
+import { type Desk, connectToBroker, startDesk } from "../support/desk.ts";
 import { until } from "../support/until.ts";
 
 const AT = "com_acme_forms";

@@ -7,7 +7,7 @@ import {
   expectFastTakeover,
   signedInHosts,
 } from "../support/signed-in-hosts.ts";
-import { type UserCluster, startUserCluster } from "../support/user-cluster.ts";
+import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
 
 vi.setConfig({ testTimeout: 90_000, hookTimeout: 180_000 });
 

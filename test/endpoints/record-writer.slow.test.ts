@@ -30,7 +30,7 @@ import {
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { raw } from "./support/raw-publish.ts";
-import { connectToBroker } from "../support/serve-rig.ts";
+import { connectToBroker } from "../support/desk.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";

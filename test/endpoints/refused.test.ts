@@ -6,7 +6,7 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { generateLifecycleUid, generateNonce } from "../../shared/core/contract/principals.ts";
 import { endpointSubjects, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type BareBroker, startBareBroker } from "../support/bare-accounts.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, me } from "./support/endpoint-rig.ts";
+import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, me } from "./support/clerk.ts";
 import { type Foreign, artifactsOf, startForeign, startReads } from "../support/foreign-endpoint.ts";
 import { failure } from "../support/refusal.ts";
 

@@ -6,7 +6,7 @@ import { type Contract, compileContract } from "../../shared/endpoints/contract/
 import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
 import { type Descriptor, describeFor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
-import { CLERK, ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/endpoint-rig.ts";
+import { CLERK, ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,

@@ -1,7 +1,7 @@
 /** Retry rules (§13.8). A write is retried only if it is known not to have run. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/endpoint-rig.ts";
+import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/endpoint-rig.ts";
+import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,

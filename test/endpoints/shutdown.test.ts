@@ -13,7 +13,7 @@ import { handlersOf } from "../../shared/endpoints/server/serve.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { STEP, STEP_ENDPOINT, stepContract } from "./support/serve-child.ts";
-import { ENDPOINT, SPACE, deskHandlers, connectToBroker, legacy, pins, startDesk } from "../support/serve-rig.ts";
+import { ENDPOINT, SPACE, deskHandlers, connectToBroker, legacy, pins, startDesk } from "../support/desk.ts";
 import { stopProcess } from "../support/stopped.ts";
 
 let broker: TestBroker;

@@ -5,7 +5,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { Route } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type CallerRig, ENDPOINT, SPACE, callerOn, connectToBroker } from "./support/endpoint-rig.ts";
+import { type CallerRig, ENDPOINT, SPACE, callerOn, connectToBroker } from "./support/clerk.ts";
 import { NOTHING, type Received, startForeign } from "../support/foreign-endpoint.ts";
 import { type TestBroker, freePort, startBroker } from "../support/nats-server.ts";
 import { eventually } from "../support/cli.ts";

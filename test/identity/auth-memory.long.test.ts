@@ -1,7 +1,7 @@
 /** The auth service retains no memory for 50,000 connects, or while it scans the ledger rows that they leave. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { type CalloutWorld, openCalloutWorld } from "../bench/callout-world.ts";
+import { type CalloutWorld, openCalloutWorld } from "../bench/callout-setup.ts";
 import { freePort } from "../support/nats-server.ts";
 import { INSPECTED, watchMemory } from "../support/retained-memory.ts";
 

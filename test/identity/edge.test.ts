@@ -25,7 +25,7 @@ import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";
 import { newCurveKey } from "../../shared/core/keys/xkey.ts";
 import { type CalloutBroker, startCalloutBroker } from "./support/callout-broker.ts";
-import { type EdgeRig, type EdgeRigOptions, bearerOf, edgeRig } from "../support/edge-rig.ts";
+import { type EdgeRig, type EdgeRigOptions, bearerOf, edgeRig } from "../support/memory-auth.ts";
 import { startBroker } from "../support/nats-server.ts";
 import { seeded } from "../support/seeded.ts";
 import { heapMiB } from "../support/process-usage.ts";

@@ -21,7 +21,7 @@ import {
   type DeliveryService,
   barrierCaller,
   startDeliveryService,
-} from "../support/delivery-service.ts";
+} from "../support/barrier-caller.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { stopProcess } from "../support/stopped.ts";

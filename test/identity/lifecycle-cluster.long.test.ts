@@ -8,7 +8,7 @@ import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts"
 import { GateRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { eventually, including } from "../support/cli.ts";
 import { failure } from "../support/refusal.ts";
-import { type UserCluster, startUserCluster } from "../support/user-cluster.ts";
+import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
 
 let world: UserCluster;
 beforeAll(async () => {

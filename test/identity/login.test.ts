@@ -8,7 +8,7 @@ import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
 import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
 import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn } from "../support/native-client.ts";
-import { type SignInWorld, signInWorld } from "./support/sign-in-world.ts";
+import { type SignInWorld, signInWorld } from "./support/sign-in-servers.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 120_000 });

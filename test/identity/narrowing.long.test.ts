@@ -7,7 +7,7 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { groupOf } from "../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { inGroups } from "../support/member-groups.ts";
 import { type Sessions, type TestSession, sessionsOf, take, texts } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";

@@ -11,7 +11,7 @@ import {
   planeRow,
   logCounter,
 } from "./support/plane-observer.ts";
-import { type UserCluster, startUserCluster } from "../support/user-cluster.ts";
+import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
 
 let world: UserCluster;
 beforeAll(async () => {

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { frontRoot } from "../support/holders.ts";
 import { put } from "../support/raw-jetstream.ts";
 import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";

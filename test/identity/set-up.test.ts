@@ -12,7 +12,7 @@ import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { type ConnectionLimits, SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
-import { bearerOf, edgeRig } from "../support/edge-rig.ts";
+import { bearerOf, edgeRig } from "../support/memory-auth.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";

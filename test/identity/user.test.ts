@@ -3,7 +3,7 @@ import { type TestContext, describe, expect, test, vi } from "vitest";
 import { type Session, type SessionEvent, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { type CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { failure } from "../support/refusal.ts";
-import { type SignInWorld, signInWorld } from "./support/sign-in-world.ts";
+import { type SignInWorld, signInWorld } from "./support/sign-in-servers.ts";
 import { ID_TOKEN, OWNER } from "./support/small-exchange.ts";
 import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";

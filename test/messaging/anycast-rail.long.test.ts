@@ -1,7 +1,7 @@
 /** Raw take requests (§8.1), and races between takes, cancels and daemon kills. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { anycastKey, type AnycastStatus } from "../../shared/messaging/contract/anycast.ts";
-import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { api, dump, put } from "../support/raw-jetstream.ts";
 import { frontRoot } from "../support/holders.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { startWorker } from "../../shared/sdk/endpoint/index.ts";
-import { runJournal } from "../support/journal-rig.ts";
+import { runJournal } from "../support/journal.ts";
 import { POOL_ENDPOINT as endpoint, poolEndpoint, textPool } from "../support/pool-endpoint.ts";
 import { startSpace } from "../support/space.ts";
 

@@ -9,7 +9,7 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { type Lease, TakeAnswer, VerdictsAnswer } from "../../shared/pools/contract/commands.ts";
 import { poolDurable, poolSubjects } from "../../shared/pools/contract/subjects.ts";
 import { aborted, collect } from "../support/jobs-endpoint.ts";
-import { runJournal } from "../support/journal-rig.ts";
+import { runJournal } from "../support/journal.ts";
 import { POOL_ENDPOINT as endpoint, type PoolEndpoint, poolEndpoint, textPool } from "../support/pool-endpoint.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";

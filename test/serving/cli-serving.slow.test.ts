@@ -10,8 +10,8 @@ import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { ServingClient } from "../../shared/serving/index.ts";
 import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
-import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/plane.ts";
-import { atAnyRevision } from "./support/rig.ts";
+import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/published.ts";
+import { atAnyRevision } from "./support/gateway-space.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-serving-"));
 const handled: string[] = [];

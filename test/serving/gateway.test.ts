@@ -22,7 +22,7 @@ import {
   createService,
   post,
   startRig,
-} from "./support/rig.ts";
+} from "./support/gateway-space.ts";
 import { until } from "../support/until.ts";
 
 let rig: Rig;

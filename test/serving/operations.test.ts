@@ -11,7 +11,7 @@ import { servingKey } from "../../shared/serving/rows/keys.ts";
 import { type Command, SignedSend } from "../../shared/serving/rows/records.ts";
 import { ServingClient } from "../../shared/serving/index.ts";
 import { publicKeyHex, signSend } from "../../shared/serving/client/signing.ts";
-import { type Rig, type TestService, atAnyRevision, createService, startRig } from "./support/rig.ts";
+import { type Rig, type TestService, atAnyRevision, createService, startRig } from "./support/gateway-space.ts";
 import { until } from "../support/until.ts";
 
 let rig: Rig;

@@ -7,7 +7,7 @@ import { describe, expect, test, vi } from "vitest";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { type Item, cli, processesUsing, matching, oldNode, startCli, textsOf } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
-import { ctrlC, planeRig } from "../support/plane-rig.ts";
+import { ctrlC, planeRig } from "../support/foreground.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -9,7 +9,7 @@ import { queues } from "../../services/provisioner/check/queues.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { api, put } from "../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";

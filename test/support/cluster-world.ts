@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Session, connect } from "../../shared/sdk/index.ts";
-import { type TestCluster, startCluster } from "./broker-cluster.ts";
+import { type TestCluster, startCluster } from "./cluster.ts";
 import { cli } from "./cli.ts";
 import { spawnDaemon } from "./daemon-process.ts";
 

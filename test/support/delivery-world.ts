@@ -1,5 +1,5 @@
 /** Fixture for durable delivery tests: a space, a controllable delivery service and member sessions. */
-import { type DeliveryService, startDeliveryService } from "./delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "./barrier-caller.ts";
 import { type Sessions, sessionsOf } from "./sessions.ts";
 import { type SpaceOptions, type TestSpace, startSpace } from "./space.ts";
 

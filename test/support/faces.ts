@@ -15,7 +15,7 @@ import type { PublicFace } from "../../services/auth/public-faces.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
 import type { Face } from "../../shared/endpoints/contract/wire/views.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type EdgeRig, edgeRig } from "./edge-rig.ts";
+import { type EdgeRig, edgeRig } from "./memory-auth.ts";
 
 export type TestFaces = {
   readonly rig: EdgeRig;

@@ -12,7 +12,7 @@ import { endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.t
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { CLOCK, ENDPOINT } from "./clock-endpoint.ts";
 import { until } from "./until.ts";
-import type { UserCluster } from "./user-cluster.ts";
+import type { UserCluster } from "./cluster-auth.ts";
 
 type World = Pick<UserCluster, "auth" | "callAuth" | "callProvisioner"> & { readonly url: string };
 

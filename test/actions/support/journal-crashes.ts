@@ -16,7 +16,7 @@ import {
 import { obligationKey } from "../../../shared/identity/rows/obligations.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { aborted, jobsEndpoint, rawSubmission, refOf } from "../../support/jobs-endpoint.ts";
-import { expectSettled, runJournal } from "../../support/journal-rig.ts";
+import { expectSettled, runJournal } from "../../support/journal.ts";
 import type { TestSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 

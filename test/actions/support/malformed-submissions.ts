@@ -6,7 +6,7 @@ import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { QuarantineFact } from "../../../shared/actions/contract/facts.ts";
 import { factSubject } from "../../../shared/actions/contract/subjects.ts";
 import { echo, jobsEndpoint, rawSubmission, refOf } from "../../support/jobs-endpoint.ts";
-import { expectSettled } from "../../support/journal-rig.ts";
+import { expectSettled } from "../../support/journal.ts";
 import type { TestSpace } from "../../support/space.ts";
 
 const MALFORMED = Object.entries({

@@ -21,7 +21,7 @@ import {
 import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
 import { keyIdOf, signArtifact, verifyArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { newKey, rawPublicKey } from "../../../shared/core/keys/keys.ts";
-import { delegationRig } from "../support/delegation-rig.ts";
+import { delegationRig } from "../support/memory-delegation.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "../support/handle-grants.ts";
 import { crashLoop } from "../../support/memory-ledger.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";

@@ -11,7 +11,7 @@ import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
 import type { SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
 import { signArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { MANAGER_INSTANCE, delegationRig } from "../support/delegation-rig.ts";
+import { MANAGER_INSTANCE, delegationRig } from "../support/memory-delegation.ts";
 import { SimulatedCrash } from "../../support/memory-ledger.ts";
 
 const sessionId = "s".repeat(26);

@@ -11,7 +11,7 @@ import { deriveReply, endpointSubjects, parseRequestSubject } from "../../../sha
 import { DeprovisionAnswer, RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type BarrierCaller, barrierCaller } from "../../support/delivery-service.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
 import { CLOCK, ENDPOINT, clockService, expectTakenOver } from "../../support/clock-endpoint.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { frontRoot } from "../../support/holders.ts";

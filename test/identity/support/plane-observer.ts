@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { PlaneRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import type { AuthService } from "../../support/auth-service.ts";
 import { eventually } from "../../support/cli.ts";
-import type { UserCluster } from "../../support/user-cluster.ts";
+import type { UserCluster } from "../../support/cluster-auth.ts";
 
 export const PLANE_ACQUIRED = "Acquired the authority plane";
 export const HOLDER_LIVENESS_UNKNOWN = "Cannot determine whether the authority plane's holder is alive";

@@ -10,7 +10,7 @@ import { ECHO, echoHead, headKey, headOf } from "../../support/heads.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
-import { viewRig } from "../support/view-rig.ts";
+import { viewRig } from "../support/memory-views.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
 const ALL = [ECHO, `${ECHO}:audit@all`, "serve"];

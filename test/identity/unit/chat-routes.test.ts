@@ -15,7 +15,13 @@ import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import { hashOf } from "../../support/chat-dependencies.ts";
-import { type EdgeRig, type EdgeRigOptions, ACCEPT_ALL_PROVIDER, bearerOf, edgeRig } from "../../support/edge-rig.ts";
+import {
+  type EdgeRig,
+  type EdgeRigOptions,
+  ACCEPT_ALL_PROVIDER,
+  bearerOf,
+  edgeRig,
+} from "../../support/memory-auth.ts";
 import { PLAIN_PUBLIC, ask, startFaces } from "../../support/faces.ts";
 import { type IdentityProvider as Provider, startIdentityProvider } from "../../support/identity-provider.ts";
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
-import { bearerOf, edgeRig } from "../../support/edge-rig.ts";
+import { bearerOf, edgeRig } from "../../support/memory-auth.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
 const PEER = { face: Face.Loopback, address: "127.0.0.1" };

@@ -10,7 +10,7 @@ import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { ExchangeAnswer, ExchangeRateLimitBody } from "../../../shared/identity/contract/exchange.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
-import { type EdgeRig, bearerOf, edgeRig } from "../../support/edge-rig.ts";
+import { type EdgeRig, bearerOf, edgeRig } from "../../support/memory-auth.ts";
 import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
 
 const PEER = { face: Face.Loopback, address: "127.0.0.1" } as const;

@@ -16,7 +16,7 @@ import {
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
-import { type EdgeRig, edgeRig } from "../../support/edge-rig.ts";
+import { type EdgeRig, edgeRig } from "../../support/memory-auth.ts";
 import { seeded } from "../../support/seeded.ts";
 import { failure } from "../../support/refusal.ts";
 import { heapMiB } from "../../support/process-usage.ts";

@@ -7,7 +7,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { HOST, type ViewRig, reasonOf, viewRig } from "../support/view-rig.ts";
+import { HOST, type ViewRig, reasonOf, viewRig } from "../support/memory-views.ts";
 
 const OTHER = `u_${"b".repeat(26)}`;
 let rig: ViewRig;

@@ -20,7 +20,7 @@ import {
   minted,
   reasonOf,
   viewRig,
-} from "../support/view-rig.ts";
+} from "../support/memory-views.ts";
 
 const INSTANCE = "m".repeat(26);
 const seconds = (rig: ViewRig): number => Math.floor(rig.clock.now / 1000);

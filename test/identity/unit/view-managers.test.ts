@@ -8,7 +8,7 @@ import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { STRANGER } from "../../support/plane-dependencies.ts";
-import { HOST, type Registered, type ViewRig, deniedAs, minted, reasonOf, viewRig } from "../support/view-rig.ts";
+import { HOST, type Registered, type ViewRig, deniedAs, minted, reasonOf, viewRig } from "../support/memory-views.ts";
 
 const { Loopback, Public } = Face;
 const VIEW = "manager-caller";

@@ -15,7 +15,7 @@ import {
   minted,
   reasonOf,
   viewRig,
-} from "../support/view-rig.ts";
+} from "../support/memory-views.ts";
 
 const { Loopback, Public } = Face;
 const INSTANCE = "m".repeat(26);

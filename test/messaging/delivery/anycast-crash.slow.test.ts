@@ -10,7 +10,7 @@ import { type AnycastStore, brokerAnycastStore } from "../../../services/deliver
 import { ROW_RETENTION_MS, sweepAnycast } from "../../../services/delivery/anycast/sweep.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { type DeliveryService, startDeliveryService } from "../../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { api, dump, put } from "../../support/raw-jetstream.ts";
 import { seeded } from "../../support/seeded.ts";
 import { type Sessions, type TestSession, sessionsOf } from "../../support/sessions.ts";

@@ -24,7 +24,7 @@ import { type Principal, dotForm } from "../../../shared/core/contract/principal
 import { type Credential, readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
 import { readTrustFile, trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { type TestCluster, startCluster } from "../../support/broker-cluster.ts";
+import { type TestCluster, startCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/cli.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";
 

@@ -22,7 +22,7 @@ import { readDescriptor } from "../../../shared/endpoints/contract/schema/descri
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type BarrierCaller, type DeliveryService, barrierCaller } from "../../support/delivery-service.ts";
+import { type BarrierCaller, type DeliveryService, barrierCaller } from "../../support/barrier-caller.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";

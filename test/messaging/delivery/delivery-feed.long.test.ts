@@ -11,7 +11,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts
 import { type FeedMember, MembersAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Credential } from "../../../shared/identity/keys/creds.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type DeliveryService, startDeliveryService } from "../../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { accountKeys, daemonCredential, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";

@@ -11,7 +11,7 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Membership } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { type FanoutRig, joining, leaving, startFanoutRig } from "../../support/fanout-rig.ts";
+import { type FanoutRig, joining, leaving, startFanoutRig } from "../../support/fanout.ts";
 import { copiesOf } from "../../support/stored-copies.ts";
 import type { Change } from "../../../services/delivery/fanout/requests.ts";
 

@@ -9,7 +9,7 @@ import { principal } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { crashUntilComplete } from "../../support/crash.ts";
-import { type FanoutRig, OWNER, type Running, joining, leaving, startFanoutRig } from "../../support/fanout-rig.ts";
+import { type FanoutRig, OWNER, type Running, joining, leaving, startFanoutRig } from "../../support/fanout.ts";
 import { delayed, holdAnswers } from "../support/held-answers.ts";
 import { failure } from "../../support/refusal.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";

@@ -11,7 +11,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { startCluster } from "../../support/broker-cluster.ts";
+import { startCluster } from "../../support/cluster.ts";
 import { runInProcess } from "../../support/cli-in-process.ts";
 import { startDaemon } from "../../support/cluster-world.ts";
 import type { LoadPlan } from "../support/load-child.ts";

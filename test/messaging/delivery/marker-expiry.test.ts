@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { expect, onTestFinished, test } from "vitest";
-import { joining, startFanoutRig } from "../../support/fanout-rig.ts";
+import { joining, startFanoutRig } from "../../support/fanout.ts";
 import { copiesOf, markerOf } from "../../support/stored-copies.ts";
 
 const DLV = "DLV_main";

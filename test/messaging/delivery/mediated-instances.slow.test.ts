@@ -10,7 +10,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
 import { daemonInstance, isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
 import { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
-import { type DeliveryService, startDeliveryService } from "../../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
 import { stopProcess } from "../../support/stopped.ts";

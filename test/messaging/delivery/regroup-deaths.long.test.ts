@@ -1,7 +1,7 @@
 /** Crashes a regroup at each step, with joins in progress and one group ahead of the others. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
-import { type FanoutRig, startFanoutRig } from "../../support/fanout-rig.ts";
+import { type FanoutRig, startFanoutRig } from "../../support/fanout.ts";
 import { hasDied, regroupingOf } from "../support/regrouping.ts";
 import { markerOf } from "../../support/stored-copies.ts";
 

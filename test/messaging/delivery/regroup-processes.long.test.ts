@@ -7,7 +7,7 @@ import { expect, test, vi } from "vitest";
 import { GroupsShowAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import { startDeliveryService } from "../../support/delivery-service.ts";
+import { startDeliveryService } from "../../support/barrier-caller.ts";
 import { failure } from "../../support/refusal.ts";
 import { sessionsOf } from "../../support/sessions.ts";
 import { startSpace } from "../../support/space.ts";

@@ -9,7 +9,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type FanoutRig, joining, startFanoutRig } from "../../support/fanout-rig.ts";
+import { type FanoutRig, joining, startFanoutRig } from "../../support/fanout.ts";
 import { hasDied, regroupingOf, upTo } from "../support/regrouping.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";

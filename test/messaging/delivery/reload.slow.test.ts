@@ -17,7 +17,7 @@ import {
   type DeliveryService,
   barrierCaller,
   startDeliveryService,
-} from "../../support/delivery-service.ts";
+} from "../../support/barrier-caller.ts";
 import { accountKeys, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

@@ -7,7 +7,7 @@ import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
 import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { startDeliveryWorld } from "../../support/delivery-world.ts";
-import { joining, leaving, startFanoutRig } from "../../support/fanout-rig.ts";
+import { joining, leaving, startFanoutRig } from "../../support/fanout.ts";
 import { preparePowerCut } from "../support/power-cut.ts";
 import { take, texts } from "../../support/sessions.ts";
 import { copiesOf } from "../../support/stored-copies.ts";

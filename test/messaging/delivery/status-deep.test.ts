@@ -6,7 +6,7 @@ import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type FanoutRig, OWNER, startFanoutRig } from "../../support/fanout-rig.ts";
+import { type FanoutRig, OWNER, startFanoutRig } from "../../support/fanout.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let rig: FanoutRig;

@@ -5,7 +5,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { PendingAnswer, DeliveryStatusAnswer } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { cli } from "../../support/cli.ts";
-import { type DeliveryService } from "../../support/delivery-service.ts";
+import { type DeliveryService } from "../../support/barrier-caller.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { api, waitingPulls } from "../../support/raw-jetstream.ts";
 import { failure } from "../../support/refusal.ts";

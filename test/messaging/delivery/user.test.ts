@@ -17,7 +17,7 @@ import {
   type DeliveryService,
   barrierCaller,
   startDeliveryService,
-} from "../../support/delivery-service.ts";
+} from "../../support/barrier-caller.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";

@@ -3,7 +3,7 @@ import { type MsgHdrs, connect, headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type WakeSignal, createWakeSignal } from "../../../services/delivery/fanout/wake-signal.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { type FanoutRig, startFanoutRig } from "../../support/fanout-rig.ts";
+import { type FanoutRig, startFanoutRig } from "../../support/fanout.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 

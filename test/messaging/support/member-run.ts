@@ -6,7 +6,7 @@
  * reaches its post and kill counts, so it does not depend on speed.
  */
 import { join } from "node:path";
-import { startDeliveryService } from "../../support/delivery-service.ts";
+import { startDeliveryService } from "../../support/barrier-caller.ts";
 import { faultsOf, postsOf, watchAcks } from "./member-faults.ts";
 import { type Death, MEMBER_ACK_WAIT_MS, startMember } from "./member-process.ts";
 import { api } from "../../support/raw-jetstream.ts";

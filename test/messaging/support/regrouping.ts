@@ -4,7 +4,7 @@
  */
 import { expect } from "vitest";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { type FanoutRig, type Running, joining } from "../../support/fanout-rig.ts";
+import { type FanoutRig, type Running, joining } from "../../support/fanout.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 
 export const upTo = (groups: number): number[] => Array.from({ length: groups }, (_, group) => group);

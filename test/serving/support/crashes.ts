@@ -10,7 +10,7 @@ import { ServingClient } from "../../../shared/serving/index.ts";
 import { createPrivate } from "../../../shared/identity/keys/folder.ts";
 import { until } from "../../support/until.ts";
 import { hostApplication } from "./parts.ts";
-import { type Rig, type TestService, createService, startRig } from "./rig.ts";
+import { type Rig, type TestService, createService, startRig } from "./gateway-space.ts";
 import type { Party } from "./victim.ts";
 
 const points = (writes: number): WriteCrashPoint[] =>

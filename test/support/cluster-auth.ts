@@ -18,7 +18,7 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { type AuthService, startAuthService } from "./auth-service.ts";
-import { startCluster } from "./broker-cluster.ts";
+import { startCluster } from "./cluster.ts";
 import { startDaemon } from "./cluster-world.ts";
 import { auditIssues } from "./issued-audit.ts";
 import type { TestBroker } from "./nats-server.ts";

@@ -23,7 +23,7 @@ import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { type BearerClaims, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type EdgeRig, type EdgeRigOptions, edgeRig } from "../../support/edge-rig.ts";
+import { type EdgeRig, type EdgeRigOptions, edgeRig } from "../../support/memory-auth.ts";
 import { SYSTEM } from "../../support/plane-dependencies.ts";
 import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 

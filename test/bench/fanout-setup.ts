@@ -8,7 +8,7 @@ import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
+import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { markerOf } from "../support/stored-copies.ts";
 import { pause } from "./jobs.ts";
