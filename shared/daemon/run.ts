@@ -3,7 +3,6 @@ import { ownUsers } from "../profiles/self-minted-credential.ts";
 import type { Config } from "./process/config.ts";
 import { type Context, runDaemon } from "./process/lifecycle.ts";
 import type { Fields } from "./process/log.ts";
-import { countServed } from "./process/request-metrics.ts";
 import { spacesWithKeys } from "../identity/keys/daemon-folder.ts";
 import type { DaemonName } from "../identity/keys/daemons.ts";
 import type { DaemonValues } from "./config.ts";
@@ -11,6 +10,7 @@ import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
 import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
 import { violationTelemetry } from "./violations.ts";
 import { addedSpaces } from "../identity/keys/added-spaces.ts";
+import type { Metrics } from "./process/metrics.ts";
 
 /** `summary` is logged once the space is being served. */
 export type OpenedSpace = { readonly summary: Fields };
@@ -51,4 +51,24 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
     return Promise.resolve({ stopIntake, drain: () => undefined });
   };
   await runDaemon({ name, config, start });
+}
+
+type Served = { readonly command: string; readonly result: string; readonly milliseconds: number };
+
+/** The request count and duration metrics that every daemon exports. */
+function countServed(metrics: Metrics): (space: string, served: Served) => void {
+  const requests = metrics.counter({
+    name: `${metrics.prefix}requests_total`,
+    help: "Requests answered, by command and result.",
+    labels: ["space", "command", "result"],
+  });
+  const seconds = metrics.histogram({
+    name: `${metrics.prefix}request_duration_seconds`,
+    help: "Time from receiving a request to sending its reply.",
+    labels: ["space", "command"],
+  });
+  return (space, { command, result, milliseconds }) => {
+    requests.inc({ space, command, result });
+    seconds.observe({ space, command }, milliseconds / 1000);
+  };
 }

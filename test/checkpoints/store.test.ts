@@ -1,7 +1,6 @@
 /** The checkpoint store and timer writer on a real broker, run step by step without their background loops. */
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { overdueTimers } from "../../services/provisioner/check/timers.ts";
 import { reconcile } from "../../services/provisioner/checkpoints/reconciler.ts";
 import { type ResumeContext, resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
 import {
@@ -26,6 +25,7 @@ import { type CheckpointSpec, CheckpointStatus, Settlement, timerSubject } from 
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { until } from "../support/until.ts";
 import { CotalError } from "../../shared/core/contract/errors.ts";
+import { overdueTimers } from "../../services/provisioner/check/check.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 const names = spaceNames("main");

@@ -30,7 +30,6 @@ import { Exit, UsageError, argument, parseCommaList, collectList } from "../../c
 import { adminCredentials } from "../identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import type { Item, Output } from "../../core/output/output.ts";
-import { withProgressNotice } from "../../core/output/progress-notice.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { OWN_ACTOR, assertUsesSignIn, exchangeOnce } from "../sign-in.ts";
 import type { Target } from "../../core/connection/target.ts";
@@ -350,4 +349,16 @@ function actorTable(actors: readonly PublicActor[], label: PeerLabels["label"]):
       cell(grant.capabilities),
     ]),
   );
+}
+
+const NOTICE_DELAY_MS = 1500;
+
+/** Prints one note if an operation is slow, so that the command does not appear to hang. */
+async function withProgressNotice<T>(out: Output, text: string, run: () => Promise<T>): Promise<T> {
+  const timer = setTimeout(() => out.note(text), NOTICE_DELAY_MS);
+  try {
+    return await run();
+  } finally {
+    clearTimeout(timer);
+  }
 }

@@ -7,10 +7,10 @@
  */
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type LeaseHolder, groupLease, inspectLease } from "../../../shared/core/broker/leases/lease.ts";
+import { type LeaseHolder, groupLease, inspectLease, type LeaseRow } from "../../../shared/core/broker/leases/lease.ts";
 import { Plane } from "../../../shared/core/contract/subjects.ts";
 import { createLiveness } from "../../../shared/daemon/liveness.ts";
-import { livenessStateFromLeases } from "./verdict.ts";
+import type { ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
 /**
  * One process of the service, not a workflow run. A newer process has a higher epoch (§13.1) and may take an older
@@ -90,4 +90,22 @@ export function createLivenessTracker(options: PlaneOptions): LivenessTracker {
       liveness.unbind();
     },
   };
+}
+
+export type ObservedLease = Pick<LeaseRow, "holder" | "ready"> | "none" | "unreadable";
+
+/**
+ * Derives the state that this process reports to liveness probes from the member group leases (§6.1). A lease is ready
+ * once its holder is doing the work. The first match applies:
+ *
+ * - `bound`: this process holds a ready lease.
+ * - `unknown`: a lease is unreadable.
+ * - `stale`: another process holds a ready lease.
+ * - `unbound`: no lease is ready.
+ */
+export function livenessStateFromLeases(leases: readonly ObservedLease[], holder: string): ResponderState {
+  const ready = leases.flatMap((lease) => (typeof lease === "object" && lease.ready ? [lease.holder] : []));
+  if (ready.includes(holder)) return "bound";
+  if (leases.includes("unreadable")) return "unknown";
+  return ready.length > 0 ? "stale" : "unbound";
 }

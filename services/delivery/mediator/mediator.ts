@@ -22,10 +22,16 @@ import { goal, goals } from "./goals.ts";
 import { dmHistory, history, ownDms } from "./history.ts";
 import { type AclReader, openAcl } from "./read-list.ts";
 import { recipients } from "./recipients.ts";
-import { records } from "./records.ts";
-import { roster } from "./roster.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import { watch } from "./watch.ts";
+import type { z } from "zod";
+import type {
+  RecordsAnswer,
+  RecordsArgs,
+  RosterAnswer,
+  RosterArgs,
+} from "../../../shared/messaging/contract/reads-shapes.ts";
+import { snapshot } from "./snapshot.ts";
 
 export const createMediator = (space: string, store: NatsConnection, acl: AclReader): Mediator => ({
   space,
@@ -58,4 +64,37 @@ export function readHandlers(mediator: Mediator, scope: Pick<SpaceScope, "onStop
     [Name.Recipients]: (args, { caller }) => recipients({ ...mediator, directory }, caller, args),
   };
   return handlersOf(READS_CLUSTER, handlers);
+}
+
+const RECORDS_PAGE = 500;
+
+/**
+ * The `records` read: lists one kind of row (a key prefix) from the records bucket. Its input schema, `RecordsArgs`,
+ * accepts only the kinds that every client may read.
+ */
+async function records(
+  mediator: Mediator,
+  { kind, cursor }: z.infer<typeof RecordsArgs>,
+): Promise<z.infer<typeof RecordsAnswer>> {
+  const { rows, ...next } = await snapshot(mediator, mediator.names.bucket.records, {
+    filter: `${kind}.>`,
+    limit: RECORDS_PAGE,
+    ...(cursor === undefined ? {} : { cursor }),
+  });
+  return { records: [...rows], ...next };
+}
+
+const ROSTER_PAGE = 500;
+
+/** The `roster` read (§6): pages of raw presence records, which the client validates. */
+async function roster(
+  mediator: Mediator,
+  { limit = ROSTER_PAGE, cursor }: z.infer<typeof RosterArgs>,
+): Promise<z.infer<typeof RosterAnswer>> {
+  const page = await snapshot(mediator, mediator.names.bucket.presence, {
+    limit,
+    ...(cursor === undefined ? {} : { cursor }),
+  });
+  const records = page.rows.map(({ key, value }) => ({ key, value }));
+  return { records, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
 }

@@ -14,12 +14,14 @@ import { goals } from "./goals.ts";
 import { groups } from "./groups.ts";
 import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
-import { missingReplicas } from "./replicas.ts";
 import { rollbacks } from "./rollbacks.ts";
-import { overdueTimers } from "./timers.ts";
 import { pools } from "./pools.ts";
-import { retention } from "./retention.ts";
 import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
+import { readStreamHealth } from "../stream-health.ts";
+import type { CheckpointStore } from "../checkpoints/store.ts";
+import { createWaitingList } from "../checkpoints/waiting.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { readWorkLimits } from "../../../shared/daemon/retention.ts";
 
 /** With more skew, the timestamps in a conversation can appear out of order. */
 const MAX_SKEW_MS = 2000;
@@ -139,4 +141,43 @@ async function clockSkew({ store, names, now }: SpaceContext): Promise<number> {
   const requestedAt = now();
   const { atMs } = await streamState(store, names.chat);
   return atMs - (requestedAt + now()) / 2;
+}
+
+/** Names the broker servers whose replicas of the space's streams are missing. */
+async function missingReplicas({ store, space, settings }: SpaceContext): Promise<Finding[]> {
+  if (settings.replicas === 1) return [];
+  const servers = new Set((await readStreamHealth(store, space)).flatMap(({ missing }) => missing));
+  return [...servers].map((server) =>
+    warning(
+      "stream replicas",
+      `server ${server} is not storing its replicas of the space's streams`,
+      "check that it is running, can reach the other servers and has free disk space; do not stop another server",
+    ),
+  );
+}
+
+const MAX_LATE_MS = 60_000;
+
+/** Finds checkpoints that are still waiting long after their deadline. */
+export async function overdueTimers(context: CheckpointStore): Promise<Finding[]> {
+  const waiting = await createWaitingList(context).refresh();
+  const overdue = waiting.filter(({ deadline }) => context.now() - deadline > MAX_LATE_MS);
+  if (overdue.length === 0) return [];
+  const message = `${overdue.length} of ${waiting.length} waiting checkpoints are over a minute past their deadline`;
+  return [warning("timers", message, "read the provisioner's log; right after an outage, check again in a minute")];
+}
+
+const MB = 1e6;
+/** About 1,000 workflow runs with an agent each. */
+const NOTICEABLE_BYTES = 10 * MB;
+
+/** Suggests a retention once finished work takes up a noticeable amount of space. */
+async function retention({ store, space, names }: SpaceContext): Promise<Finding[]> {
+  if ((await readWorkLimits(store, space)).retentionSeconds !== null) return [];
+  const streams = [names.epf, names.wfj, bucketStream(names.bucket.workflow)];
+  const states = await Promise.all(streams.map((stream) => streamState(store, stream)));
+  const bytes = states.reduce((sum, state) => sum + state.bytes, 0);
+  if (bytes < NOTICEABLE_BYTES) return [];
+  const message = `runs and results take ${Math.round(bytes / MB)} MB, and the space has no retention that removes finished work`;
+  return [warning("retention", message, "set one, for example with cotal limits set work --age 30d")];
 }

@@ -14,7 +14,7 @@ import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { type Session, type SessionOptions, connect } from "../index.ts";
 import { resolveTarget } from "../session/options.ts";
 import { resolveIdentity } from "../../identity/client/identity.ts";
-import { ProvisionerCommand } from "../../core/contract/command-names.ts";
+import { ProvisionerCommand, HANDLE_CHECK } from "../../core/contract/command-names.ts";
 import { inboxPrefix } from "../../core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, RETRY_AFTER, badRequest, toCotalError } from "../../core/contract/errors.ts";
 import { generateNonce, type Caller } from "../../core/contract/principals.ts";
@@ -35,12 +35,15 @@ import { type Checkpoints, createCheckpoints } from "../../checkpoints/client/ch
 import { compileUserContract } from "../../endpoints/server/user-schema/contract.ts";
 import { type Emit, createEmit } from "./events.ts";
 import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
-import { handleCheck } from "./handle-check.ts";
 import { anchorsOf } from "../../delegation/client/anchors.ts";
 import type { ReceiptOptions } from "../../delegation/governed/context.ts";
 import { assertEnforceable, enforceTraits } from "../../delegation/governed/enforce.ts";
 import { checkReceiptKey, receiptSigner } from "../../delegation/governed/receipts.ts";
 import { type ApprovedService, type ServiceOptions, awaitApproval } from "./user-service.ts";
+import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+import { HANDLE_CHECK_CLUSTER, presentedOn } from "../../delegation/contract/commands.ts";
+import type { Responder } from "../../endpoints/server/answer.ts";
 
 /** What `hostEndpoint` serves, and its limits. */
 export type HostedEndpoint = ReceiptOptions & {
@@ -331,4 +334,12 @@ function servingConnectOptions(options: SessionOptions, { me }: Session, instanc
   const openAuthenticator =
     credentials.kind === "open" ? resolveIdentity({ ...identity, credentials }, randomBytes).authenticator : undefined;
   return { openAuthenticator, target: { servers, name: instanceId, ...(tls === undefined ? {} : { tls }) } };
+}
+
+/** Asks the provisioner whether the capability handle in a request allows that request. */
+function handleCheck(call: Call, instanceId: string): Responder["checkHandle"] {
+  addBuiltinEndpoint(EndpointName.Provisioner, HANDLE_CHECK_CLUSTER);
+  return async (subject, handle) => {
+    await call(EndpointName.Provisioner, HANDLE_CHECK, { ...presentedOn(subject, handle), instanceId });
+  };
 }

@@ -11,7 +11,7 @@ import { type Connection, type ConnectionStatus, openConnection } from "../../co
 import type { CotalError } from "../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../core/contract/principals.ts";
 import { DEFAULT_LIMITS as SPACE_LIMITS } from "../../core/contract/space-settings.ts";
-import { Plane, spaceSubjects } from "../../core/contract/subjects.ts";
+import { Plane, spaceSubjects, isHandledSubject } from "../../core/contract/subjects.ts";
 import type { LivenessGrade } from "../../messaging/contract/liveness.ts";
 import type { RosterEntry } from "../../messaging/contract/presence.ts";
 import { createSentRequests } from "../../messaging/client/tasks/sent-requests.ts";
@@ -46,11 +46,13 @@ import { createSeen } from "../../messaging/client/inbox/seen.ts";
 import { createDeliveryOutageCheck } from "../../messaging/client/tasks/delivery-availability.ts";
 import type { Sent, Session, Waiting } from "./types.ts";
 import { createHandledReporter } from "../../messaging/client/inbox/handled-reporter.ts";
-import { isOptionalDenial } from "./optional-requests.ts";
 import { shutDown } from "../../messaging/client/shutdown.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
 import { type Limits, resolveLimits } from "../../messaging/client/limits.ts";
+import { PermissionViolationError } from "@nats-io/transport-node";
+import { DeliveryCommand, ReadCommand } from "../../core/contract/command-names.ts";
+import { EndpointName, parseRequestSubject } from "../../endpoints/contract/wire/grammar.ts";
 
 /**
  * Authenticates, connects to a space and returns the session. Throws a `CotalError` on failure.
@@ -367,4 +369,15 @@ function emitStatus(events: Events, status: ConnectionStatus): void {
     default:
       return events.emit(status);
   }
+}
+
+const OPTIONAL_COMMANDS: readonly string[] = [ReadCommand.Recipients, DeliveryCommand.DurablePage];
+
+/** The session can do without these requests, and a credential from an older version does not allow them. */
+function isOptionalDenial({ cause }: CotalError): boolean {
+  if (!(cause instanceof PermissionViolationError)) return false;
+  // A handled report, which tells the delivery service which posts were received live.
+  if (isHandledSubject(cause.subject)) return true;
+  const request = parseRequestSubject(cause.subject);
+  return request?.endpoint === EndpointName.Delivery && OPTIONAL_COMMANDS.includes(request.command);
 }

@@ -2,16 +2,15 @@
  * Applies the persona's `permissionRules` and `permissions` to tool calls. Open requests appear in the runner's status.
  * The manager turns each into an approval for the agent's owner, and passes the answer to `decide`.
  */
-import { randomUUID } from "node:crypto";
+import { randomUUID, scryptSync } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { RunnerContext } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
 import type { Decision } from "../drivers/driver.ts";
-import { type ExactCommand, allowAlways, isAlwaysAllowed } from "./always.ts";
 import { denialLine } from "./prompts.ts";
 import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
-import type { Store } from "./store.ts";
+import { type Store, pushBounded } from "./store.ts";
 import { describeToolCall, headingOf } from "./tool-call-text.ts";
 import { type CallFacts, readToolCall } from "./tool-call.ts";
 
@@ -117,4 +116,24 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
 function exactCommand({ command, directory: given }: CallFacts, cwd: string): ExactCommand | undefined {
   const directory = given === undefined ? undefined : realPath(cwd, given);
   return command === undefined || directory === undefined ? undefined : { command, directory };
+}
+
+/** How many commands a person can approve for good. */
+const MAX_COMMANDS = 1000;
+
+/** `directory` has its links resolved. */
+type ExactCommand = { readonly command: string; readonly directory: string };
+
+/** A command can hold a password, so only a slow hash is stored. */
+const hashOf = ({ command, directory }: ExactCommand, salt: string): string =>
+  scryptSync(JSON.stringify([directory, command]), salt, 24).toString("base64url");
+
+function isAlwaysAllowed({ state: { always } }: Store, exact: ExactCommand): boolean {
+  return always?.hashes.includes(hashOf(exact, always.salt)) === true;
+}
+
+function allowAlways(store: Store, exact: ExactCommand): void {
+  const { salt, hashes } = (store.state.always ??= { salt: randomUUID(), hashes: [] });
+  pushBounded(hashes, hashOf(exact, salt), MAX_COMMANDS);
+  store.save();
 }

@@ -37,7 +37,7 @@ export type StoredState = {
   conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
   /** A digest of the conversation's id and the instructions that it was given. */
   instructed?: string;
-  /** The commands that need no more approval (`always.ts`). */
+  /** The commands that need no more approval. */
   always?: { readonly salt: string; readonly hashes: string[] };
   /** The reason, if someone paused the agent. */
   paused?: string | undefined;

@@ -1,7 +1,10 @@
 /** The delivery service derives its liveness from its lease rows (§6.1). */
 import { describe, expect, test } from "vitest";
-import { holderOf } from "../../../../services/delivery/liveness/held-groups.ts";
-import { type ObservedLease, livenessStateFromLeases } from "../../../../services/delivery/liveness/verdict.ts";
+import {
+  holderOf,
+  type ObservedLease,
+  livenessStateFromLeases,
+} from "../../../../services/delivery/liveness/held-groups.ts";
 import type { ResponderState } from "../../../../shared/messaging/contract/liveness.ts";
 
 describe("W61.07 the verdict", () => {
