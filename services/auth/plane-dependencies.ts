@@ -1,6 +1,7 @@
 /** Implements the authority plane's dependencies (`plane/dependencies.ts`) with broker connections and keys. */
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { ensureLifecycleDurables, ensureRoleQueue } from "../../shared/messaging/server/lifecycle-durables.ts";
 import {
@@ -9,7 +10,6 @@ import {
   removeReadList,
 } from "../../shared/messaging/server/lifecycle-cleanup.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
-import { rowPage } from "../../shared/core/broker/storage/reads.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import type { Holder } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
@@ -17,7 +17,6 @@ import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts"
 import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
-import { spaceNames } from "../../shared/core/contract/names.ts";
 import { type Principal, generateNonce } from "../../shared/core/contract/principals.ts";
 import type { ConnectionLimits } from "../../shared/core/contract/space-settings.ts";
 import type { ActorRow } from "../../shared/identity/rows/actors.ts";
@@ -145,13 +144,8 @@ async function ledgerPage(
     readonly cursor: number | undefined;
   },
 ): Promise<LedgerPage> {
-  const { bucket, filter, limit, cursor } = query;
-  const page = await rowPage(store.nc, spaceNames(space).bucket[bucket], {
-    filter,
-    limit,
-    via: "leader",
-    ...(cursor === undefined ? {} : { cursor }),
-  });
+  const { bucket, ...request } = query;
+  const page = await bucketOf({ store: store.nc, space }, bucket).page({ ...request, via: "leader" });
   const rows = page.rows
     .filter(({ pruned }) => pruned !== true)
     .map(({ key, seq, timeMs, data, kind }) => ({

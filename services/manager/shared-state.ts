@@ -2,12 +2,9 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import pLimit from "p-limit";
 import { z } from "zod";
+import { type Bucket, bucketOf, parseStored } from "../../shared/core/broker/storage/bucket.ts";
 import { readGoalDecision, readResult } from "../../shared/actions/server/facts.ts";
-import { changeJson, readJson, unreadableRowError } from "../../shared/core/broker/storage/json-rows.ts";
-import { allRows } from "../../shared/core/broker/storage/rows.ts";
-import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
-import { spaceNames } from "../../shared/core/contract/names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/agents/rows.ts";
 import { AuthorityRow, authorityKey } from "../../shared/identity/rows/authorities.ts";
@@ -60,22 +57,15 @@ export type HostState = Pick<SharedState, "name" | "launch" | "hasResult"> & {
 };
 
 export function sharedState(store: NatsConnection, space: string): SharedState {
-  const { records, acl } = spaceNames(space).bucket;
-  const writer = createWriter({ nc: store });
+  const [records, acl] = [bucketOf({ store, space }, "records"), bucketOf({ store, space }, "acl")];
 
-  function row<T extends object>(schema: z.ZodType<T>, key: string, bucket: string = records): SharedRow<T> {
-    const parse = (value: unknown): T | undefined => {
-      const parsed = schema.safeParse(value);
-      if (value === undefined || parsed.success) return parsed.data;
-      throw unreadableRowError(key);
-    };
+  function row<T extends object>(schema: z.ZodType<T>, key: string, bucket = records): SharedRow<T> {
+    const parse = (value: unknown): T | undefined => (value === undefined ? value : parseStored(key, schema, value));
     return {
-      read: async () => parse((await readJson(store, bucket, key))?.value),
+      read: async () => parse((await bucket.get(key))?.value),
       update: async (change) => {
         let current: T | undefined;
-        return (
-          (await changeJson(store, writer, { bucket, key }, (value) => change((current = parse(value))))) ?? current
-        );
+        return (await bucket.update(key, (value) => change((current = parse(value))))) ?? current;
       },
     };
   }
@@ -83,14 +73,12 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
   return {
     name: (owner, name) => row(NameRow, nameKey(owner, name)),
     heldNames: rowLister(
-      store,
       records,
       "epname",
       NameRow.refine(({ state }) => state !== "released"),
     ),
     remote: (instanceId) => row(AuthorityRow, authorityKey(instanceId)).read(),
     remotes: rowLister(
-      store,
       records,
       "authority",
       AuthorityRow.refine(({ endpoint }) => endpoint === EndpointName.Manager),
@@ -104,7 +92,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       return (await readGoalDecision({ store, space }, goal))?.decision !== "accepted";
     },
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
-    managers: () => readManagers(store, records),
+    managers: () => readManagers(records),
     epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,
     isUsersRun: async ({ principal, uid }) => {
       const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
@@ -118,19 +106,14 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
 }
 
 /** Lists the rows that match `schema`. Such rows are never deleted, so each call reads only the changed ones. */
-function rowLister<T>(
-  store: NatsConnection,
-  bucket: string,
-  kind: "epname" | "authority",
-  schema: z.ZodType<T>,
-): () => Promise<T[]> {
+function rowLister<T>(bucket: Bucket, kind: "epname" | "authority", schema: z.ZodType<T>): () => Promise<T[]> {
   const held = new Map<string, T>();
   const serially = pLimit(1);
   let cursor = 1;
   return () =>
     serially(async () => {
       const request = { filter: recordFilter(kind), cursor, limit: PAGE_SIZE };
-      for await (const { key, data, seq } of allRows(store, bucket, request)) {
+      for await (const { key, data, seq } of bucket.rows(request)) {
         const row = schema.safeParse(parseJson(data)).data;
         if (row === undefined) held.delete(key);
         else held.set(key, row);
@@ -140,13 +123,12 @@ function rowLister<T>(
     });
 }
 
-async function readManagers(store: NatsConnection, bucket: string): Promise<string[]> {
+async function readManagers(bucket: Bucket): Promise<string[]> {
   const filter = recordFilter("svc", "status").replace("*", EndpointName.Manager);
   const managers: string[] = [];
-  for await (const { key, data } of allRows(store, bucket, { filter, limit: PAGE_SIZE })) {
+  for await (const { key, value } of bucket.scan(RegistrationStatus, { filter, limit: PAGE_SIZE })) {
     const instanceId = parseRecordKey(key)?.values.instanceId;
-    const state = RegistrationStatus.safeParse(parseJson(data)).data?.state ?? "stopped";
-    if (instanceId !== undefined && state !== "stopped") managers.push(instanceId);
+    if (instanceId !== undefined && value.state !== "stopped") managers.push(instanceId);
   }
   return managers;
 }

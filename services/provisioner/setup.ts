@@ -5,17 +5,16 @@
  * as drift.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { parseSettings } from "../../shared/daemon/space-settings.ts";
 import { ensureStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
 import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { spaceNames } from "../../shared/core/contract/names.ts";
 import { OPEN_OWNER, dotForm, parseDotForm } from "../../shared/core/contract/principals.ts";
 import { DEFAULTS_KEY, SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { type AuthMode, DEFAULT_LIMITS, type SpaceSettings } from "../../shared/core/contract/space-settings.ts";
-import { changeJson, readJson } from "../../shared/core/broker/storage/json-rows.ts";
 
 export type SetupOptions = {
   readonly space: string;
@@ -32,13 +31,10 @@ export async function setUpStreams(nc: NatsConnection, space: string, replicas: 
 
 /** Creates the settings and channel defaults. Later calls only update the list of daemons. */
 export async function setUpSettings(nc: NatsConnection, writer: Writer, options: SetupOptions): Promise<SpaceSettings> {
-  const { channels } = spaceNames(options.space).bucket;
-  await changeJson(nc, writer, { bucket: channels, key: DEFAULTS_KEY }, (current) =>
-    current === undefined ? { deliveryClass: "durable" } : undefined,
-  );
-  await changeJson(nc, writer, { bucket: channels, key: SPACE_KEY }, (current) => nextSettings(current, options));
-  const row = await readJson(nc, channels, SPACE_KEY);
-  return parseSettings(row?.value);
+  const channels = bucketOf({ store: nc, space: options.space, writer }, "channels");
+  await channels.update(DEFAULTS_KEY, (current) => (current === undefined ? { deliveryClass: "durable" } : undefined));
+  await channels.update(SPACE_KEY, (current) => nextSettings(current, options));
+  return parseSettings((await channels.get(SPACE_KEY))?.value);
 }
 
 function nextSettings(current: unknown, options: SetupOptions): SpaceSettings | undefined {

@@ -1,19 +1,18 @@
 /** What the daemons that prune or limit stored work have in common. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
+import { bucketOf } from "../core/broker/storage/bucket.ts";
 import { pollInterval } from "../core/async/timings.ts";
 import { pause } from "../core/async/wait.ts";
-import { readTyped } from "../core/broker/storage/typed-rows.ts";
 import { createKeyedTaskQueue } from "../identity/server/keyed-queue.ts";
 import { NO_WORK_LIMITS, WORK_LIMITS_KEY, WorkLimits } from "../spaces/contract/retention.ts";
 import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
-import { spaceNames } from "../core/contract/names.ts";
 
 const POLL_MS = pollInterval(10_000);
 const LONGEST_INTERVAL_MS = 3_600_000;
 
 export async function readWorkLimits(nc: NatsConnection, space: string): Promise<WorkLimits> {
-  return (await readTyped(nc, spaceNames(space).bucket.records, WORK_LIMITS_KEY, WorkLimits))?.value ?? NO_WORK_LIMITS;
+  return (await bucketOf({ store: nc, space }, "records").read(WORK_LIMITS_KEY, WorkLimits))?.value ?? NO_WORK_LIMITS;
 }
 
 export type Sweeper = {

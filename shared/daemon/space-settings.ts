@@ -1,9 +1,8 @@
 /** Reads a space's settings row, which the provisioner creates. */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../core/broker/storage/bucket.ts";
 import { isCode } from "../core/broker/errors.ts";
-import { readJson } from "../core/broker/storage/json-rows.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
-import { spaceNames } from "../core/contract/names.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
 import { SpaceSettings } from "../core/contract/space-settings.ts";
 import type { Wait } from "./wait.ts";
@@ -16,7 +15,7 @@ export const notSetUp = (space: string): Wait => ({
 /** Reads from the stream leader. Returns `undefined` if the row or its bucket does not exist. */
 export async function findSettings(nc: NatsConnection, space: string): Promise<SpaceSettings | undefined> {
   try {
-    const row = await readJson(nc, spaceNames(space).bucket.channels, SPACE_KEY);
+    const row = await bucketOf({ store: nc, space }, "channels").get(SPACE_KEY);
     return row === undefined || row.deleted ? undefined : parseSettings(row.value);
   } catch (error) {
     if (isCode(error, ErrorCode.NotFound)) return undefined;

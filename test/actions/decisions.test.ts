@@ -1,6 +1,7 @@
 /** The canonicalizer's decisions on submissions from clients other than the SDK, and the fencing of executors. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { decide } from "../../services/provisioner/actions/decide.ts";
 import { handleWork } from "../../services/provisioner/actions/executors.ts";
 import { writeStatus } from "../../services/provisioner/endpoints/instance-records.ts";
@@ -8,7 +9,6 @@ import { deferred } from "../../shared/core/async/deferred.ts";
 import { apiRequest } from "../../shared/core/broker/api.ts";
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import { readDecision, readEffect } from "../../shared/actions/server/facts.ts";
-import { changeJson } from "../../shared/core/broker/storage/json-rows.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { deleteConsumer, streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
@@ -183,7 +183,7 @@ test("W136A.01 losing the capability rejects new goals, and stops only those tha
   const release = hold("run", "audit");
   const goals = await Promise.all(["run", "audit"].map((id) => bob.submit(jobs.endpoint, id, { text: id }, { id })));
   const grant = { bucket: names.bucket.acl, key: ledgerKey.acl(bob.me.principal, bob.me.uid) };
-  await changeJson(store, createWriter({ nc: store }), grant, (row) => ({ ...AclRow.parse(row), capabilities: [] }));
+  await new Bucket(store, grant.bucket).update(grant.key, (row) => ({ ...AclRow.parse(row), capabilities: [] }));
   expect((await failure(bob.submit(jobs.endpoint, "run", { text: "" }))).code).toBe("permission-denied");
   release();
   expect(await Promise.all(goals.map((goal) => goal.outcome()))).toMatchObject([

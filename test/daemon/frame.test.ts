@@ -1,7 +1,7 @@
 /** The service frame against a real broker and ledger, using the delivery service's keys. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { readDeliveryKeys } from "../../services/delivery/keys.ts";
-import { readJson } from "../../shared/core/broker/storage/json-rows.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { joinSpace } from "../../shared/daemon/join.ts";
@@ -53,7 +53,9 @@ test.each(["the standard user", "an additional user"])(
     const user = which === "the standard user" ? identity.store : { ...identity.store, user: newKey("user") };
     const credential = await identity.credential("membership-rw", user, {});
     const expiries = async () => {
-      const row = await readJson(store, spaceNames("main").bucket.auth, ledgerKey.cred(me.uid, credential.userKey));
+      const row = await new Bucket(store, spaceNames("main").bucket.auth).get(
+        ledgerKey.cred(me.uid, credential.userKey),
+      );
       return [credential.expires(), CredentialRow.parse(row?.value).exp];
     };
     const first = credential.expires();

@@ -3,9 +3,9 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { decodeJwt } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { lookUpAccess } from "../../cli/mcp/access.ts";
 import type { Output } from "../../cli/core/output/output.ts";
-import { readJson } from "../../shared/core/broker/storage/json-rows.ts";
 import { agentExchange } from "../../shared/identity/client/agent-exchange.ts";
 import { requestBearer } from "../../shared/identity/client/exchange.ts";
 import { connect } from "../../shared/sdk/index.ts";
@@ -78,7 +78,7 @@ async function rowReader() {
   const store = await connectStoreObserver(plane.state, plane.server);
   onTestFinished(() => store.close());
   return async (bucket: "auth" | "records", key: string) =>
-    (await readJson(store.nc, spaceNames("main").bucket[bucket], key))?.value;
+    (await new Bucket(store.nc, spaceNames("main").bucket[bucket]).get(key))?.value;
 }
 
 test("a daemon has no signing key, and gets only its own profile and epochs", async () => {

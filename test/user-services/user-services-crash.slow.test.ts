@@ -5,12 +5,12 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { type StepDeps, runServiceStep } from "../../services/auth/managed/services.ts";
 import { resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
 import { createWaitingList } from "../../services/provisioner/checkpoints/waiting.ts";
 import { serviceCommand } from "../../services/provisioner/user-services/command.ts";
 import type { ServiceContext } from "../../services/provisioner/user-services/store.ts";
-import { changeJson } from "../../shared/core/broker/storage/json-rows.ts";
 import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
 import { bindAuthority } from "../../shared/identity/server/authorities.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
@@ -192,7 +192,10 @@ test("a former owner of a name, as a restore can leave one, cannot manage it", a
   await steps.approve(daemons);
   const location = { bucket: daemons.names.bucket.auth, key: endpointKey.name(endpoint) };
   const { owner } = successor.me.principal;
-  await changeJson(store, daemons.writer, location, (row) => ({ ...(row as object), owner }));
+  await new Bucket(store, location.bucket, daemons.writer).update(location.key, (row) => ({
+    ...(row as object),
+    owner,
+  }));
   for (const step of [steps.register, steps.allow, steps.revoke]) {
     expect((await failure(step(daemons))).message).toContain("is not assigned to");
   }

@@ -138,7 +138,7 @@ test("F1.01 a run whose journal has lost its end is paused, reported, and can be
   await space.untilState(runId, "waiting");
   const key = `run.workflow.${runId}.status`;
   const { value, revision } = await records.require(key, RunStatus);
-  await records.write(key, { ...value, journalHigh: value.journalHigh + 1 }, revision);
+  await records.put(key, { ...value, journalHigh: value.journalHigh + 1 }, { ifRevision: revision });
   await space.runs.resume(runId);
   await space.untilState(runId, "paused");
   expect((await space.plane.run("doctor")).out).toContain(

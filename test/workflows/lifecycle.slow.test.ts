@@ -334,7 +334,7 @@ describe("a child run", () => {
     const runId = await start(parentOf(GATE));
     const child = await firstChild(runId);
     await space.untilState(child, "waiting");
-    await host.store.workflow.create(workflowKey.child(runId, child), {});
+    await host.store.workflow.tryCreate(workflowKey.child(runId, child), {});
     await space.runs.resume(child);
     expect(await space.runs.result(child)).toMatchObject({ state: "cancelled", cancelledBy: `run ${runId}` });
     await space.runs.cancel(runId);
@@ -364,7 +364,7 @@ describe("a child run", () => {
     const runId = await start(
       `if (!cotal.input) { ${GATE} for (const n of [1, 2]) { await cotal.child(n, { name: "sub" }); } }`,
     );
-    await host.store.workflow.create(workflowKey.descendants(runId), { runs: Array.from({ length: 999 }, String) });
+    await host.store.workflow.tryCreate(workflowKey.descendants(runId), { runs: Array.from({ length: 999 }, String) });
     await sendAtGate(runId, "none");
     expect([await outputOf(runId), childrenOf(runId).length]).toMatchObject([{ code: "L4105" }, 1]);
   });

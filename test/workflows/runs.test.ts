@@ -221,7 +221,7 @@ describe("permissions", () => {
     const { workflow } = first.host.store;
     const key = workflowKey.schedule(space.session.me.principal.owner, "left");
     const { value, revision } = await workflow.require(key, ScheduleRow);
-    await workflow.write(key, { ...value, nextAt: 1 }, revision);
+    await workflow.put(key, { ...value, nextAt: 1 }, { ifRevision: revision });
     await until("the tick is refused", async () => (await space.runs.schedules())[0]?.skipped !== undefined);
     expect((await space.runs.deleteSchedule("left")).lastRunId).toBeUndefined();
   });

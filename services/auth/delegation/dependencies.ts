@@ -1,9 +1,6 @@
 /** What attach sessions and handles need from the auth service. */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
-import { createWriter } from "../../../shared/core/broker/storage/write.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { encodeJson } from "../../../shared/core/contract/json.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import type { AuthKeys } from "../keys.ts";
@@ -24,13 +21,11 @@ export type DelegationDeps = PlaneDeps & {
 
 /** Opens a connection per write, because the connection that admits clients must not write session rows (§10). */
 export function sessionWriter(space: string, connect: () => Promise<Connection>): DelegationDeps["writeSession"] {
-  const { sessions } = spaceNames(space).bucket;
   return async (row, revision) => {
     const connection = await connect();
     try {
-      const writer = createWriter({ nc: connection.nc });
-      const message = [bucketStream(sessions), kvKey(sessions, sessionKey(row.sessionId)), encodeJson(row)] as const;
-      return await (revision === undefined ? writer.create(...message) : writer.cas(...message, revision));
+      const sessions = bucketOf({ store: connection.nc, space }, "sessions");
+      return await sessions.put(sessionKey(row.sessionId), row, { ifRevision: revision });
     } finally {
       await connection.close();
     }

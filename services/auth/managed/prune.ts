@@ -8,9 +8,9 @@
  * 2. The row by which a sweep finds a lifecycle goes last, so the next sweep completes an interrupted one.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { leaderEntries, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import { removeEntry, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
 import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import {
@@ -19,9 +19,6 @@ import {
   type PruneIdentitiesArgs,
   RetentionCommand,
 } from "../../../shared/spaces/contract/retention.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { ActivationStage, CredentialRow, GateRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type LifecycleRef, RunGrantRow, runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
@@ -49,40 +46,30 @@ export function startPruning(deps: PruneDeps, onFault: (error: unknown) => void,
   });
 }
 
-function authBucket({ store, space }: PruneDeps) {
-  const { auth } = spaceNames(space).bucket;
-  const [stream, subject] = [bucketStream(auth), (key: string): string => kvKey(auth, key)];
-  const read = async (key: string) => {
-    const entry = await leaderLast(store, stream, subject(key));
-    return entry && { ...entry, value: parseJson(entry.data) };
-  };
-  return { stream, subject, read };
-}
-
 /** Returns false, and removes nothing, unless the lifecycle was retired at or before `cutoff`. */
 async function pruneLifecycle(deps: PruneDeps, lifecycle: LifecycleRef, cutoff: number): Promise<boolean> {
   const { store, ledger } = deps;
   const { uid } = lifecycle;
-  const { stream, subject, read } = authBucket(deps);
-  const gate = await read(ledgerKey.gate(uid));
-  if (gate === undefined || gate.timeMs > cutoff || GateRow.safeParse(gate.value).data?.state !== "retired")
-    return false;
+  const auth = bucketOf(deps, "auth");
+  const remove = (key: string, { revision }: Row<unknown>) =>
+    removeEntry(store, auth.stream, { subject: auth.subject(key), seq: revision });
+  const gate = await auth.readIfValid(ledgerKey.gate(uid), GateRow);
+  if (gate?.value.state !== "retired" || gate.timeMs > cutoff) return false;
   // Retiring the head is a retirement's last write. Until then it may be resumed, and needs these rows.
   const head = (await readHead(ledger, lifecycle))?.value;
   if (head?.lifecycleUid === uid && head.state !== "retired") return false;
-  for await (const entry of leaderEntries(store, stream, subject(ledgerKey.credsOf(uid)))) {
+  for await (const row of auth.scan(CredentialRow, { filter: ledgerKey.credsOf(uid), limit: 1, via: "leader" })) {
     // Revoking a handle reads the credentials that were obtained with it.
-    const sources = CredentialRow.safeParse(parseJson(entry.data)).data?.sourceChain;
-    if (sources?.every((source) => source === "root")) await removeEntry(store, stream, entry);
+    if (row.value.sourceChain.every((source) => source === "root")) await remove(row.key, row);
   }
-  const [actor, run] = await Promise.all([read(actorKey.actor(lifecycle)), read(runGrantKey(lifecycle.actor))]);
-  const [agentGrant, runGrant] = [ActorRow.safeParse(actor?.value).data, RunGrantRow.safeParse(run?.value).data];
-  if (actor && agentGrant?.lifecycleUid === uid && isRevokedAgent(agentGrant)) await removeEntry(store, stream, actor);
-  if (run && runGrant?.uid === uid && runGrant.state === "revoked") await removeEntry(store, stream, run);
+  const [agentKey, runKey] = [actorKey.actor(lifecycle), runGrantKey(lifecycle.actor)];
+  const [agent, run] = await Promise.all([auth.readIfValid(agentKey, ActorRow), auth.readIfValid(runKey, RunGrantRow)]);
+  if (agent?.value.lifecycleUid === uid && isRevokedAgent(agent.value)) await remove(agentKey, agent);
+  if (run?.value.uid === uid && run.value.state === "revoked") await remove(runKey, run);
   for (let epoch = 1; head?.lifecycleUid === uid && epoch < head.processEpoch; epoch += 1) {
-    await removeSubject(store, stream, subject(ledgerKey.takeoverStage(takeoverOpId(uid, epoch))));
+    await auth.prune(ledgerKey.takeoverStage(takeoverOpId(uid, epoch)));
   }
-  await removeSubject(store, stream, subject(ledgerKey.stage(`enrol-${uid}`)));
+  await auth.prune(ledgerKey.stage(`enrol-${uid}`));
   return true;
 }
 
@@ -114,8 +101,8 @@ async function pruneRunIdentities(
 ): Promise<PruneIdentitiesAnswer> {
   const prune = (lifecycle: LifecycleRef): Promise<boolean> =>
     deps.lifecycleQueue(lifecycle.uid, () => pruneLifecycle(deps, lifecycle, Infinity));
-  const run = RunGrantRow.safeParse((await authBucket(deps).read(runGrantKey(runActor(runId))))?.value).data;
-  if (run !== undefined) await prune(run);
+  const run = await bucketOf(deps, "auth").readIfValid(runGrantKey(runActor(runId)), RunGrantRow);
+  if (run !== undefined) await prune(run.value);
   const names = await mapConcurrent(agents, CONCURRENCY, async (uid) => {
     const reserved = (await readReservation(deps.ledger, uid))?.value;
     return reserved !== undefined && (await prune({ ...reserved, uid })) ? [reserved.actor] : [];

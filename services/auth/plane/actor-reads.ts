@@ -4,8 +4,7 @@
  * Invariant: an actor is limited by the current grant of every ancestor. Revoking, retiring or narrowing a parent
  * affects its children immediately.
  */
-import { type LedgerStore, type Row, readRow } from "../../../shared/identity/server/store.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { type LedgerStore, type Row, readRow, corrupt } from "../../../shared/identity/server/store.ts";
 import { type Principal, dotForm, samePrincipal } from "../../../shared/core/contract/principals.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { excessDelegation } from "./envelope.ts";
@@ -18,10 +17,7 @@ export async function readActor(ledger: LedgerStore, who: Principal): Promise<Ro
   const key = actorKey.actor(who);
   const row = await readRow(ledger, "auth", key, ActorRow);
   if (row === undefined || samePrincipal(row.value, who)) return row;
-  throw new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} names another actor`, {
-    outcome: Outcome.NotExecuted,
-    next: "the row is corrupt; compare it with a backup, or restore the space",
-  });
+  throw corrupt(key, "names another actor");
 }
 
 /** Returns why the actor's ancestors do not permit its grant, or `undefined` if they do. */

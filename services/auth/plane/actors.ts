@@ -12,7 +12,7 @@
 import { readGate } from "../../../shared/identity/server/transitions.ts";
 import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
 import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
-import type { Row } from "../../../shared/identity/server/store.ts";
+import { type Row, putRow } from "../../../shared/identity/server/store.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import {
@@ -293,9 +293,7 @@ async function writeRow(
   found: Row<ActorRow> | undefined,
   row: ActorRow,
 ): Promise<void> {
-  const key = actorKey.actor(who);
   // Throws if the UID is reserved for a service.
   await readReservation(ledger, row.lifecycleUid);
-  if (found === undefined) await ledger.create("auth", key, row);
-  else await ledger.cas("auth", key, row, found.revision);
+  await putRow(ledger, "auth", actorKey.actor(who), row, found);
 }

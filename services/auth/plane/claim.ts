@@ -16,10 +16,11 @@
  * 5. A holder whose scans keep failing releases the claim, and competes again only after a standby has had its turn.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { isConflict, isCode } from "../../../shared/core/broker/errors.ts";
-import { type LedgerStore, type Row, readRow } from "../../../shared/identity/server/store.ts";
+import { type LedgerStore, type Row, readRow, putRow } from "../../../shared/identity/server/store.ts";
 import { toCotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type ConnectionTuple, PlaneRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { type Liveness, combineLiveness } from "./liveness.ts";
@@ -232,16 +233,8 @@ async function acquire(
     records: connections.records,
     openedAt: now(),
   };
-  try {
-    const revision =
-      found === undefined
-        ? await ledger.create("auth", actorKey.plane, value)
-        : await ledger.cas("auth", actorKey.plane, value, found.revision);
-    return { value, revision };
-  } catch (error) {
-    if (isConflict(error)) return undefined;
-    throw error;
-  }
+  const revision = await unlessConflict(putRow(ledger, "auth", actorKey.plane, value, found));
+  return revision === undefined ? undefined : { value, revision };
 }
 
 /** Returns true if the release was written or the row has already been replaced. */

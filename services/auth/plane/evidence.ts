@@ -8,11 +8,9 @@
  *    message per key, so nothing remains once the marker expires.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { actorKey } from "../../../shared/identity/rows/actors.ts";
 import type { Evidence } from "./prune-natkeys.ts";
 
@@ -20,17 +18,11 @@ import type { Evidence } from "./prune-natkeys.ts";
 export const MARKER_SECONDS = 60;
 
 export function createEvidenceStore(nc: NatsConnection, writer: Pick<Writer, "cas">, space: string): Evidence {
-  const { auth } = spaceNames(space).bucket;
+  const auth = bucketOf({ store: nc, space }, "auth");
   const marker = { headers: { [Header.KvOperation]: "PURGE", [Header.Ttl]: String(MARKER_SECONDS) } };
   return {
-    page: (cursor, limit) =>
-      rowPage(nc, auth, {
-        filter: actorKey.allNatkeys,
-        limit,
-        via: "leader",
-        ...(cursor === undefined ? {} : { cursor }),
-      }),
+    page: (cursor, limit) => auth.page({ filter: actorKey.allNatkeys, limit, via: "leader", cursor }),
     purge: (userKey, seq) =>
-      writer.cas(bucketStream(auth), kvKey(auth, actorKey.natkey(userKey)), new Uint8Array(), seq, marker),
+      writer.cas(auth.stream, auth.subject(actorKey.natkey(userKey)), new Uint8Array(), seq, marker),
   };
 }

@@ -9,10 +9,9 @@
  *    may publish the same notice concurrently, with identical id and bytes.
  * 3. Failures are retried with backoff. Rows that do not fit in the in-memory queue are left to `sweep.ts`.
  */
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
@@ -60,13 +59,8 @@ export function createNotices(deps: NoticesDeps): Notices {
         await store.publish(buildNotice(deps, key, row, notice));
         onPublished();
       }
-      try {
-        await store.cas(key, { ...row, owed: [] }, found.revision);
-        return;
-      } catch (error) {
-        // The row changed, so read it again. Publishing is idempotent.
-        if (!isCode(error, ErrorCode.Conflict)) throw error;
-      }
+      // After a conflict the row is read again. Publishing is idempotent.
+      if ((await unlessConflict(store.cas(key, { ...row, owed: [] }, found.revision))) !== undefined) return;
     }
   };
 

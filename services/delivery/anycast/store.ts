@@ -10,19 +10,21 @@
  */
 import { z } from "zod";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { type StoredEntry, leaderGet, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
-import { type BucketRow, allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import type { BucketRow } from "../../../shared/core/broker/storage/rows.ts";
 import { isKvTombstone } from "../../../shared/core/broker/storage/stored-headers.ts";
 import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
-import { jsApi, kvKey, kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
+import { jsApi, kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { bucketStream, roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { AnycastRow, type StoredRequest } from "./row.ts";
@@ -79,11 +81,11 @@ export function brokerAnycastStore(
   space: string,
   writer: Writer = createWriter({ nc }),
 ): AnycastStore {
-  const { task, dm, bucket } = spaceNames(space);
-  const stream = bucketStream(bucket.anycast);
-  const subject = (key: string): string => kvKey(bucket.anycast, key);
+  const { task, dm } = spaceNames(space);
+  const bucket = bucketOf({ store: nc, space, writer }, "anycast");
+  const { stream } = bucket;
   const toFoundRow = (entry: StoredEntry): FoundRow => {
-    const key = kvKeyOf(bucket.anycast, entry.subject) ?? "";
+    const key = kvKeyOf(bucket.name, entry.subject) ?? "";
     return { key, revision: entry.seq, row: isKvTombstone(entry.headers) ? undefined : parseRow(key, entry.data) };
   };
   return {
@@ -95,28 +97,23 @@ export function brokerAnycastStore(
     },
     deleteRequest: (seq) => writer.effect(() => deleteMessage(nc, task, seq)),
     row: async (key) => {
-      const entry = await leaderLast(nc, stream, subject(key));
+      const entry = await leaderLast(nc, stream, bucket.subject(key));
       return entry === undefined ? undefined : toFoundRow(entry);
     },
     rowsAt: async (seq) => {
       const all: FoundRow[] = [];
-      for (let from = 1; all.length < MAX_EPOCHS;) {
-        const entry = await leaderNext(nc, stream, subject(`r.*.${seq}`), from);
-        if (entry === undefined) break;
-        all.push(toFoundRow(entry));
-        from = entry.seq + 1;
+      for await (const entry of entriesAfter(nc, { stream, filter: bucket.subject(`r.*.${seq}`), after: 0 })) {
+        if (all.push(toFoundRow(entry)) === MAX_EPOCHS) break;
       }
       return all;
     },
-    create: (key, row) => writer.create(stream, subject(key), encodeJson(row)),
-    cas: (key, row, revision) => writer.cas(stream, subject(key), encodeJson(row), revision),
+    create: (key, row) => bucket.put(key, row, { ifRevision: 0 }),
+    cas: (key, row, revision) => bucket.put(key, row, { ifRevision: revision }),
     remove: async (revision) => {
       await writer.effect(() => deleteMessage(nc, stream, revision));
     },
     rows: async function* rows() {
-      for await (const row of allRows(nc, bucket.anycast, { filter: "r.>", limit: PAGE })) {
-        yield* parseScanned(row);
-      }
+      for await (const row of bucket.rows({ filter: "r.>", limit: PAGE })) yield* parseScanned(row);
     },
     unackedByRole: () => unackedByRole(nc, task),
     lastNotice: async (to) => (await leaderLast(nc, dm, to))?.seq ?? 0,
@@ -138,10 +135,9 @@ async function publishOnce(nc: NatsConnection, writer: Writer, dm: string, notic
   let searchedToSeq = notice.after;
   let isIdTaken = false;
   for (let round = 1; ; round += 1) {
-    for (let entry = await leaderNext(nc, dm, subject, searchedToSeq + 1); entry !== undefined;) {
+    for await (const entry of entriesAfter(nc, { stream: dm, filter: subject, after: searchedToSeq })) {
       if (Buffer.compare(entry.data, data) === 0) return;
       searchedToSeq = entry.seq;
-      entry = await leaderNext(nc, dm, subject, searchedToSeq + 1);
     }
     // The expected sequence must be the last one still stored, which differs if the last one searched was removed.
     const last = (await leaderLast(nc, dm, subject))?.seq ?? 0;

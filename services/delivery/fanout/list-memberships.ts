@@ -1,8 +1,7 @@
 /** Lists the caller's durable memberships (§7). */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { DurableListAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { MemberRow } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
@@ -18,12 +17,12 @@ export async function listMemberships(
   { principal, uid }: Caller,
   cursor: number | undefined,
 ): Promise<DurableListAnswer> {
-  const page = await rowPage(nc, spaceNames(space).bucket.members, {
+  const page = await bucketOf({ store: nc, space }, "members").page({
     // A membership's key is its lifecycle's ACL key followed by a digest of the channel.
     filter: `${ledgerKey.acl(principal, uid)}.*`,
     limit: PAGE,
     via: "leader",
-    ...(cursor === undefined ? {} : { cursor }),
+    cursor,
   });
   const memberships = page.rows.flatMap(({ data }) => {
     const row = MemberRow.safeParse(parseJson(data)).data;

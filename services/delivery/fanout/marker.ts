@@ -8,7 +8,7 @@
  */
 import type { BatchMessage } from "../../../shared/core/broker/storage/batch.ts";
 import type { MarkerLocation } from "../../../shared/messaging/server/markers.ts";
-import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { type Writer, putMessage } from "../../../shared/core/broker/storage/write.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -28,11 +28,7 @@ export async function writeMarker(
 ): Promise<Marker> {
   const { dlv: copyStream } = spaceNames(space);
   const subject = spaceSubjects(space).dlvMarker(group);
-  const data = encodeJson(row);
-  const seq =
-    expectedSeq === 0
-      ? await writer.create(copyStream, subject, data, { headers: NEVER_EXPIRES })
-      : await writer.cas(copyStream, subject, data, expectedSeq, { headers: NEVER_EXPIRES });
+  const seq = await putMessage(writer, copyStream, subject, encodeJson(row), expectedSeq, { headers: NEVER_EXPIRES });
   return { row, seq };
 }
 

@@ -1,5 +1,5 @@
 /** Writes membership rows to the bucket and to the fan-out writer's cache, so that it sees them without a refresh. */
-import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { type Writer, putMessage } from "../../../shared/core/broker/storage/write.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
@@ -16,21 +16,16 @@ export type RowWriter = {
 
 export function createRowWriter(space: string, writer: Writer, memberCache: MemberCache): RowWriter {
   const { members } = spaceNames(space).bucket;
-  const stream = bucketStream(members);
-  const updateView = (member: Member): Member => {
+  const write = async (key: string, lifecycle: Lifecycle, row: MemberRow, before?: number): Promise<Member> => {
+    const revision = await putMessage(writer, bucketStream(members), kvKey(members, key), encodeJson(row), before);
+    const member = { key, revision, lifecycle, row };
     memberCache.memberships.set(member);
     memberCache.changed();
     return member;
   };
   return {
-    create: async (lifecycle, row) => {
-      const key = ledgerKey.member(lifecycle.principal, lifecycle.uid, row.pattern);
-      const revision = await writer.create(stream, kvKey(members, key), encodeJson(row));
-      return updateView({ key, revision, lifecycle, row });
-    },
-    put: async ({ key, revision: expected, lifecycle }, row) => {
-      const revision = await writer.cas(stream, kvKey(members, key), encodeJson(row), expected);
-      return updateView({ key, revision, lifecycle, row });
-    },
+    create: (lifecycle, row) =>
+      write(ledgerKey.member(lifecycle.principal, lifecycle.uid, row.pattern), lifecycle, row),
+    put: ({ key, revision, lifecycle }, row) => write(key, lifecycle, row, revision),
   };
 }

@@ -9,9 +9,8 @@
  *    the second write, so it never reports success.
  * 2. The marker records backfill progress, so a crash causes no duplicates.
  */
-import { isCode } from "../../../shared/core/broker/errors.ts";
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { Member } from "./membership-index.ts";
@@ -77,7 +76,7 @@ async function begin(
   pending: readonly Request[],
 ): Promise<Map<string, Request[]>> {
   const started = new Map<string, Request[]>();
-  const steps: Promise<void>[] = [];
+  const steps: Promise<unknown>[] = [];
   for (const request of pending) {
     if (steps.length >= MAX_ROUND) break;
     const { change } = request;
@@ -91,19 +90,11 @@ async function begin(
     const step = change.kind === "join" ? joinStep(deps, change, lastSeq, key) : leaveStep(deps, change, key);
     if (step.kind === "begin") {
       started.set(key, [request]);
-      steps.push(ignoreConflict(step.run()));
+      // After a conflict, the next round decides again.
+      steps.push(unlessConflict(step.run()));
     } else if (step.kind === "done") request.done(step.membership);
     else if (step.kind === "refuse") request.refuse(step.error);
   }
   await Promise.all(steps);
   return started;
-}
-
-/** After a conflict, the next round decides again. */
-async function ignoreConflict(step: Promise<unknown>): Promise<void> {
-  try {
-    await step;
-  } catch (error) {
-    if (!isCode(error, ErrorCode.Conflict)) throw error;
-  }
 }

@@ -8,11 +8,8 @@
  * 4. Presence is read at most once per lifecycle and page of posts, so a flood of mentions cannot stall fan-out.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { defaultAgentName } from "../../../shared/core/contract/agent-names.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { readPresence } from "../../../shared/messaging/contract/presence.ts";
 import { groupOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
@@ -82,10 +79,9 @@ async function resolveName({ presence, memberCache }: MentionDeps, name: string)
 async function isLive(nc: NatsConnection, space: string, lifecycle: string): Promise<boolean> {
   const parsed = parseLifecycle(lifecycle);
   if (parsed === undefined) return false;
-  const { presence } = spaceNames(space).bucket;
   const key = dotForm(parsed.principal);
-  const entry = await leaderLast(nc, bucketStream(presence), kvKey(presence, key));
-  if (entry === undefined || isKvTombstone(entry.headers)) return false;
-  const read = readPresence(key, parseJson(entry.data), IGNORE_AGE);
+  const row = await bucketOf({ store: nc, space }, "presence").get(key);
+  if (row === undefined || row.deleted) return false;
+  const read = readPresence(key, row.value, IGNORE_AGE);
   return read.ok && read.entry.live;
 }

@@ -4,9 +4,9 @@
  * Sweeping is idempotent. The group's progress marker records only completed sweeps, so an interrupted one is repeated.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
-import { leaderNext } from "../../../shared/core/broker/storage/reads.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
@@ -49,10 +49,7 @@ async function sweepCopies(
   const { dlv: copyStream } = spaceNames(space);
   const { subject } = targetOf(space, lifecycle);
   let removed = 0;
-  for (let seq = 1; ;) {
-    const entry = await leaderNext(nc, copyStream, subject, seq);
-    if (entry === undefined) break;
-    seq = entry.seq + 1;
+  for await (const entry of entriesAfter(nc, { stream: copyStream, filter: subject, after: 0 })) {
     const source = parseSubject(entry.headers?.get(Header.SourceSubject) ?? "");
     if (source !== undefined && memberCache.reads(lifecycle, source.rest)) continue;
     await writer.effect(() => remove(nc, copyStream, entry.seq));

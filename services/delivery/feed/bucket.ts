@@ -8,14 +8,12 @@
  * 3. After any failure, the next `put` reads the whole bucket again.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
-import { allRows } from "../../../shared/core/broker/storage/reads.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import {
   FEED_VIEW_KEY,
   type FeedEntry,
@@ -39,8 +37,8 @@ const WRITE_CONCURRENCY = 64;
 const PAGE = 500;
 
 export function createFeedBucket(nc: NatsConnection, space: string, writer: Writer): FeedBucket {
-  const bucket = spaceNames(space).bucket.membership;
-  const stream = bucketStream(bucket);
+  const bucket = bucketOf({ store: nc, space, writer }, "membership");
+  const { stream } = bucket;
   const stored = new Map<string, Stored>();
   /** Whether `stored` matches the bucket as of `lastSeq`. */
   let isCacheValid = false;
@@ -50,7 +48,7 @@ export function createFeedBucket(nc: NatsConnection, space: string, writer: Writ
     const state = await streamState(nc, stream);
     if (isCacheValid && state.lastSeq === lastSeq && state.messages === stored.size) return;
     stored.clear();
-    for await (const { key, seq, kind, data } of allRows(nc, bucket, { limit: PAGE })) {
+    for await (const { key, seq, kind, data } of bucket.rows({ limit: PAGE })) {
       stored.set(key, { seq, entry: kind === "marker" ? undefined : entryOf(data) });
     }
     lastSeq = state.lastSeq;
@@ -58,13 +56,7 @@ export function createFeedBucket(nc: NatsConnection, space: string, writer: Writ
   };
 
   const write = async (key: string, value: FeedRow | FeedView, entry: string | undefined): Promise<void> => {
-    const before = stored.get(key);
-    const data = encodeJson(value);
-    const subject = kvKey(bucket, key);
-    const seq =
-      before === undefined
-        ? await writer.create(stream, subject, data)
-        : await writer.cas(stream, subject, data, before.seq);
+    const seq = await bucket.put(key, value, { ifRevision: stored.get(key)?.seq });
     stored.set(key, { seq, entry });
     // Count only our own writes. Adopting `seq` would hide another process's write just before this one.
     lastSeq += 1;

@@ -4,12 +4,10 @@
  * The age is measured entirely by the broker's clock, so clock skew cannot make a stalled feed look fresh.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { type Bucket, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { overlap } from "../../../shared/core/contract/channels.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { FEED_VIEW_KEY, FeedRow, FeedView } from "../../../shared/messaging/contract/membership-feed.ts";
 import {
@@ -26,9 +24,9 @@ export async function readMembers(
   space: string,
   { channel, cursor }: Omit<MembersArgs, "of">,
 ): Promise<MembersAnswer> {
-  const bucket = spaceNames(space).bucket.membership;
+  const bucket = bucketOf({ store: nc, space }, "membership");
   const view = await ageOf(nc, bucket);
-  const { shown, ...rest } = await listingPage(nc, bucket, { cursor }, ({ key, data }) => {
+  const { shown, ...rest } = await listingPage(bucket, { cursor }, ({ key, data }) => {
     if (key === FEED_VIEW_KEY) return undefined;
     const row = FeedRow.safeParse(parseJson(data)).data;
     return row === undefined || parseDotForm(key) === undefined ? "unreadable" : memberOf(key, row, channel);
@@ -49,13 +47,8 @@ function memberOf(
 }
 
 /** Reads the `FeedView` row, which every scan rewrites. Its `gap` is the reason if that scan was incomplete. */
-async function ageOf(nc: NatsConnection, bucket: string): Promise<FeedAge> {
-  const stream = bucketStream(bucket);
-  const [entry, { atMs }] = await Promise.all([
-    leaderLast(nc, stream, kvKey(bucket, FEED_VIEW_KEY)),
-    streamState(nc, stream),
-  ]);
-  const view = entry === undefined ? undefined : FeedView.safeParse(parseJson(entry.data)).data;
-  if (entry === undefined || view === undefined) return { state: "none" };
-  return { state: "seen", ageMs: Math.max(0, atMs - entry.timeMs), gap: view.gap };
+async function ageOf(nc: NatsConnection, feed: Bucket): Promise<FeedAge> {
+  const [view, { atMs }] = await Promise.all([feed.readIfValid(FEED_VIEW_KEY, FeedView), streamState(nc, feed.stream)]);
+  if (view === undefined) return { state: "none" };
+  return { state: "seen", ageMs: Math.max(0, atMs - view.timeMs), gap: view.value.gap };
 }

@@ -5,9 +5,9 @@
  * current read lists, not from the membership feed.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { overlap } from "../../../shared/core/contract/channels.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
   MAX_SHOWN_PATTERNS,
@@ -23,8 +23,8 @@ export async function readMentionRecipients(
   space: string,
   { channel, cursor }: Omit<MembersArgs, "of">,
 ): Promise<ReachedAnswer> {
-  const { acl } = spaceNames(space).bucket;
-  const { shown, ...rest } = await listingPage(nc, acl, { cursor, via: "leader" }, ({ key, data }) => {
+  const acl = bucketOf({ store: nc, space }, "acl");
+  const { shown, ...rest } = await listingPage(acl, { cursor, via: "leader" }, ({ key, data }) => {
     const lifecycle = parseLifecycle(key);
     const row = AclRow.safeParse(parseJson(data)).data;
     if (row === undefined || lifecycle === undefined) return "unreadable";

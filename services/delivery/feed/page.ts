@@ -3,26 +3,23 @@
  *
  * The first item is always included, so that paging makes progress. Unreadable rows are counted and skipped.
  */
-import type { NatsConnection } from "@nats-io/transport-node";
-import { type BucketRow, type RowPageRequest, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import type { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
+import type { BucketRow, RowPageRequest } from "../../../shared/core/broker/storage/reads.ts";
 
 /** Room for about five worst-case members, each with eight patterns of 4,096 characters. */
 const MAX_BYTES = 160_000;
 const PAGE = 200;
-
-type PageOptions = Pick<RowPageRequest, "via"> & { readonly cursor: number | undefined };
 
 /** `cursor` is absent on the last page. */
 type ListingPage<T> = { readonly shown: T[]; readonly unreadable: number; readonly cursor?: number };
 
 /** Maps each row except delete markers through `toItem`, which returns `undefined` to skip a row. */
 export async function listingPage<T extends object>(
-  nc: NatsConnection,
-  bucket: string,
-  { cursor, ...options }: PageOptions,
+  bucket: Bucket,
+  options: Pick<RowPageRequest, "via" | "cursor">,
   toItem: (row: BucketRow) => T | "unreadable" | undefined,
 ): Promise<ListingPage<T>> {
-  const page = await rowPage(nc, bucket, { limit: PAGE, ...options, ...(cursor === undefined ? {} : { cursor }) });
+  const page = await bucket.page({ limit: PAGE, ...options });
   const shown: T[] = [];
   let unreadable = 0;
   let bytes = 0;

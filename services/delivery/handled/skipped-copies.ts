@@ -7,7 +7,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
 import type { BatchMessage } from "../../../shared/core/broker/storage/batch.ts";
-import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { type StoredEntry, entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -72,11 +72,7 @@ export async function readSkipped(nc: NatsConnection, space: string, post: PostI
   const { dlv: copyStream } = spaceNames(space);
   const subject = spaceSubjects(space).dlvSkipped(blockOf(post));
   const found = new Set<string>();
-  for (
-    let entry = await leaderNext(nc, copyStream, subject, 1);
-    entry;
-    entry = await leaderNext(nc, copyStream, subject, entry.seq + 1)
-  ) {
+  for await (const entry of entriesAfter(nc, { stream: copyStream, filter: subject, after: 0 })) {
     const { uids, posts } = SkipRecord.parse(parseJson(entry.data));
     const match = posts.find(({ seq, timeMs }) => seq === post.seq && timeMs === post.timeMs);
     for (const index of match?.members ?? []) found.add(uids[index] ?? "");

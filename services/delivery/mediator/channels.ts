@@ -1,9 +1,8 @@
 /** The `channels` and `frontier` reads (§7), restricted to channels that the caller may read. */
 import type { z } from "zod";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
 import { isConcrete } from "../../../shared/core/contract/channels.ts";
 import {
   ChannelConfig,
@@ -24,10 +23,7 @@ export async function channels(mediator: Mediator, caller: Caller, args: z.infer
   const [acl, defaults] = await Promise.all([mediator.acl(caller), readDefaults(mediator)]);
   const maxBytes = maxReplyBytes(mediator, SNAPSHOT_BYTES);
   const found: { channel: string; config: ChannelConfig }[] = [];
-  const page = await rowPage(mediator.store, mediator.names.bucket.channels, {
-    limit: PAGE,
-    ...(args.cursor === undefined ? {} : { cursor: args.cursor }),
-  });
+  const page = await bucketOf(mediator, "channels").page({ limit: PAGE, cursor: args.cursor });
   let bytes = 0;
   for (const row of page.rows) {
     if (row.kind !== "value" || row.key === SPACE_KEY || row.key === DEFAULTS_KEY || !acl.covers(row.key)) continue;
@@ -53,12 +49,10 @@ export async function frontier(mediator: Mediator, caller: Caller, args: z.infer
   return { frontier: lastSeq, defaults, ...(config === undefined ? {} : { config }) };
 }
 
-export async function readDefaults({ store, names }: Mediator): Promise<ChannelDefaults> {
-  const row = await readJson(store, names.bucket.channels, DEFAULTS_KEY);
-  return ChannelDefaults.safeParse(row?.value).data ?? {};
+export async function readDefaults(mediator: Mediator): Promise<ChannelDefaults> {
+  return (await bucketOf(mediator, "channels").readIfValid(DEFAULTS_KEY, ChannelDefaults))?.value ?? {};
 }
 
-export async function readConfig({ store, names }: Mediator, channel: string): Promise<ChannelConfig | undefined> {
-  const row = await readJson(store, names.bucket.channels, registryKey(channel));
-  return ChannelConfig.safeParse(row?.value).data;
+export async function readConfig(mediator: Mediator, channel: string): Promise<ChannelConfig | undefined> {
+  return (await bucketOf(mediator, "channels").readIfValid(registryKey(channel), ChannelConfig))?.value;
 }

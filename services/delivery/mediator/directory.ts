@@ -5,8 +5,9 @@
  * size. A small scan is repeated for each request, and is therefore current.
  */
 import { LRUCache } from "lru-cache";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { type BucketRow, allRows } from "../../../shared/core/broker/storage/reads.ts";
+import type { BucketRow } from "../../../shared/core/broker/storage/reads.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type RosterEntry, readPresence } from "../../../shared/messaging/contract/presence.ts";
@@ -63,7 +64,7 @@ export function createDirectory({ store, space, names }: Mediator): Directory {
     busyChannels: new LRUCache(BUSY_CHANNELS),
     online: cached(async (filter) => {
       const rows: BucketRow[] = [];
-      for await (const row of allRows(store, names.bucket.presence, { filter, limit: PAGE_ROWS })) {
+      for await (const row of bucketOf({ store, names }, "presence").rows({ filter, limit: PAGE_ROWS })) {
         if (row.kind === "value" && rows.push(row) > MAX_SCAN_ROWS) throw tooManyRows();
       }
       return rows.flatMap(onlinePeer);

@@ -76,11 +76,7 @@ async function records(
   mediator: Mediator,
   { kind, cursor }: z.infer<typeof RecordsArgs>,
 ): Promise<z.infer<typeof RecordsAnswer>> {
-  const { rows, ...next } = await snapshot(mediator, mediator.names.bucket.records, {
-    filter: `${kind}.>`,
-    limit: RECORDS_PAGE,
-    ...(cursor === undefined ? {} : { cursor }),
-  });
+  const { rows, ...next } = await snapshot(mediator, "records", { filter: `${kind}.>`, limit: RECORDS_PAGE, cursor });
   return { records: [...rows], ...next };
 }
 
@@ -91,10 +87,7 @@ async function roster(
   mediator: Mediator,
   { limit = ROSTER_PAGE, cursor }: z.infer<typeof RosterArgs>,
 ): Promise<z.infer<typeof RosterAnswer>> {
-  const page = await snapshot(mediator, mediator.names.bucket.presence, {
-    limit,
-    ...(cursor === undefined ? {} : { cursor }),
-  });
+  const page = await snapshot(mediator, "presence", { limit, cursor });
   const records = page.rows.map(({ key, value }) => ({ key, value }));
   return { records, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
 }

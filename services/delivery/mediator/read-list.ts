@@ -4,11 +4,8 @@
  * The lifecycle's row is read from the leader on every call, so removing a permission takes effect immediately.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { containedIn, covers } from "../../../shared/core/contract/channels.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -26,11 +23,11 @@ export type AclReader = (caller: Caller) => Promise<ReadAcl>;
 export const openAcl: AclReader = () => Promise.resolve(readAcl([">"]));
 
 export function storedAcl(nc: NatsConnection, space: string): AclReader {
-  const { acl } = spaceNames(space).bucket;
+  const acl = bucketOf({ store: nc, space }, "acl");
   return async ({ principal, uid }) => {
-    const entry = await leaderLast(nc, bucketStream(acl), kvKey(acl, ledgerKey.acl(principal, uid)));
-    if (entry === undefined || isKvTombstone(entry.headers)) throw denied("this actor has no read permissions");
-    const row = AclRow.safeParse(parseJson(entry.data));
+    const entry = await acl.get(ledgerKey.acl(principal, uid));
+    if (entry === undefined || entry.deleted) throw denied("this actor has no read permissions");
+    const row = AclRow.safeParse(entry.value);
     if (!row.success) throw denied("this actor's stored read permissions cannot be parsed");
     return readAcl(row.data.allowSubscribe);
   };

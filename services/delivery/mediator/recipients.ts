@@ -8,10 +8,9 @@
  * 3. Clients refuse to send to an actor without an inbox, so that answer comes from the leader and is never cached.
  */
 import { randomInt } from "node:crypto";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { consumerNames } from "../../../shared/core/broker/consumers/list.ts";
-import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
-import { allRows } from "../../../shared/core/broker/storage/reads.ts";
 import {
   type Audience,
   AudienceReason,
@@ -144,17 +143,16 @@ async function hasInbox({ isOpen, store, names }: Deps, actor: Principal): Promi
     }
     return false;
   }
-  const rows = allRows(store, names.bucket.acl, { filter: `${dotForm(actor)}.*`, limit: 1, via: "leader" });
+  const rows = bucketOf({ store, names }, "acl").rows({ filter: `${dotForm(actor)}.*`, limit: 1, via: "leader" });
   for await (const { key, kind, data } of rows)
     if (kind === "value" && parseActorInbox(key, parseJson(data)).length > 0) return true;
   return false;
 }
 
 /** True from the start of a retirement, when the inbox still exists but will not be read again. */
-async function isRetired({ isOpen, store, names }: Deps, actor: Principal): Promise<boolean> {
-  if (isOpen) return false;
-  const row = await readJson(store, names.bucket.records, ledgerKey.head(actor));
-  const state = HeadRow.safeParse(row?.value).data?.state;
+async function isRetired(deps: Deps, actor: Principal): Promise<boolean> {
+  if (deps.isOpen) return false;
+  const state = (await bucketOf(deps, "records").readIfValid(ledgerKey.head(actor), HeadRow))?.value.state;
   return state === "retiring" || state === "retired";
 }
 

@@ -4,8 +4,10 @@
  * Rows are untrusted. A value that is invalid JSON, nested too deeply or too large for a reply becomes `null`. Page
  * size is measured after serialising, because that can exceed the stored size.
  */
+import type { BucketKey } from "../../../shared/core/contract/names.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { type RowPageRequest, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import type { RowPageRequest } from "../../../shared/core/broker/storage/reads.ts";
 import { isBounded } from "../../../shared/core/contract/canonical.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
@@ -18,12 +20,8 @@ export type Snapshot = {
   readonly cursor?: number;
 };
 
-export async function snapshot(
-  mediator: Pick<Mediator, "store">,
-  bucket: string,
-  request: RowPageRequest,
-): Promise<Snapshot> {
-  const page = await rowPage(mediator.store, bucket, request);
+export async function snapshot(mediator: Mediator, bucket: BucketKey, request: RowPageRequest): Promise<Snapshot> {
+  const page = await bucketOf(mediator, bucket).page(request);
   const maxBytes = maxReplyBytes(mediator, SNAPSHOT_BYTES);
   const rows: SnapshotRow[] = [];
   let bytes = 0;

@@ -6,9 +6,10 @@
  * 2. A changed record is returned with its current spec and status, so a slow watcher never applies a partial update.
  * 3. An event's publisher and name come from its subject. Malformed and oversized events are skipped.
  */
-import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
-import { type StreamPosition, entriesAfter, waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
-import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import type { StoredEntry, StreamPosition } from "../../../shared/core/broker/storage/leader.ts";
+import { waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import {
   MAX_RECORD_BYTES,
@@ -93,7 +94,7 @@ async function assertMayWatch(mediator: Mediator, { principal, uid }: Caller, ar
   const { endpoint } = args;
   const name = args.of === "records" ? args.kind : args.event;
   const sufficient = name === undefined ? [endpoint] : [endpoint, `${endpoint}:${name}`];
-  const row = await readTyped(mediator.store, mediator.names.bucket.acl, ledgerKey.acl(principal, uid), AclRow);
+  const row = await bucketOf(mediator, "acl").read(ledgerKey.acl(principal, uid), AclRow);
   const held = row?.value.capabilities ?? [];
   if (held.some((capability) => sufficient.some((needed) => containsCapability(capability, needed)))) return;
   if (held.includes(SERVE_CAPABILITY) && (await endpointOwner(mediator, endpoint)) === principal.owner) return;
@@ -151,7 +152,9 @@ function eventReader({ store, names }: Mediator): (entry: StoredEntry) => Promis
     const { endpoint, instanceId, epoch } = address;
     const key = recordKey("svc", address, "status");
     const current =
-      epochs.get(key) ?? (await readTyped(store, names.bucket.records, key, RegistrationStatus))?.value.epoch ?? epoch;
+      epochs.get(key) ??
+      (await bucketOf({ store, names }, "records").read(key, RegistrationStatus))?.value.epoch ??
+      epoch;
     epochs.set(key, current);
     return {
       endpoint,

@@ -4,13 +4,12 @@
  * The result is used only for reporting. The fan-out writer decides who gets a copy.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { defaultAgentName } from "../../../shared/core/contract/agent-names.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { allRows } from "../../../shared/core/broker/storage/reads.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { covers } from "../../../shared/core/contract/channels.ts";
 import { CopyKind } from "../../../shared/core/contract/headers.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Lifecycle, MemberRow, memberOf } from "../../../shared/messaging/rows.ts";
 import { parseActorInbox } from "./pending.ts";
 
@@ -50,10 +49,10 @@ async function addMembers(
   { channel, seq }: PostRouting,
   found: Map<string, CandidateRecipient>,
 ): Promise<boolean> {
-  const { members } = spaceNames(space).bucket;
+  const members = bucketOf({ store: nc, space }, "members");
   let rows = 0;
   for (const filter of filtersOf(channel)) {
-    for await (const { key, kind, data } of allRows(nc, members, { filter, limit: PAGE })) {
+    for await (const { key, kind, data } of members.rows({ filter, limit: PAGE })) {
       rows += 1;
       if (rows > MAX_ROWS) return false;
       // Here `marker` means a KV tombstone.
@@ -95,7 +94,7 @@ async function addMentioned(
   if (mentions.length === 0) return true;
   const names = new Set(mentions.flatMap((name) => [name, defaultAgentName(name)]).map((name) => name.toLowerCase()));
   let rows = 0;
-  for await (const { key, kind, data } of allRows(nc, spaceNames(space).bucket.acl, { limit: PAGE })) {
+  for await (const { key, kind, data } of bucketOf({ store: nc, space }, "acl").rows({ limit: PAGE })) {
     rows += 1;
     if (rows > MAX_ROWS) return false;
     const [inbox] = kind === "marker" ? [] : parseActorInbox(key, parseJson(data));

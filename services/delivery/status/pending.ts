@@ -5,11 +5,9 @@
  * 1. Members see only their own counts. The full listing is a separate command that only operators may call.
  * 2. Lifecycles per reply and concurrent broker requests are limited.
  */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { leaderLast, isKvTombstone, rowPage } from "../../../shared/core/broker/storage/reads.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type {
   MemberPending,
@@ -40,13 +38,8 @@ export type ActorInbox = { readonly lifecycle: Lifecycle; readonly row: AclRow }
 
 /** One page of all inboxes, or of those of the principal `of`. The first unfiltered page also lists role queues. */
 export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: PendingArgs): Promise<PendingAnswer> {
-  const { store, space } = deps;
   const progress = await fanoutProgress(deps);
-  const page = await rowPage(store, spaceNames(space).bucket.acl, {
-    limit: PAGE,
-    ...(of === undefined ? {} : { filter: `${dotForm(of)}.*` }),
-    ...(cursor === undefined ? {} : { cursor }),
-  });
+  const page = await bucketOf(deps, "acl").page({ limit: PAGE, filter: of && `${dotForm(of)}.*`, cursor });
   const inboxes = page.rows.flatMap(({ key, kind, data }) =>
     // Here, a `marker` is the tombstone of a deleted row.
     kind === "marker" ? [] : parseActorInbox(key, parseJson(data)),
@@ -79,11 +72,7 @@ export async function readInboxOwner(
   { store, space }: DeliveryStatusDeps,
   lifecycle: Lifecycle,
 ): Promise<ActorInbox | undefined> {
-  const { acl } = spaceNames(space).bucket;
-  const entry = await leaderLast(store, bucketStream(acl), kvKey(acl, lifecycle.key));
-  return entry === undefined || isKvTombstone(entry.headers)
-    ? undefined
-    : parseActorInbox(lifecycle.key, parseJson(entry.data))[0];
+  return parseActorInbox(lifecycle.key, (await bucketOf({ store, space }, "acl").get(lifecycle.key))?.value)[0];
 }
 
 /** Parses an ACL row. The result is empty unless it belongs to a lifecycle with an inbox. */

@@ -6,18 +6,11 @@
  * 2. Recipients and reads per reply are limited. `after` is the cursor for the next page, and `whole` is false if a
  *    row limit cut the search short.
  */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import {
-  type StoredEntry,
-  allRows,
-  isKvTombstone,
-  leaderGet,
-  leaderLast,
-  rowPage,
-} from "../../../shared/core/broker/storage/reads.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { type StoredEntry, leaderGet } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { covers } from "../../../shared/core/contract/channels.ts";
 import { CopyKind } from "../../../shared/core/contract/headers.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
@@ -106,9 +99,9 @@ export async function traceChat(
 }
 
 export async function traceDm(deps: TraceDeps, entry: StoredEntry): Promise<TracedMessage> {
-  const { store, space } = deps;
+  const { space } = deps;
   const to = parseSubject(entry.subject)?.rest ?? "";
-  const { rows } = await rowPage(store, spaceNames(space).bucket.acl, { filter: `${to}.*`, limit: MAX_LIFECYCLES });
+  const { rows } = await bucketOf(deps, "acl").page({ filter: `${to}.*`, limit: MAX_LIFECYCLES });
   const inboxes = rows.flatMap(({ key, kind, data }) =>
     kind === "marker" ? [] : parseActorInbox(key, parseJson(data)),
   );
@@ -142,11 +135,10 @@ export async function traceAsk(deps: TraceDeps, from: string, id: string, entry:
 
 /** Finds role requests that have left the queue by scanning their KV rows. Skips the sequences in `known`. */
 export async function traceDequeuedRequests(deps: TraceDeps, from: string, id: string, known: ReadonlySet<number>) {
-  const { store, space } = deps;
-  const { bucket, task: stream } = spaceNames(space);
+  const stream = spaceNames(deps.space).task;
   const found: TracedMessage[] = [];
   let records = 0;
-  for await (const { key, kind, data } of allRows(store, bucket.anycast, { filter: "r.>", limit: 512 })) {
+  for await (const { key, kind, data } of bucketOf(deps, "anycast").rows({ filter: "r.>", limit: 512 })) {
     records += 1;
     if (records > MAX_RECORDS) return { found, whole: false };
     const row = kind === "marker" ? undefined : AnycastRow.safeParse(parseJson(data)).data;
@@ -158,12 +150,11 @@ export async function traceDequeuedRequests(deps: TraceDeps, from: string, id: s
   return { found, whole: true };
 }
 
-async function classOf({ store, space }: DeliveryStatusDeps, channel: string): Promise<DeliveryClass> {
-  const { channels } = spaceNames(space).bucket;
-  const readRow = async (key: string): Promise<unknown> => {
-    const entry = await leaderLast(store, bucketStream(channels), kvKey(channels, key));
-    return entry === undefined || isKvTombstone(entry.headers) ? undefined : parseJson(entry.data);
-  };
-  const [config, defaults] = await Promise.all([readRow(registryKey(channel)), readRow(DEFAULTS_KEY)]);
-  return effectiveConfig(ChannelConfig.safeParse(config).data, ChannelDefaults.safeParse(defaults).data).deliveryClass;
+async function classOf(deps: DeliveryStatusDeps, channel: string): Promise<DeliveryClass> {
+  const channels = bucketOf(deps, "channels");
+  const [config, defaults] = await Promise.all([
+    channels.readIfValid(registryKey(channel), ChannelConfig),
+    channels.readIfValid(DEFAULTS_KEY, ChannelDefaults),
+  ]);
+  return effectiveConfig(config?.value, defaults?.value).deliveryClass;
 }

@@ -14,7 +14,7 @@ import { type Writer, createWriter } from "../../../shared/core/broker/storage/w
 const MAX_CHUNKS = 4096;
 
 /** An upload is named by `hex`, its transcript's digest. It is committed once its metadata message is stored. */
-export type Bucket = {
+export type UploadBucket = {
   readonly isCommitted: (hex: string) => Promise<boolean>;
   /** Returns `undefined` if the last chunk's headers are malformed. */
   readonly position: (hex: string) => Promise<UploadPosition | undefined>;
@@ -31,7 +31,7 @@ export function openBucket(
   space: string,
   instanceId: string,
   { effect }: Pick<Writer, "effect"> = createWriter({ nc }),
-): Bucket {
+): UploadBucket {
   const bucket = transferBucket(space, instanceId);
   const stream = objectStream(bucket);
   const metaOf = (hex: string): string => objectMeta(bucket, transferObject(hex));

@@ -15,7 +15,7 @@ import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import type { JoinedSpace } from "../join-space.ts";
 import { resolveManager } from "../routing/remotes.ts";
 import { type RoutingContext, assertAdmin } from "../routing/access.ts";
-import { type Bucket, managersWithUploads, openBucket } from "./bucket.ts";
+import { type UploadBucket, managersWithUploads, openBucket } from "./bucket.ts";
 import { type SendPiece, receiveTranscript } from "./receive.ts";
 import { TRANSFER_IDLE_MS } from "./staging.ts";
 
@@ -41,7 +41,7 @@ export function bucketAccess(
 async function withBucket<T>(
   access: BucketAccess,
   instanceId: string,
-  run: (bucket: Bucket) => Promise<T>,
+  run: (bucket: UploadBucket) => Promise<T>,
 ): Promise<T> {
   const reader = await access.connectReader(instanceId);
   try {

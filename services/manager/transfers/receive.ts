@@ -9,13 +9,17 @@ import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts"
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { CHUNK_BYTES, MAX_TRANSCRIPT_BYTES, type ReceiveAnswer } from "../../../shared/agents/contract/transfer.ts";
 import type { HostArgs } from "../host-api.ts";
-import type { Bucket } from "./bucket.ts";
+import type { UploadBucket } from "./bucket.ts";
 
 /** Returns whether the receiving manager has the whole transcript. Sends `piece` first; without one, it only asks. */
 export type SendPiece = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
 
 /** `hex` is the transcript's SHA-256 digest. If the upload is unfinished, returns the position to continue from. */
-export async function receiveTranscript(bucket: Bucket, hex: string, sendPiece: SendPiece): Promise<ReceiveAnswer> {
+export async function receiveTranscript(
+  bucket: UploadBucket,
+  hex: string,
+  sendPiece: SendPiece,
+): Promise<ReceiveAnswer> {
   if (!(await sendPiece())) {
     const position = (await bucket.isCommitted(hex)) ? undefined : await bucket.position(hex);
     if (position !== undefined) return { state: "uploading", ...position };

@@ -1,8 +1,8 @@
 /** Dependencies and helpers shared by the code that decides a space's submissions and records its goals. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
+import { type UncheckedRow, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type FactWriter, readDecision } from "../../../shared/actions/server/facts.ts";
-import { type JsonRow, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import type {
@@ -45,7 +45,7 @@ export type Journal = JournalOptions & {
   readonly ledger: LedgerStore | undefined;
   readonly contracts: Contracts;
   readonly readGrant: (key: string) => Promise<{ revision: number; capabilities: readonly string[] } | undefined>;
-  readonly readRecord: (key: string) => Promise<JsonRow | undefined>;
+  readonly readRecord: (key: string) => Promise<UncheckedRow | undefined>;
   /** Recent acceptances, without their arguments. Only pruning makes one stale (`UNPRUNED_MS`). */
   readonly accepted: LRUCache<string, AcceptanceFact>;
   /** Rejects if the owner has as many stored results as it may. */
@@ -58,17 +58,17 @@ export const UNPRUNED_MS = 1000;
 
 export function createJournal(options: JournalOptions): Journal {
   const { store, writer, space, isOpen } = options;
-  const names = spaceNames(space);
+  const [acl, records] = [bucketOf(options, "acl"), bucketOf(options, "records")];
   return {
     ...options,
-    names,
+    names: spaceNames(space),
     ledger: isOpen ? undefined : brokerLedgerStore(store, writer, space),
     contracts: createContracts(options),
     readGrant: batchReads(async (key) => {
-      const row = await readJson(store, names.bucket.acl, key);
+      const row = await acl.get(key);
       return row && { revision: row.revision, capabilities: AclRow.safeParse(row.value).data?.capabilities ?? [] };
     }),
-    readRecord: batchReads((key) => readJson(store, names.bucket.records, key)),
+    readRecord: batchReads((key) => records.get(key)),
     accepted: new LRUCache({ max: MAX_CACHED_ACCEPTANCES }),
     checkQuota: createResultQuota(options),
   };

@@ -1,7 +1,8 @@
 /** Finds the commands that an endpoint's instances have registered, for the canonicalizer to validate against. */
 import { LRUCache } from "lru-cache";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import type { FactReader } from "../../../shared/actions/server/facts.ts";
-import { allRows, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { builtinContract, isBuiltinEndpoint } from "../../../shared/profiles/builtin-contracts.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
@@ -59,7 +60,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
     const clusters = new Map(known.get(endpoint)?.clusters);
     // Matches the registration of each of the endpoint's instances. Here `svc` is a record kind, not a role request.
     const filter = `svc.${endpointToken(endpoint)}.*.spec`;
-    for await (const row of allRows(store, names.bucket.records, { filter, cursor, limit: 100, via: "leader" })) {
+    for await (const row of bucketOf({ store, names }, "records").rows({ filter, cursor, limit: 100, via: "leader" })) {
       cursor = row.seq + 1;
       for (const digest of RegistrationSpec.safeParse(parseJson(row.data)).data?.clusterDigests ?? []) {
         if (clusters.has(digest)) continue;

@@ -6,6 +6,7 @@
  * 2. A result is stored only for a goal that already has a status row. So if creating that row succeeds (`start` in
  *    `executors.ts`), the goal cannot have finished.
  */
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { type StoredStatus, createFact, readStatusRow, writeStatusRow } from "../../../shared/actions/server/facts.ts";
 import { activeHeadRevision } from "../../../shared/identity/server/lifecycle/obligations.ts";
@@ -85,9 +86,7 @@ export async function finishEffect(
  */
 async function publishReceipt({ space, names, writer }: Journal, work: Accepted, receipt: string): Promise<void> {
   const subject = factSubject(space, work.endpoint, { ...work, family: "receipt", sourceSeq: work.fact.sourceSeq });
-  await writer.create(names.epf, subject, Buffer.from(receipt)).catch((error: unknown) => {
-    if (!isConflict(error)) throw error;
-  });
+  await unlessConflict(writer.create(names.epf, subject, Buffer.from(receipt)));
 }
 
 /** Time left for the action to signal success, or `undefined` if it has no such deadline. */

@@ -2,10 +2,10 @@
  * Checks each lifecycle that has a read list. Reports durable consumers that are missing, misconfigured or stuck, and
  * gates that are missing or stay frozen.
  */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
-import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { AclRow, GateRow } from "../../../shared/identity/rows/ledger.ts";
@@ -39,7 +39,7 @@ export async function lifecycles(context: SpaceContext, brokerNow: number): Prom
   const usesSignIn = context.authority === undefined;
   let cursor: number | undefined;
   do {
-    const page = await rowPage(store, names.bucket.acl, { limit: PAGE, ...(cursor === undefined ? {} : { cursor }) });
+    const page = await bucketOf({ store, names }, "acl").page({ limit: PAGE, cursor });
     const members = page.rows.flatMap((row) => (row.kind === "value" ? memberOf(context, row.key, row.data) : []));
     findings.push(...members.flatMap((member) => checkDurables(member, durables, usesSignIn)));
     findings.push(...(await checkGates(context, members, brokerNow)));

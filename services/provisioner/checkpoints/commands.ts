@@ -1,7 +1,8 @@
 /** Handlers of `checkpoint`, for the endpoint that owns a checkpoint, and of `approvals`, for people who answer it. */
+import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { leaderRead } from "../../../shared/core/broker/storage/leader.ts";
-import { entriesAfter, waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
+import { waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
 import type {
   ApprovalsAnswer,
   ApprovalsArgs,

@@ -1,5 +1,5 @@
 /** Decides who may answer a checkpoint, validates the answer and records it. */
-import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import {
   type ApprovalRequest,
   type CheckpointHolder,
@@ -26,7 +26,6 @@ import {
   loadCheckpoint,
   noLongerWaiting,
   settle,
-  writeRow,
 } from "./store.ts";
 import { disarm } from "./timers.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
@@ -50,7 +49,7 @@ export async function approvalFilter(
   if (settings.auth === "open") return () => true;
   const principal = parseDotForm(id);
   if (principal === undefined) return () => false;
-  const row = await readTyped(store, names.bucket.acl, ledgerKey.acl(principal, lifecycleUid), AclRow);
+  const row = await bucketOf({ store, names }, "acl").read(ledgerKey.acl(principal, lifecycleUid), AclRow);
   const capabilities = row?.value.capabilities ?? [];
   if (!capabilities.includes(CapabilityName.Approve)) return () => false;
   if (capabilities.includes(Scope.Admin)) return () => true;
@@ -75,7 +74,7 @@ export async function resumeCheckpoint(
   const answerId = derivedId({ value: null, artifact: null, ...answer });
   // The id is derived from the content, so an existing row already holds this answer.
   const row: AnswerRow = { v: 1, ...answer, answerId, at: context.now() };
-  await writeRow(context, recordKey("answer", { ...ref, id: answerId }), row);
+  await bucketOf(context, "records").tryCreate(recordKey("answer", { ...ref, id: answerId }), row);
   const settled = await settle(context, stored, { outcome: "resumed", answerId });
   if (settled === undefined) throw noLongerWaiting(await loadCheckpoint(context, ref), context.now());
   await disarm(context, settled);

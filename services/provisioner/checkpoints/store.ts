@@ -9,16 +9,20 @@
  * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
  */
 import { z } from "zod";
-import { isCode, isConflict } from "../../../shared/core/broker/errors.ts";
-import { unreadableRowError } from "../../../shared/core/broker/storage/json-rows.ts";
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
+import {
+  type Bucket,
+  type Row,
+  bucketOf,
+  parseStored,
+  unreadableRowError,
+} from "../../../shared/core/broker/storage/bucket.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import { type TypedRow, readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
 import { Checkpoint, type CheckpointRef, CheckpointTerms } from "../../../shared/checkpoints/contract/shapes.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   AnswerRow,
@@ -43,45 +47,23 @@ type Outcome =
   | { readonly outcome: "resumed"; readonly answerId: string }
   | { readonly outcome: "expired" | "cancelled" };
 
-/** Resolves with `undefined` if another writer got there first. */
-export function unlessConflict<T>(write: Promise<T>): Promise<T | undefined> {
-  return write.catch((error: unknown) => {
-    if (isConflict(error)) return undefined;
-    throw error;
-  });
-}
+const records = (context: CheckpointStore): Bucket => bucketOf(context, "records");
+const statusKey = (ref: CheckpointRef): string => recordKey("cp", ref, "status");
 
-/** Creates a row, or replaces the given revision. Returns the new revision, or `undefined` after a conflict. */
-export function writeRow(
-  { names, writer }: CheckpointStore,
-  key: string,
-  row: object,
-  revision?: number,
-): Promise<number | undefined> {
-  const write = [bucketStream(names.bucket.records), kvKey(names.bucket.records, key), encodeJson(row)] as const;
-  return unlessConflict(revision === undefined ? writer.create(...write) : writer.cas(...write, revision));
-}
-
-export async function readSpec(
-  { store, names }: CheckpointStore,
-  ref: CheckpointRef,
-): Promise<TypedRow<CheckpointSpec>> {
-  const row = await readTyped(store, names.bucket.records, recordKey("cp", ref, "spec"), CheckpointSpec);
+export async function readSpec(context: CheckpointStore, ref: CheckpointRef): Promise<Row<CheckpointSpec>> {
+  const row = await records(context).read(recordKey("cp", ref, "spec"), CheckpointSpec);
   if (row === undefined) throw notFound(ref);
   return row;
 }
 
 const StoredStatus = z.union([CheckpointStatus, PrunedCheckpoint]);
 
-const readStatus = ({ store, names }: CheckpointStore, ref: CheckpointRef) =>
-  readTyped(store, names.bucket.records, recordKey("cp", ref, "status"), StoredStatus);
-
 export async function findCheckpoint(
   context: CheckpointStore,
   ref: CheckpointRef,
 ): Promise<StoredCheckpoint | undefined> {
   const { store, names, space } = context;
-  const status = await readStatus(context, ref);
+  const status = await records(context).read(statusKey(ref), StoredStatus);
   if (status === undefined || "pruned" in status.value) return undefined;
   const [spec, fact] = await Promise.all([
     readSpec(context, ref),
@@ -89,15 +71,13 @@ export async function findCheckpoint(
   ]);
   const stored = { spec: spec.value, status: status.value, revision: status.revision };
   if (fact === undefined) return stored;
-  const settlement = Settlement.safeParse(parseJson(fact.data));
-  if (!settlement.success) throw unreadableRowError(fact.subject);
-  return copySettlement(context, stored, settlement.data);
+  return copySettlement(context, stored, parseStored(fact.subject, Settlement, parseJson(fact.data)));
 }
 
 export async function loadCheckpoint(context: CheckpointStore, ref: CheckpointRef): Promise<StoredCheckpoint> {
   const stored = await findCheckpoint(context, ref);
   if (stored !== undefined) return stored;
-  const status = (await readStatus(context, ref))?.value;
+  const status = (await records(context).read(statusKey(ref), StoredStatus))?.value;
   if (status === undefined || !("pruned" in status)) throw notFound(ref);
   const ended = `${status.pruned} at ${new Date(status.settledAt).toISOString()}`;
   const message = `the checkpoint ${ref.token} already ended as ${ended}, and retention has removed it`;
@@ -106,7 +86,7 @@ export async function loadCheckpoint(context: CheckpointStore, ref: CheckpointRe
 
 /** Returns the existing checkpoint if its token (its ID) was already used with the same schema, holder and approval. */
 export async function createCheckpoint(context: CheckpointStore, wanted: CheckpointSpec): Promise<StoredCheckpoint> {
-  const created = await writeRow(context, recordKey("cp", wanted, "spec"), wanted);
+  const created = await records(context).tryCreate(recordKey("cp", wanted, "spec"), wanted);
   const { value: spec, revision: observedSpecRevision } =
     created === undefined ? await readSpec(context, wanted) : { value: wanted, revision: created };
   if (created === undefined && termsOf(spec) !== termsOf(wanted)) {
@@ -117,7 +97,7 @@ export async function createCheckpoint(context: CheckpointStore, wanted: Checkpo
     );
   }
   const status = { v: 1, state: "waiting", generation: 1, deadline: spec.deadline, observedSpecRevision } as const;
-  const revision = await writeRow(context, recordKey("cp", spec, "status"), status);
+  const revision = await records(context).tryCreate(statusKey(spec), status);
   return revision === undefined ? loadCheckpoint(context, spec) : { spec, status, revision };
 }
 
@@ -133,7 +113,7 @@ export async function extendCheckpoint(
   if (stored.status.deadline === deadline) return stored;
   assertWaiting(context, stored);
   const status = { ...stored.status, deadline, generation: stored.status.generation + 1 };
-  const revision = await writeRow(context, recordKey("cp", ref, "status"), status, stored.revision);
+  const revision = await records(context).tryPut(statusKey(ref), status, { ifRevision: stored.revision });
   return revision === undefined ? extendCheckpoint(context, ref, deadline) : { ...stored, status, revision };
 }
 
@@ -162,7 +142,7 @@ async function copySettlement(
     fact.outcome === "resumed"
       ? { ...settled, state: fact.outcome, settledAnswerId: fact.answerId }
       : { ...settled, state: fact.outcome };
-  const revision = await writeRow(context, recordKey("cp", stored.spec, "status"), status, stored.revision);
+  const revision = await records(context).tryPut(statusKey(stored.spec), status, { ifRevision: stored.revision });
   return revision === undefined ? loadCheckpoint(context, stored.spec) : { ...stored, status, revision };
 }
 
@@ -192,13 +172,13 @@ function notFound({ endpoint, token }: CheckpointRef): CotalError {
 
 /** Combines the rows into the form that clients see. A denial is stored as a resume whose answer says no. */
 export async function presentCheckpoint(
-  { store, names }: CheckpointStore,
+  context: CheckpointStore,
   { spec, status }: StoredCheckpoint,
 ): Promise<Checkpoint> {
   const id = status.state === "resumed" ? status.settledAnswerId : undefined;
   if (id === undefined) return Checkpoint.parse({ ...spec, ...status });
   const key = recordKey("answer", { ...spec, id });
-  const answer = (await readTyped(store, names.bucket.records, key, AnswerRow))?.value;
+  const answer = (await records(context).read(key, AnswerRow))?.value;
   if (answer === undefined) throw unreadableRowError(key);
   const state = answer.deny === true ? "denied" : "resumed";
   return Checkpoint.parse({ ...spec, ...status, state, answer: { ...answer, id } });

@@ -10,6 +10,7 @@
  *    reconciler repairs.
  * 4. A fire counts only if the broker's scheduler sent it, its generation is current and the deadline has passed.
  */
+import { putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import type { PulledMessage } from "../../../shared/core/broker/consumers/drain.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
@@ -18,7 +19,7 @@ import { Header, hasProvenance } from "../../../shared/core/contract/headers.ts"
 import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { TimerMessage, timerSubject } from "../../../shared/checkpoints/rows.ts";
-import { type CheckpointStore, type StoredCheckpoint, findCheckpoint, settle, unlessConflict } from "./store.ts";
+import { type CheckpointStore, type StoredCheckpoint, findCheckpoint, settle } from "./store.ts";
 import type { CallingInstance } from "../../../shared/endpoints/contract/records.ts";
 
 /**
@@ -47,10 +48,7 @@ export async function arm(context: CheckpointStore, stored: StoredCheckpoint): P
     [Header.ScheduleTtl]: FIRE_TTL,
     [Header.Ttl]: "never",
   };
-  const write =
-    last === undefined
-      ? writer.create(names.ept, subject, body, { headers })
-      : writer.cas(names.ept, subject, body, last.seq, { headers });
+  const write = putMessage(writer, names.ept, subject, body, last?.seq, { headers });
   if ((await unlessConflict(write)) === undefined) await arm(context, stored);
 }
 

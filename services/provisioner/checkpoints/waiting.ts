@@ -4,7 +4,8 @@
  * It may be slightly stale, so whoever acts on an entry reads that checkpoint from the stream leader first.
  */
 import pLimit from "p-limit";
-import { type BucketRow, allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import type { BucketRow } from "../../../shared/core/broker/storage/rows.ts";
 import type { CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { parseRecordKey, recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
@@ -45,7 +46,7 @@ export function createWaitingList({ store, names }: CheckpointStore): WaitingLis
     if (cursor === 1) entries.clear();
     // Direct gets are fast but may lag, so the leader supplies the last few rows.
     for (const via of ["direct", "leader"] as const) {
-      for await (const row of allRows(store, names.bucket.records, { filter, cursor, limit: PAGE, via })) {
+      for await (const row of bucketOf({ store, names }, "records").rows({ filter, cursor, limit: PAGE, via })) {
         const entry = entryOf(row);
         entries.delete(row.key);
         if (entry !== undefined) entries.set(row.key, entry);

@@ -1,6 +1,6 @@
 /** Handlers for trust anchors. Any agent may read them, and only the operator may change them. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { addAnchor, readAnchor, revokeAnchor } from "../../../shared/delegation/server/anchors.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
@@ -20,8 +20,8 @@ export function anchorHandlers({ space, names, now }: SpaceContext, store: NatsC
   return handlersOf(ANCHOR_CLUSTER, {
     anchors: async ({ keyId, cursor }) => {
       if (keyId !== undefined) return { anchors: await readAll([keyId]) };
-      const query = { filter: recordFilter("signer", "spec"), limit: PAGE_ROWS, via: "leader" } as const;
-      const page = await rowPage(store, names.bucket.records, cursor === undefined ? query : { ...query, cursor });
+      const query = { filter: recordFilter("signer", "spec"), cursor, limit: PAGE_ROWS, via: "leader" } as const;
+      const page = await bucketOf({ store, names }, "records").page(query);
       const keyIds = page.rows.flatMap(({ key }) => parseRecordKey(key)?.values.keyId ?? []);
       return { anchors: await readAll(keyIds), cursor: page.cursor };
     },

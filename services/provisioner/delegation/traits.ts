@@ -7,9 +7,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
-import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
-import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
@@ -53,19 +51,18 @@ function bindingOf({ command, traitUrn, value }: Omit<DeclaredTrait, "contractDi
   return { command, traitUrn, valueDigest: canonicalDigest(value) };
 }
 
-const read = async <T>({ store, names }: Store, key: string, schema: z.ZodType<T>): Promise<T | undefined> =>
-  (await readTyped(store, names.bucket.records, key, schema))?.value;
+const read = async <T>(store: Store, key: string, schema: z.ZodType<T>): Promise<T | undefined> =>
+  (await bucketOf(store, "records").read(key, schema))?.value;
 
 /** `stateStore` is a connection with the `state-writer` profile. */
 export function traitHandlers(context: SpaceContext, stateStore: NatsConnection): HandlerTable {
-  const writer = createWriter({ nc: stateStore });
+  const records = bucketOf({ store: stateStore, names: context.names }, "records");
   return handlersOf(TRAIT_CLUSTER, {
     traits: ({ endpoint }) => listTraits(context, endpoint),
     "trait-check": (trait) => checkTrait(context, trait),
     "trait-add": async (statement): Promise<undefined> => {
       await verify(context, statement);
-      const location = { bucket: context.names.bucket.records, key: keyOf(statement.endpoint, bindingOf(statement)) };
-      await changeJson(stateStore, writer, location, (current) => {
+      await records.update(keyOf(statement.endpoint, bindingOf(statement)), (current) => {
         const { attachments } = TraitRow.parse(current ?? { attachments: [] });
         if ("release" in statement) return { attachments, release: statement };
         const others = attachments.filter(({ contractDigest }) => contractDigest !== statement.contractDigest);

@@ -7,16 +7,13 @@
  *    changes owner.
  * 2. Every request reads from the stream leader, so a reduced grant applies immediately.
  */
-import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { CallerViewAnswer, CallerViewArgs } from "../../../shared/endpoints/contract/caller-view.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { endpointOwner } from "../../../shared/endpoints/server/records.ts";
 import type { SpaceContext } from "../context.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 type Store = Pick<SpaceContext, "store" | "names"> & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
@@ -28,21 +25,13 @@ export async function callerView(
 ): Promise<CallerViewAnswer> {
   if (context.settings.auth === "open") return { capabilities: null };
   if ((await endpointOwner(context, endpoint)) !== requester.principal.owner) throw notOwner(endpoint);
-  const granted = await readCapabilities(context, caller);
-  return { capabilities: granted.filter((text) => isForEndpoint(text, endpoint)) };
+  const grant = await bucketOf(context, "acl").readIfValid(ledgerKey.acl(caller, caller.uid), AclRow);
+  return { capabilities: (grant?.value.capabilities ?? []).filter((text) => isForEndpoint(text, endpoint)) };
 }
 
 function isForEndpoint(text: string, endpoint: string): boolean {
   const capability = parseCapability(text);
   return capability?.kind === "endpoint" && capability.endpoint === endpoint;
-}
-
-/** Returns an empty list if the lifecycle's ACL row is missing or invalid. */
-async function readCapabilities({ store, names }: Store, { owner, actor, uid }: CallerViewArgs["caller"]) {
-  const { acl } = names.bucket;
-  const row = await leaderLast(store, bucketStream(acl), kvKey(acl, ledgerKey.acl({ owner, actor }, uid)));
-  if (row === undefined || isKvTombstone(row.headers)) return [];
-  return AclRow.safeParse(parseJson(row.data)).data?.capabilities ?? [];
 }
 
 /** Also used for an unregistered name, so that the error does not reveal which names exist. */

@@ -1,5 +1,5 @@
 /** Authorizes the commands with which an endpoint process changes its own durable state. */
-import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { samePrincipal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { EndpointName, isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -19,7 +19,7 @@ export async function assertCurrentInstance(context: Store, caller: Caller, inst
   const { endpoint, epoch } = instance;
   const [allowed, status] = await Promise.all([
     serves(context, caller, instance),
-    readTyped(context.store, context.names.bucket.records, recordKey("svc", instance, "status"), RegistrationStatus),
+    bucketOf(context, "records").read(recordKey("svc", instance, "status"), RegistrationStatus),
   ]);
   const current = status?.value.epoch ?? epoch;
   if (!allowed || (epoch > current && !isCoreEndpoint(endpoint))) {
@@ -39,7 +39,8 @@ async function serves(
   { principal }: Caller,
   { endpoint, instanceId }: CallingInstance,
 ): Promise<boolean> {
-  if (!isCoreEndpoint(endpoint)) return (await readSpec(context, endpoint, instanceId))?.spec.owner === principal.owner;
+  if (!isCoreEndpoint(endpoint))
+    return (await readSpec(context, endpoint, instanceId))?.value.owner === principal.owner;
   // A core endpoint is a built-in one, served by a daemon. All daemons share one owner, which is taken here from the
   // provisioner's principal, and each is named after its endpoint.
   return samePrincipal(principal, { ...context.daemon(EndpointName.Provisioner), actor: endpoint });

@@ -11,6 +11,7 @@
  *    statement that allows it, called a release (`traits.ts`).
  * 3. The head is updated by compare-and-set, and all checks are repeated after a conflict.
  */
+import { bucketOf, parseStored } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {
@@ -34,7 +35,6 @@ import {
   nextGovernanceHead,
 } from "../../../shared/endpoints/rows/instances.ts";
 import type { SpaceContext } from "../context.ts";
-import { changeJson, readJson, unreadableRowError } from "../../../shared/core/broker/storage/json-rows.ts";
 import type { SubmittedContract, SubmittedCluster } from "./submitted-contract.ts";
 import { requiredBindings } from "../delegation/traits.ts";
 
@@ -58,10 +58,9 @@ export async function checkGovernanceHead(store: Store, plan: RegistrationPlan):
 
 /** Throws `contract-invalid` or `failed-precondition` if the contract is incompatible with the registered one. */
 export async function updateGovernanceHead(store: Store, registration: InstanceRegistration): Promise<void> {
-  const location = headLocation(store, registration);
   for (;;) {
     const { found, head } = await readCompatibleHead(store, registration);
-    const updated = await changeJson(store.store, store.writer, location, (current) => {
+    const updated = await bucketOf(store, "records").update(headKey(registration), (current) => {
       // If the head changed after validation, start again.
       const same = canonicalDigest(current ?? null) === canonicalDigest(found?.value ?? null);
       return same ? nextHead(head, registration) : undefined;
@@ -70,16 +69,12 @@ export async function updateGovernanceHead(store: Store, registration: InstanceR
   }
 }
 
-const headLocation = ({ names }: Pick<Store, "names">, { spec }: RegistrationPlan) => ({
-  bucket: names.bucket.records,
-  key: recordKey("govern", { endpoint: spec.endpoint }),
-});
+const headKey = ({ spec }: RegistrationPlan): string => recordKey("govern", { endpoint: spec.endpoint });
 
 /** Reads the head, without its released traits, and checks each submitted cluster against its registered revision. */
 async function readCompatibleHead(store: Store, plan: RegistrationPlan) {
-  const { bucket, key } = headLocation(store, plan);
-  const found = await readJson(store.store, bucket, key);
-  const head = parseHead(found, key);
+  const found = await bucketOf(store, "records").get(headKey(plan));
+  const head = found && parseStored(headKey(plan), GovernRow, found.value);
   for (const cluster of plan.submitted.clusters) {
     const latest = head?.clusters.find(({ urn }) => urn === cluster.document.urn);
     if (latest !== undefined) await assertCompatible(latest, cluster, plan.published);
@@ -101,13 +96,6 @@ function nextHead(head: GovernRow | undefined, { opId, instanceId, spec, submitt
       ...(kind === "journal" ? { journal: true as const } : {}),
     })),
   });
-}
-
-function parseHead(found: Awaited<ReturnType<typeof readJson>>, key: string): GovernRow | undefined {
-  if (found === undefined) return undefined;
-  const parsed = GovernRow.safeParse(found.value);
-  if (parsed.success) return parsed.data;
-  throw unreadableRowError(key);
 }
 
 /**

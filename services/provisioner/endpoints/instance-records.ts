@@ -6,6 +6,7 @@
  * 1. Callers cache a contract by the spec's KV revision (the registration revision), so an equal spec is not rewritten.
  * 2. A status from an older epoch is rejected, so a superseded process cannot overwrite its successor's.
  */
+import { type BucketContext, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
@@ -14,7 +15,6 @@ import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationSpec, RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import { publishArtifacts } from "./artifacts.ts";
 import type { SpaceContext } from "../context.ts";
-import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import type { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 
 type Store = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
@@ -47,14 +47,14 @@ export function specOf(endpoint: string, owner: string, clusterDigests: readonly
 
 /** Returns the spec's revision. */
 export async function writeSpec(store: Store, instanceId: string, spec: RegistrationSpec): Promise<number> {
-  const bucket = store.names.bucket.records;
+  const records = bucketOf(store, "records");
   const key = recordKey("svc", { endpoint: spec.endpoint, instanceId }, "spec");
-  await changeJson(store.store, store.writer, { bucket, key }, (current) => {
+  await records.update(key, (current) => {
     const storedEpoch = RegistrationSpec.safeParse(current).data?.epoch ?? 0;
     if (spec.epoch !== undefined && storedEpoch > spec.epoch) throw superseded(spec.epoch, storedEpoch);
     return current !== undefined && canonicalJson(current) === canonicalJson(spec) ? undefined : spec;
   });
-  const row = await readJson(store.store, bucket, key);
+  const row = await records.get(key);
   if (row !== undefined) return row.revision;
   throw new CotalError(ErrorCode.Internal, "the registration that was just written is gone", {
     outcome: Outcome.Unknown,
@@ -62,31 +62,16 @@ export async function writeSpec(store: Store, instanceId: string, spec: Registra
   });
 }
 
-/** The spec of an instance and its revision, from the leader. */
-export async function readSpec(
-  store: Pick<Store, "store" | "names">,
-  endpoint: string,
-  instanceId: string,
-): Promise<{ readonly spec: RegistrationSpec; readonly revision: number } | undefined> {
-  const row = await readJson(
-    store.store,
-    store.names.bucket.records,
-    recordKey("svc", { endpoint, instanceId }, "spec"),
-  );
-  const spec = RegistrationSpec.safeParse(row?.value).data;
-  return row === undefined || spec === undefined ? undefined : { spec, revision: row.revision };
-}
+/** Returns `undefined` if the instance's spec is missing or invalid. */
+export const readSpec = (store: BucketContext, endpoint: string, instanceId: string) =>
+  bucketOf(store, "records").readIfValid(recordKey("svc", { endpoint, instanceId }, "spec"), RegistrationSpec);
 
 export async function writeStatus(
   store: Store,
   { endpoint, instanceId }: { readonly endpoint: string; readonly instanceId: string },
   status: RegistrationStatus,
 ): Promise<void> {
-  const location = {
-    bucket: store.names.bucket.records,
-    key: recordKey("svc", { endpoint, instanceId }, "status"),
-  };
-  await changeJson(store.store, store.writer, location, (current) => {
+  await bucketOf(store, "records").update(recordKey("svc", { endpoint, instanceId }, "status"), (current) => {
     const before = RegistrationStatus.safeParse(current).data;
     if (before !== undefined && before.epoch > status.epoch) throw superseded(status.epoch, before.epoch);
     return { ...status };

@@ -7,16 +7,14 @@
  * 2. A status never moves back to an older epoch or stream sequence, so redeliveries and concurrent writers converge.
  * 3. Invalid reports are dropped and counted, and never block later ones.
  */
-import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import {
   type Draining,
   type HandlerVerdict,
   type PulledMessage,
   drain,
 } from "../../../shared/core/broker/consumers/drain.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
 import {
   type StatusReport,
   type StatusSource,
@@ -26,7 +24,6 @@ import {
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import type { SpaceContext } from "../context.ts";
-import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
 import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
 
@@ -121,24 +118,22 @@ type Outcome = Pick<RecordEvent, "result" | "why">;
 
 /** Writes by compare-and-set. After a conflict, the report is redelivered and checked again. */
 async function write(
-  { store, names, writer }: Store,
+  context: Store,
   { endpoint, instanceId, epoch }: StatusSource,
   report: StatusReport,
   { seq, timeMs }: Pick<PulledMessage, "seq" | "timeMs">,
 ): Promise<Outcome> {
-  const { records } = names.bucket;
-  const subject = kvKey(records, recordKey("svc", { endpoint, instanceId }, "status"));
-  const stored = await leaderLast(store, bucketStream(records), subject);
-  if (stored === undefined || isKvTombstone(stored.headers)) return { result: RecordResult.Unknown };
-  const current = RegistrationStatus.safeParse(parseJson(stored.data)).data;
+  const [records, key] = [bucketOf(context, "records"), recordKey("svc", { endpoint, instanceId }, "status")];
+  const stored = await records.get(key);
+  if (stored === undefined || stored.deleted) return { result: RecordResult.Unknown };
+  const current = RegistrationStatus.safeParse(stored.value).data;
   if (current === undefined) return { result: RecordResult.Failed, why: "the stored status does not parse" };
   const rejection = checkOrder(current, epoch, seq);
   // A stream that loses its newest messages reuses their sequences, so a "repeat" with a later timestamp is new.
-  const isReused = rejection?.result === RecordResult.Repeated && isLater(store, timeMs, stored.timeMs);
+  const isReused = rejection?.result === RecordResult.Repeated && isLater(context.store, timeMs, stored.timeMs);
   if (rejection !== undefined && !isReused) return rejection;
   const next: RegistrationStatus = { ...report, epoch, reported: seq };
-  const bytes = encodeJson(next);
-  await writer.cas(bucketStream(records), subject, bytes, stored.seq);
+  await records.put(key, next, { ifRevision: stored.revision });
   return { result: RecordResult.Written };
 }
 

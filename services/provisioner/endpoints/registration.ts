@@ -13,6 +13,7 @@
  *    revoked without the operator key.
  */
 import { createHash } from "node:crypto";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import {
   CotalError,
   ErrorCode,
@@ -37,13 +38,11 @@ import { RegistrationStatus, type RegistrationSpec } from "../../../shared/endpo
 import { mintInstanceJwt } from "../../../shared/profiles/instance-jwt.ts";
 import { artifactFetcher, publishArtifacts } from "./artifacts.ts";
 import type { Registration, SpaceContext } from "../context.ts";
-import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { readSpec, specOf, writeSpec, writeStatus } from "./instance-records.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
 import { assertKeepsTraits } from "../delegation/traits.ts";
-import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 
 export async function registerService(
@@ -127,14 +126,14 @@ export async function renewService(
 ): Promise<RegisterAnswer> {
   assertCustomEndpointName(endpoint);
   const found = await readSpec(context, endpoint, instanceId);
-  if (found === undefined || found.spec.owner !== owner) {
+  if (found === undefined || found.value.owner !== owner) {
     throw notExecuted(
       ErrorCode.NotFound,
       `${endpoint} has no instance ${instanceId} that belongs to this owner`,
       "register it again",
     );
   }
-  if (found.spec.epoch !== epoch) {
+  if (found.value.epoch !== epoch) {
     throw notExecuted(
       ErrorCode.Expired,
       `epoch ${epoch} of this instance is no longer current`,
@@ -144,12 +143,7 @@ export async function renewService(
   const answer = { registrationRevision: found.revision, instanceId, epoch };
   const { registration } = context;
   if (registration === undefined) return answer;
-  const authority = await readTyped(
-    context.store,
-    context.names.bucket.records,
-    authorityKey(instanceId),
-    AuthorityRow,
-  );
+  const authority = await bucketOf(context, "records").read(authorityKey(instanceId), AuthorityRow);
   if (authority?.value.family !== registration.family) {
     throw notExecuted(
       ErrorCode.PermissionDenied,
@@ -157,7 +151,7 @@ export async function renewService(
     );
   }
   const published = artifactFetcher(context);
-  const clusters = await Promise.all(found.spec.clusterDigests.map((digest) => fetchCluster(digest, published)));
+  const clusters = await Promise.all(found.value.clusterDigests.map((digest) => fetchCluster(digest, published)));
   await assertKeepsTraits(context, endpoint, governedBindings(clusters));
   const commands = clusters.flatMap((cluster) => cluster.commands.map(({ name }) => name));
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
@@ -196,8 +190,7 @@ const mint = ({ space, settings }: SpaceContext, { accountKey, signer }: Registr
 async function beginInOpenSpace(context: SpaceContext, endpoint: string, requestedId: string | undefined) {
   const instanceId = requestedId ?? generateLifecycleUid(context.random);
   const key = recordKey("svc", { endpoint, instanceId }, "status");
-  const location = { bucket: context.names.bucket.records, key };
-  const status = await changeJson(context.store, context.writer, location, (current) => {
+  const status = await bucketOf(context, "records").update(key, (current) => {
     const before = RegistrationStatus.safeParse(current).data ?? { epoch: 0, observedSpecRevision: 0 };
     return { ...before, epoch: before.epoch + 1, state: "starting" };
   });

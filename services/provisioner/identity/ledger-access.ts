@@ -1,9 +1,9 @@
 /** How the provisioner reaches the ledger: directly in a static space, or through the auth service if users sign in. */
 import { randomBytes } from "node:crypto";
-import type { NatsConnection } from "@nats-io/transport-node";
+import { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { createConnectionCheck } from "../../../shared/core/broker/cluster/principal-connections.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
-import { leaderLast, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import { daemonPrincipal } from "../../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
@@ -102,7 +102,7 @@ export async function directAccess(
           hasStopped: (credential) => hasStopped(ledger, credential),
           now: Date.now,
         }),
-        gatePage: (cursor) => gatePage(nc, auth, cursor),
+        gatePage: (cursor) => gatePage(new Bucket(nc, auth), cursor),
         now: Date.now,
         random: randomBytes,
       });
@@ -122,12 +122,8 @@ async function hasStopped(
   return status?.value.epoch === processEpoch && status.value.state === "stopped";
 }
 
-async function gatePage(nc: NatsConnection, bucket: string, cursor: number | undefined): Promise<GatePage> {
-  const { rows, ...rest } = await rowPage(nc, bucket, {
-    filter: endpointKey.allGates,
-    limit: GATES_PER_PAGE,
-    via: "leader",
-    ...(cursor === undefined ? {} : { cursor }),
-  });
+async function gatePage(auth: Bucket, cursor: number | undefined): Promise<GatePage> {
+  const request = { filter: endpointKey.allGates, limit: GATES_PER_PAGE, via: "leader", cursor } as const;
+  const { rows, ...rest } = await auth.page(request);
   return { ...rest, rows: rows.map(({ data, ...row }) => ({ ...row, value: parseJson(data) })) };
 }

@@ -1,6 +1,6 @@
 /** `channel-set`: updates the channel registry (§7). */
 import type { z } from "zod";
-import { changeJson, unreadableRowError } from "../../../shared/core/broker/storage/json-rows.ts";
+import { bucketOf, parseStored } from "../../../shared/core/broker/storage/bucket.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import {
   ChannelConfig,
@@ -19,11 +19,9 @@ export async function channelSet(context: SpaceContext, args: z.infer<typeof Cha
     args.channel === undefined ? channelOnlyFields.find((field) => args.change[field] !== undefined) : undefined;
   if (invalidField !== undefined) throw badRequest(`the defaults have no ${invalidField}`, "name a channel");
   const schema = args.channel === undefined ? ChannelDefaults : ChannelConfig;
-  const location = { bucket: context.names.bucket.channels, key };
-  const config = await changeJson(context.store, context.writer, location, (current) => {
-    const before = schema.safeParse(current ?? {});
-    if (!before.success) throw unreadableRowError(key);
-    const merged = Object.entries({ ...before.data, ...args.change }).filter(
+  const config = await bucketOf(context, "channels").update(key, (current) => {
+    const before = parseStored(key, schema, current ?? {});
+    const merged = Object.entries({ ...before, ...args.change }).filter(
       ([, value]) => value !== null && value !== undefined,
     );
     return schema.parse(Object.fromEntries(merged));

@@ -1,6 +1,6 @@
 /** `groups-set`: stores the desired number of member groups. The delivery service applies it and reports progress. */
 import type { z } from "zod";
-import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
 import type { SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
@@ -9,21 +9,20 @@ import type { SpaceContext } from "../context.ts";
 import { parseSettings } from "../../../shared/daemon/space-settings.ts";
 
 /** Reads the current settings. Those in the context date from when the space was opened. */
-export async function readCurrentSettings({ store, names }: SpaceContext): Promise<SpaceSettings> {
-  return parseSettings((await readJson(store, names.bucket.channels, SPACE_KEY))?.value);
+export async function readCurrentSettings(context: SpaceContext): Promise<SpaceSettings> {
+  return parseSettings((await bucketOf(context, "channels").get(SPACE_KEY))?.value);
 }
 
 /** Idempotent. Also returns the previous setting. */
 export async function groupsSet(context: SpaceContext, { groups }: z.infer<typeof GroupsSetArgs>) {
-  const { store, writer, names, settings } = context;
-  if (settings.auth === "open") {
+  if (context.settings.auth === "open") {
     throw new CotalError(ErrorCode.FailedPrecondition, "an open space has no offline delivery, so it has no groups", {
       outcome: Outcome.NotExecuted,
       next: "create a space without --open",
     });
   }
   let before = groups;
-  await changeJson(store, writer, { bucket: names.bucket.channels, key: SPACE_KEY }, (current) => {
+  await bucketOf(context, "channels").update(SPACE_KEY, (current) => {
     const stored = parseSettings(current);
     before = stored.groups;
     return before === groups ? undefined : { ...stored, groups };

@@ -9,16 +9,12 @@
  * 3. An item can briefly count twice, as reserved and as queued. A rejection is permanent, so it happens only if the
  *    depth alone fills the pool. If reservations fill the rest, the submission is retried.
  */
+import { bucketOf, parseStored } from "../../../shared/core/broker/storage/bucket.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { batchCalls } from "../../../shared/core/async/batch-calls.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
-import { isConflict } from "../../../shared/core/broker/errors.ts";
-import { parseEntry, readDecision } from "../../../shared/actions/server/facts.ts";
-import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { readDecision } from "../../../shared/actions/server/facts.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { encodeJson } from "../../../shared/core/contract/json.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
 import type { DecisionFact } from "../../../shared/actions/contract/facts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { ReservationsRow } from "../../../shared/pools/rows.ts";
@@ -70,10 +66,11 @@ export class Admission {
 
   async #reserveAll(keys: readonly string[]): Promise<Answer[]> {
     const { journal, ref, consumer } = this.#pool;
-    const { records } = journal.names.bucket;
-    const location = [bucketStream(records), kvKey(records, recordKey("reserved", ref))] as const;
-    const entry = await leaderLast(journal.store, ...location);
-    const reserved = await this.#stillOpen(entry === undefined ? [] : parseEntry(ReservationsRow, entry).keys);
+    const [records, rowKey] = [bucketOf(journal, "records"), recordKey("reserved", ref)];
+    const row = await records.get(rowKey);
+    const reserved = await this.#stillOpen(
+      row ? parseStored(records.subject(rowKey), ReservationsRow, row.value).keys : [],
+    );
     const [depth, settings] = await Promise.all([readDepth(journal.store, consumer), this.#pool.settings()]);
     const free = (settings?.capacity ?? 0) - depth;
     const answers = keys.map((key): Answer => {
@@ -83,14 +80,8 @@ export class Admission {
     });
     this.#wasBlocked = answers.includes("retry");
     if (!answers.includes("reserved")) return answers;
-    const write = [...location, encodeJson({ v: 1, keys: [...reserved] })] as const;
-    try {
-      await (entry === undefined ? journal.writer.create(...write) : journal.writer.cas(...write, entry.seq));
-      return answers;
-    } catch (thrown) {
-      if (isConflict(thrown)) return keys.map(() => "retry");
-      throw thrown;
-    }
+    const revision = await records.tryPut(rowKey, { v: 1, keys: [...reserved] }, { ifRevision: row?.revision });
+    return revision === undefined ? keys.map(() => "retry") : answers;
   }
 
   /** Returns the row's keys that still need a reservation, leaving out those known to be queued, rejected or lost. */

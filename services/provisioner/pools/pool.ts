@@ -7,14 +7,15 @@
  * 2. An item's lease row is written before its result. So if creating the row succeeds, the item has not finished.
  * 3. An item leaves the queue only after its result is stored. A message that was never accepted is not an item.
  */
+import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
+import { putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
-import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { poolConsumer } from "../../../shared/actions/server/consumers.ts";
 import { createFact, parseEntry, readDecision, readFact } from "../../../shared/actions/server/facts.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
-import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
+import { parseJson, encodeJson } from "../../../shared/core/contract/json.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
 import type { AcceptanceFact } from "../../../shared/actions/contract/facts.ts";
@@ -71,7 +72,7 @@ export class Pool {
   /** Does nothing if the item is already queued. */
   async enqueue(key: string, fact: AcceptanceFact): Promise<void> {
     const { writer, names } = this.journal;
-    await succeeds(writer.create(names.epw, this.subjects.item(key), encodeItem(fact)));
+    await unlessConflict(writer.create(names.epw, this.subjects.item(key), encodeItem(fact)));
   }
 
   /** Queues an item that was accepted earlier, unless it is queued, finished or expired. */
@@ -82,10 +83,9 @@ export class Pool {
   }
 
   /** The queued items, oldest first. */
-  async *entries(): AsyncGenerator<StoredEntry, undefined> {
+  entries(): AsyncGenerator<StoredEntry, undefined> {
     const { store, names } = this.journal;
-    const after = (seq: number) => leaderNext(store, names.epw, this.subjects.allItems, seq + 1);
-    for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) yield entry;
+    return entriesAfter(store, { stream: names.epw, filter: this.subjects.allItems, after: 0 });
   }
 
   /**
@@ -111,10 +111,15 @@ export class Pool {
   }
 
   /** Creates the row, or replaces `before`. Returns false if another write came first. */
-  writeLease(key: string, row: LeaseRow, before?: StoredLease): Promise<boolean> {
-    const { writer } = this.journal;
-    const write = [this.#records, this.subjects.lease(key), Buffer.from(JSON.stringify(row))] as const;
-    return succeeds(before === undefined ? writer.create(...write) : writer.cas(...write, before.revision));
+  async writeLease(key: string, row: LeaseRow, before?: StoredLease): Promise<boolean> {
+    const write = putMessage(
+      this.journal.writer,
+      this.#records,
+      this.subjects.lease(key),
+      encodeJson(row),
+      before?.revision,
+    );
+    return (await unlessConflict(write)) !== undefined;
   }
 
   readResult(key: string): Promise<WorkFact | undefined> {
@@ -150,16 +155,5 @@ export class Pool {
     const { store, names } = this.journal;
     const entry = await leaderLast(store, names.epw, this.subjects.item(key));
     if (entry !== undefined) await deleteMessage(store, names.epw, entry.seq);
-  }
-}
-
-/** Returns false if the write lost to another one. */
-async function succeeds(write: Promise<unknown>): Promise<boolean> {
-  try {
-    await write;
-    return true;
-  } catch (thrown) {
-    if (isConflict(thrown)) return false;
-    throw thrown;
   }
 }

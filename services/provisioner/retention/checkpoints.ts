@@ -8,11 +8,9 @@
  *    The built-in endpoints use a token only for as long as its run or request lasts.
  */
 import { z } from "zod";
-import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import { removeEntry, removeMatching, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
+import { removeEntry, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
 import { endpointToken, isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
@@ -21,7 +19,7 @@ import {
   PrunedCheckpoint,
   settlementSubject,
 } from "../../../shared/checkpoints/rows.ts";
-import { type CheckpointStore, writeRow } from "../checkpoints/store.ts";
+import type { CheckpointStore } from "../checkpoints/store.ts";
 
 /** `entry` is the stored `spec`. Returns whether this call pruned the checkpoint. */
 export async function pruneCheckpoint(
@@ -31,20 +29,20 @@ export async function pruneCheckpoint(
   cutoff: number,
 ): Promise<boolean> {
   const { store, names, space } = context;
-  const { records: bucket } = names.bucket;
-  const [records, statusKey] = [bucketStream(bucket), recordKey("cp", spec, "status")];
-  const stored = await leaderLast(store, records, kvKey(bucket, statusKey));
-  const status = stored && z.union([CheckpointStatus, PrunedCheckpoint]).safeParse(parseJson(stored.data)).data;
+  const [records, statusKey] = [bucketOf(context, "records"), recordKey("cp", spec, "status")];
+  const stored = await records.get(statusKey);
+  const status = z.union([CheckpointStatus, PrunedCheckpoint]).safeParse(stored?.value).data;
   if (stored !== undefined && status === undefined) return false;
   const isComplete = stored !== undefined && status !== undefined && "state" in status;
   if (isComplete) {
     if (status.state === "waiting" || status.settledAt > cutoff) return false;
     const tombstone: PrunedCheckpoint = { v: 1, pruned: status.state, settledAt: status.settledAt };
-    if (isCoreEndpoint(spec.endpoint)) await removeEntry(store, records, stored);
-    else if ((await writeRow(context, statusKey, tombstone, stored.seq)) === undefined) return false;
+    const position = { subject: records.subject(statusKey), seq: stored.revision };
+    if (isCoreEndpoint(spec.endpoint)) await removeEntry(store, records.stream, position);
+    else if ((await records.tryPut(statusKey, tombstone, { ifRevision: stored.revision })) === undefined) return false;
   }
-  await removeMatching(store, records, kvKey(bucket, `answer.${endpointToken(spec.endpoint)}.${spec.token}.*`));
+  await records.pruneMatching(`answer.${endpointToken(spec.endpoint)}.${spec.token}.*`);
   await removeSubject(store, names.epf, settlementSubject(space, spec));
-  await removeEntry(store, records, entry);
+  await removeEntry(store, records.stream, entry);
   return isComplete;
 }

@@ -7,6 +7,7 @@
  * 2. A tombstone is removed only once its caller is retired, and so can never submit again.
  * 3. Nothing of a workflow run is pruned before the run's identity is retired, which is after the run has ended.
  */
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readEffect, readFact, readGoalDecision, readResult } from "../../../shared/actions/server/facts.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
@@ -36,7 +37,6 @@ import { parseRecordKey, recordKey } from "../../../shared/endpoints/rows/record
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { WorkFact } from "../../../shared/pools/rows.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../../../shared/pools/contract/subjects.ts";
-import { unlessConflict } from "../checkpoints/store.ts";
 import { type Journal, UNPRUNED_MS } from "../actions/context.ts";
 
 /** Receipts are kept this long whatever the retention (§13.10). */

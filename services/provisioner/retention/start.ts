@@ -1,8 +1,8 @@
 /** Stores the limits on work, prunes what has outlived the retention, and prunes what belongs to pruned runs. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { type StoredEntry, leaderEntries } from "../../../shared/core/broker/storage/leader.ts";
 import { type Page, directPage } from "../../../shared/core/broker/storage/pages.ts";
 import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
@@ -81,13 +81,12 @@ export function startRetention(
 }
 
 async function changeLimits(state: CheckpointStore, change: WorkLimitsChange): Promise<WorkLimits> {
-  const { store, writer, names, space } = state;
   if (Object.keys(change).length > 0) {
-    await changeJson(store, writer, { bucket: names.bucket.records, key: WORK_LIMITS_KEY }, (current) =>
+    await bucketOf(state, "records").update(WORK_LIMITS_KEY, (current) =>
       WorkLimits.parse({ ...WorkLimits.parse(current ?? NO_WORK_LIMITS), ...change }),
     );
   }
-  return readWorkLimits(store, space);
+  return readWorkLimits(state.store, state.space);
 }
 
 function startPass(journal: Journal, cutoff: number): Pass {

@@ -8,19 +8,17 @@
  *    second, so a repair checks the read list after recreating a consumer, and deletes the consumer if the list is
  *    gone.
  */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { dlvConsumer, dmConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 import { type LeaseHolder, takeLease } from "../../../shared/core/broker/leases/lease.ts";
-import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { recordRollback } from "../../../shared/core/broker/storage/rollback.ts";
-import { allRows } from "../../../shared/core/broker/storage/rows.ts";
 import { deleteConsumer, ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
-import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
-import { Header } from "../../../shared/core/contract/headers.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { bucketStream, leaseKey } from "../../../shared/core/contract/names.ts";
+import { leaseKey } from "../../../shared/core/contract/names.ts";
 import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { SpaceContext } from "../context.ts";
@@ -40,18 +38,18 @@ const PENDING = leaseKey("provisioner", "pending-rewind");
 /** `validAtMs` is a broker time before the messages were lost. Returns false if the lease is busy or is lost. */
 export async function repairConsumers(deps: RepairDeps, validAtMs: number): Promise<boolean> {
   const { space, store, writer } = deps;
-  const bucket = deps.names.bucket.leases;
+  const leases = bucketOf(deps, "leases");
   const lease = await takeLease(store, { space, service: "provisioner", duty: "rewind" }, deps.claimant);
   if (lease.kind === "busy") return false;
   try {
     const plans = await Promise.all(consumedStreams(deps).map((stream) => planRewinds(deps, stream, validAtMs)));
     for (const rewind of plans.flat()) {
-      await changeJson(store, writer, { bucket, key: `${PENDING}.${rewind.consumer}` }, (stored) => ({
+      await leases.update(`${PENDING}.${rewind.consumer}`, (stored) => ({
         ...rewind,
         to: Math.min(rewind.to, Rewind.safeParse(stored).data?.to ?? Infinity),
       }));
     }
-    for await (const row of allRows(store, bucket, { filter: `${PENDING}.*`, limit: 100, via: "leader" })) {
+    for await (const row of leases.rows({ filter: `${PENDING}.*`, limit: 100, via: "leader" })) {
       // A KV delete marker, left by a rewind that has been applied.
       if (row.kind === "marker") continue;
       if (!(await lease.hold.renew())) return false;
@@ -59,8 +57,7 @@ export async function repairConsumers(deps: RepairDeps, validAtMs: number): Prom
       await apply(deps, rewind);
       await recordRollback(writer, space, rewind, "provisioner");
       deps.onRewind(rewind);
-      const headers = { [Header.KvOperation]: "DEL" };
-      await writer.cas(bucketStream(bucket), kvKey(bucket, row.key), new Uint8Array(), row.seq, { headers });
+      await leases.delete(row.key, { ifRevision: row.seq });
     }
     return true;
   } finally {
@@ -80,7 +77,7 @@ async function apply(deps: RepairDeps, { stream, consumer, to }: Rewind): Promis
   const lifecycle = lifecycleOf(consumer);
   if (lifecycle === undefined) return;
   const isRetired = async (): Promise<boolean> =>
-    (await readJson(store, names.bucket.acl, ledgerKey.acl(lifecycle.principal, lifecycle.uid)))?.deleted === true;
+    (await bucketOf(deps, "acl").get(ledgerKey.acl(lifecycle.principal, lifecycle.uid)))?.deleted === true;
   const remove = async (): Promise<void> => {
     const cleaner = await deps.cleaner?.(lifecycle);
     try {

@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { leaseKey } from "../../../shared/core/contract/names.ts";
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
@@ -19,8 +19,8 @@ const CHECKPOINT_MS = 60_000;
 const RETRY_MS = 250;
 
 export function watchConsumers({ log, onStop }: Pick<SpaceScope, "log" | "onStop">, deps: RepairDeps): void {
-  const { store, writer, names } = deps;
-  const location = { bucket: names.bucket.leases, key: leaseKey("provisioner", "checkpoint") };
+  const { store, names } = deps;
+  const [leases, key] = [bucketOf(deps, "leases"), leaseKey("provisioner", "checkpoint")];
   // The counts differ at first, so that the first round repairs.
   let [connectCount, connectCountAtRepair] = [1, 0];
   let wake = new AbortController();
@@ -32,11 +32,11 @@ export function watchConsumers({ log, onStop }: Pick<SpaceScope, "log" | "onStop
     const { atMs } = await streamState(store, names.dm);
     const current = connectCount;
     if (connectCountAtRepair !== current) {
-      const stored = await readJson(store, location.bucket, location.key);
-      if (!(await repairConsumers(deps, RewindPoint.safeParse(stored?.value).data?.validAtMs ?? 0))) return false;
+      const stored = await leases.readIfValid(key, RewindPoint);
+      if (!(await repairConsumers(deps, stored?.value.validAtMs ?? 0))) return false;
       connectCountAtRepair = current;
     }
-    await changeJson(store, writer, location, () => ({ validAtMs: atMs }));
+    await leases.update(key, () => ({ validAtMs: atMs }));
     return true;
   };
 

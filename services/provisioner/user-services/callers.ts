@@ -4,14 +4,13 @@
  *
  * Invariant: an owner never changes a caller's grant, closes its connections or touches another owner's entries.
  */
-import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { recordFilter, recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { HeadRow } from "../../../shared/identity/rows/ledger.ts";
 import { type ServiceArgs, type ServiceCaller, isApproved } from "../../../shared/user-services/contract.ts";
 import { CallerPolicyRow, type Proposal } from "../../../shared/user-services/rows.ts";
-import { type ServiceContext, readRow, scanRows, withStatuses } from "./store.ts";
+import { type ServiceContext, recordsOf, scanRows, withStatuses } from "./store.ts";
 
 type Grants = CallerPolicyRow["grants"];
 
@@ -26,12 +25,12 @@ const commandsIn = (grants: Grants, endpoint: string): string[] =>
   grants.filter((grant) => grant.endpoint === endpoint).map(({ command }) => command);
 
 export async function allowedCommands(context: ServiceContext, endpoint: string, uid: string): Promise<string[]> {
-  const row = await readRow(context, recordKey("servicepolicy", { uid }), CallerPolicyRow);
+  const row = await recordsOf(context).read(recordKey("servicepolicy", { uid }), CallerPolicyRow);
   return commandsIn(row?.value.grants ?? [], endpoint);
 }
 
 async function activeUid(context: ServiceContext, actor: Principal): Promise<string | undefined> {
-  const head = (await readRow(context, recordKey("lifecycle", actor), HeadRow))?.value;
+  const head = (await recordsOf(context).read(recordKey("lifecycle", actor), HeadRow))?.value;
   return head?.state === "active" ? head.lifecycleUid : undefined;
 }
 
@@ -67,13 +66,12 @@ export async function allowCaller(
 }
 
 async function replaceGrants(
-  { state, names }: ServiceContext,
+  { state }: ServiceContext,
   grantee: CallerPolicyRow["grantee"],
   endpoint: string,
   added: Grants,
 ): Promise<void> {
-  const location = { bucket: names.bucket.records, key: recordKey("servicepolicy", grantee) };
-  await changeJson(state.store, state.writer, location, (current): CallerPolicyRow => {
+  await recordsOf(state).update(recordKey("servicepolicy", grantee), (current): CallerPolicyRow => {
     const before = current === undefined ? [] : CallerPolicyRow.parse(current).grants;
     const grants = [...before.filter((grant) => grant.endpoint !== endpoint), ...added];
     const own = grants.filter(({ owner }) => owner === added[0]?.owner);

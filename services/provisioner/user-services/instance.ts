@@ -18,7 +18,7 @@ import type { Registration } from "../context.ts";
 import { writeStatus } from "../endpoints/instance-records.ts";
 import { registerService, renewService } from "../endpoints/registration.ts";
 import { hasContract } from "./propose.ts";
-import { type ServiceContext, isSameInstance, proposalsOf, readRow, runStep, statusOf, withdraw } from "./store.ts";
+import { type ServiceContext, isSameInstance, proposalsOf, recordsOf, runStep, statusOf, withdraw } from "./store.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const denied = (message: string) =>
@@ -86,7 +86,7 @@ export async function revokeService(context: ServiceContext, proposal: Proposal)
   const status = await statusOf(context, proposal);
   if (isApproved(status) || status.state === "revoking") await runStep(context, proposal, { op: "revoke" });
   // Mark the instance as stopped: it can no longer report that itself, and a scatter would wait for its reply.
-  const reported = (await readRow(context, recordKey("svc", proposal, "status"), RegistrationStatus))?.value;
+  const reported = (await recordsOf(context).read(recordKey("svc", proposal, "status"), RegistrationStatus))?.value;
   if (reported && reported.state !== "stopped") await writeStatus(context, proposal, { ...reported, state: "stopped" });
   return statusOf(context, proposal);
 }

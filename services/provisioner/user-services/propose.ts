@@ -18,13 +18,12 @@ import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { type ServiceArgs, type ServiceStatus, isApproved } from "../../../shared/user-services/contract.ts";
 import { type Proposal, ProposalsRow, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import { artifactFetcher } from "../endpoints/artifacts.ts";
-import { writeRow } from "../checkpoints/store.ts";
 import { specOf } from "../endpoints/instance-records.ts";
 import { assertCustomEndpointName } from "../endpoints/endpoint-names.ts";
 import { checkGovernanceHead } from "../endpoints/governance.ts";
 import { enforceRateLimit } from "../endpoints/registration.ts";
 import { readSubmittedContract } from "../endpoints/submitted-contract.ts";
-import { type ServiceContext, isSameInstance, readRow, runStep, statusOf, withStatuses, withdraw } from "./store.ts";
+import { type ServiceContext, isSameInstance, recordsOf, runStep, statusOf, withStatuses, withdraw } from "./store.ts";
 
 const { maxPerOwner = Infinity } = AUTHORITIES[SERVICE_FAMILY];
 const MAX_WAITING_PER_SPACE = 256;
@@ -43,7 +42,7 @@ export function propose(context: ServiceContext, caller: Caller, args: ServiceAr
   const key = recordKey("services", caller.principal);
   let draft: Proposal | undefined;
   return retryOnConflict(maxPerOwner, async () => {
-    const row = await readRow(context, key, ProposalsRow);
+    const row = await recordsOf(context).read(key, ProposalsRow);
     const all = await withStatuses(context, row?.value.proposals ?? []);
     const earlier = all.filter(({ proposal, status }) => isSameInstance(args, proposal) && isLive(status));
     const same = earlier.find(
@@ -57,7 +56,7 @@ export function propose(context: ServiceContext, caller: Caller, args: ServiceAr
     for (const { proposal } of earlier) await withdraw(context, proposal);
     const forgotten = ended.slice(0, -HISTORY);
     const proposals = [...all.filter((entry) => !forgotten.includes(entry)).map(({ proposal }) => proposal), draft];
-    if ((await writeRow(context.state, key, { proposals }, row?.revision)) === undefined) {
+    if ((await recordsOf(context.state).tryPut(key, { proposals }, { ifRevision: row?.revision })) === undefined) {
       throw notExecuted(ErrorCode.Conflict, "this owner's services changed meanwhile", "try again");
     }
     // `statusOf` also creates the checkpoint that asks the owner for approval.

@@ -6,11 +6,9 @@
  * registers or is revoked, and then from its instance authority. No crash can therefore leave it out of date.
  */
 import type { z } from "zod";
-import { allRows } from "../../../shared/core/broker/storage/rows.ts";
-import { type TypedRow, readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { type Bucket, type BucketContext, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { approvalId } from "../../../shared/checkpoints/client/approvals.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
@@ -37,27 +35,14 @@ export type ServiceContext = SpaceContext & {
   readonly state: CheckpointStore & { readonly waiting: WaitingList };
 };
 
-export const readRow = <T>(
-  { store, names }: ServiceContext,
-  key: string,
-  schema: z.ZodType<T>,
-): Promise<TypedRow<T> | undefined> => readTyped(store, names.bucket.records, key, schema);
+export const recordsOf = (context: BucketContext): Bucket => bucketOf(context, "records");
 
 /** Skips damaged rows, so that one owner's row cannot block other owners. */
-export async function* scanRows<T>(
-  { store, names }: ServiceContext,
-  filter: string,
-  schema: z.ZodType<T>,
-  cursor = 1,
-): AsyncGenerator<TypedRow<T>, void> {
-  for await (const { data, seq } of allRows(store, names.bucket.records, { filter, cursor, limit: 8, via: "leader" })) {
-    const value = schema.safeParse(parseJson(data)).data;
-    if (value !== undefined) yield { value, revision: seq };
-  }
-}
+export const scanRows = <T>(context: ServiceContext, filter: string, schema: z.ZodType<T>, cursor = 1) =>
+  recordsOf(context).scan(schema, { filter, cursor, limit: 8, via: "leader" });
 
 export const proposalsOf = async (context: ServiceContext, owner: string): Promise<Proposal[]> =>
-  (await readRow(context, recordKey("services", { owner }), ProposalsRow))?.value.proposals ?? [];
+  (await recordsOf(context).read(recordKey("services", { owner }), ProposalsRow))?.value.proposals ?? [];
 
 /** Another owner's service gets the same error as one that does not exist. */
 export const noService = (what: string) =>
@@ -112,14 +97,15 @@ export async function statusOf(context: ServiceContext, proposal: Proposal): Pro
   const { endpoint, name, instanceId } = proposal;
   const commands = proposal.commands.map(({ command }) => command);
   const service = { endpoint, name, instanceId, host: dotForm(proposal.host), commands };
-  const authority = (await readRow(context, authorityKey(instanceId), AuthorityRow))?.value;
+  const authority = (await recordsOf(context).read(authorityKey(instanceId), AuthorityRow))?.value;
   if (authority === undefined) {
     const checkpoint = await presentCheckpoint(context.state, await checkpointOf(context, proposal));
     const approval = checkpoint.state === "waiting" ? approvalId(checkpoint) : undefined;
     return { ...service, state: STATE_OF_CHECKPOINT[checkpoint.state], approval, note: checkpoint.answer?.note };
   }
   if (authority.state !== "active") return { ...service, state: authority.state };
-  const reported = (await readRow(context, recordKey("svc", proposal, "status"), RegistrationStatus))?.value.state;
+  const reported = (await recordsOf(context).read(recordKey("svc", proposal, "status"), RegistrationStatus))?.value
+    .state;
   return { ...service, state: reported === "ready" || reported === "stopped" ? reported : "approved" };
 }
 

@@ -14,6 +14,7 @@
  * 4. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.
  */
 import { LRUCache } from "lru-cache";
+import { putMessage } from "../../../shared/core/broker/storage/write.ts";
 import { publishBatch } from "../../../shared/core/broker/storage/batch.ts";
 import { encode } from "../../../shared/serving/contract/codec.ts";
 import { type Input, isAdministrative, keysToRead, operationKeyOf } from "../../../shared/serving/contract/inputs.ts";
@@ -130,12 +131,7 @@ export class ServiceState {
   async #writeMessage(value: Active): Promise<Stored<Active>> {
     const { stream, writer } = this.#store;
     const [subject, data, { revision }] = [this.#subject(servingKey.active.hex), encode(Active, value), this.#active];
-    return {
-      value,
-      revision: await (revision === 0
-        ? writer.create(stream, subject, data)
-        : writer.cas(stream, subject, data, revision)),
-    };
+    return { value, revision: await putMessage(writer, stream, subject, data, revision) };
   }
 
   async #writeBatch(active: Active): Promise<Stored<Active>> {

@@ -90,8 +90,8 @@ async function apply(host: HostContext, held: RunRow, args: MigrateArgs): Promis
   const orphans = plan.orphans.map(({ key }) => key);
   const spec = { v: 1, run: runId, fromHash, toHash, consumedThrough: plan.consumedThrough, orphans, overrides, actor };
   const id = derivedId(spec);
-  await store.workflow.create(workflowKey.program(runId, toHash), { ...(await readProgram(store, held)), source });
-  await store.records.create(runRecordKey("migration", runId, id, "spec"), { ...spec, at: host.now() });
+  await store.workflow.tryCreate(workflowKey.program(runId, toHash), { ...(await readProgram(store, held)), source });
+  await store.records.tryCreate(runRecordKey("migration", runId, id, "spec"), { ...spec, at: host.now() });
   const dropped = plan.orphans.filter(({ entry }) => entry.state === "pending").map(({ key }) => key);
   await table.update(runId, (row) => {
     assertUnfinished(row);

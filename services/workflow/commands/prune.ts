@@ -8,12 +8,11 @@
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
-import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
-import { removeMatching, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { isCode, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import { type PrunedRun, RetentionCommand } from "../../../shared/spaces/contract/retention.ts";
-import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { LaunchRow, launchFilter } from "../../../shared/agents/rows.ts";
 import {
   Admission,
@@ -26,7 +25,6 @@ import { StartRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { chainOf } from "../store/chains.ts";
 import type { FinishedRun } from "../store/run-table.ts";
-import type { Bucket } from "../store/store.ts";
 
 const BATCH = 100;
 /** Counting the remaining runs stops here, so that a large prune does not read them all for every batch. */
@@ -103,13 +101,13 @@ async function purgeRuns({ store, connectPruner }: HostContext, runs: readonly F
   const connection = await connectPruner();
   const purge = (stream: string, filter: string) =>
     apiRequest(connection.nc, jsApi.streamPurge(stream), "prune a run", { filter });
-  const { name: bucket } = store.workflow;
+  const { workflow } = store;
   try {
     await mapConcurrent(runs, PURGE_CONCURRENCY, async ({ runId }) => {
       // Readers take a run without its program to be pruned, so that goes first.
-      await purge(bucketStream(bucket), kvKey(bucket, workflowKey.data(runId)));
+      await purge(workflow.stream, workflow.subject(workflowKey.data(runId)));
       // Chunks are compressed copies of parts of the journal, which is in the `wfj` stream.
-      await purge(bucketStream(bucket), kvKey(bucket, workflowKey.chunks(runId)));
+      await purge(workflow.stream, workflow.subject(workflowKey.chunks(runId)));
       await purge(spaceNames(store.space).wfj, journalSubject(store.space, runId));
     });
   } finally {
@@ -118,21 +116,14 @@ async function purgeRuns({ store, connectPruner }: HostContext, runs: readonly F
 }
 
 async function removeRows({ store, table, now }: HostContext, { runId, row }: FinishedRun): Promise<void> {
-  const { nc, workflow, records, admission } = store;
-  const remove = ({ name }: Bucket, key: string) => removeSubject(nc, bucketStream(name), kvKey(name, key));
+  const { workflow, records, admission } = store;
   const startKey = row?.startId === undefined ? undefined : workflowKey.start(row.startId);
   const start = startKey === undefined ? undefined : await workflow.read(startKey, StartRow);
   if (startKey !== undefined && start?.value.runId === runId && start.value.pruned === undefined) {
-    if (row?.schedule !== undefined && row.createdAt < now() - TICK_RETRY_MS) await remove(workflow, startKey);
-    else {
-      await workflow.write(startKey, { ...start.value, pruned: true }, start.revision).catch((error: unknown) => {
-        if (!isConflict(error)) throw error;
-      });
-    }
+    if (row?.schedule !== undefined && row.createdAt < now() - TICK_RETRY_MS) await workflow.prune(startKey);
+    else await workflow.tryPut(startKey, { ...start.value, pruned: true }, { ifRevision: start.revision });
   }
-  for (const kind of RUN_RECORD_KINDS) {
-    await removeMatching(nc, bucketStream(records.name), kvKey(records.name, runRecordKey(kind, runId, ">")));
-  }
-  for (const key of admissionKeys(runId)) await remove(admission, key);
+  for (const kind of RUN_RECORD_KINDS) await records.pruneMatching(runRecordKey(kind, runId, ">"));
+  for (const key of admissionKeys(runId)) await admission.prune(key);
   await table.remove(runId);
 }

@@ -8,6 +8,7 @@
  */
 import { Cron } from "croner";
 import { z } from "zod";
+import { watchRows } from "../store/store.ts";
 import { isConflict, retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
@@ -114,7 +115,7 @@ function updateSchedule({ store }: HostContext, key: string, change: Change): Pr
   return retryOnConflict(WRITE_ATTEMPTS, async () => {
     const found = await store.workflow.read(key, StoredSchedule);
     const next = change(found?.value);
-    if (next !== undefined) await store.workflow.write(key, next, found?.revision ?? 0);
+    if (next !== undefined) await store.workflow.put(key, next, { ifRevision: found?.revision });
     return found?.value;
   });
 }
@@ -132,7 +133,7 @@ export function createTicker(host: HostContext): () => Promise<Wake> {
       readThrough = revision;
     }
     for (const [key, at] of ticks) if (at <= host.now()) await fire(host, key);
-    return { at: Math.min(...ticks.values()), watches: [workflow.watch(filter, readThrough)] };
+    return { at: Math.min(...ticks.values()), watches: [watchRows(workflow, filter, readThrough)] };
   };
 }
 

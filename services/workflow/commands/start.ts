@@ -129,7 +129,7 @@ export function checkInput(input: unknown): void {
 
 /** Binds the idempotency key (as `startId`) to `runId` unless it is bound already. Returns the run id that it has. */
 async function bindKey({ store }: HostContext, startId: string, runId: string, fingerprint: string): Promise<string> {
-  if (await store.workflow.create(workflowKey.start(startId), { runId, fingerprint })) return runId;
+  if ((await store.workflow.tryCreate(workflowKey.start(startId), { runId, fingerprint })) !== undefined) return runId;
   const bound = (await store.workflow.require(workflowKey.start(startId), StartRow)).value;
   if (bound.pruned === true) {
     const message = `the key belongs to run ${bound.runId}, which has already finished and was pruned`;

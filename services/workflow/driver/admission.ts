@@ -48,7 +48,7 @@ export async function admitRun(host: HostContext, request: RunAdmitArgs, restore
         : { kind: "operator", by: restoredBy, reason: "restored from a backup" },
     admittedAt: host.now(),
   };
-  await host.store.admission.create(admissionKey("admission", request.runId), admission);
+  await host.store.admission.tryCreate(admissionKey("admission", request.runId), admission);
 }
 
 /** A restore moves a run's admission to the key `restored`. That one applies until the run is admitted again. */
@@ -61,7 +61,7 @@ export async function assertNotRevoked({ admission }: Store, runId: string): Pro
 }
 
 export async function recordRevocation({ store, now }: HostContext, runId: string): Promise<void> {
-  await store.admission.create(admissionKey("revoked", runId), { version: 1, runId, revokedAt: now() });
+  await store.admission.tryCreate(admissionKey("revoked", runId), { version: 1, runId, revokedAt: now() });
 }
 
 /** With a `takeoverId`, logs in to the store account to use the run's journal. Otherwise, to the front account. */

@@ -100,7 +100,7 @@ export async function finishMigration(run: LoadedRun): Promise<void> {
   });
   const spec = await records.require(runRecordKey("migration", runId, migration.id, "spec"), z.unknown());
   const status = { v: 1, appliedAt: run.host.now(), by: migration.by, observedSpecRevision: spec.revision };
-  await records.create(runRecordKey("migration", runId, migration.id, "status"), status);
+  await records.tryCreate(runRecordKey("migration", runId, migration.id, "status"), status);
 }
 
 async function cancelPending(

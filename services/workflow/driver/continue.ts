@@ -6,6 +6,7 @@
  * 2. The next run takes no step until the previous run's `end` names it. If that run ends in another way, for example
  *    because it was cancelled in between, the next run cancels itself.
  */
+import { watchRows } from "../store/store.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
@@ -47,7 +48,7 @@ export async function holdNextRun(host: HostContext, row: RunRow): Promise<Parti
   // The row of a pruned run has another form.
   const { value: previous, revision = 0 } = (await workflow.read(key, RunRow.optional().catch(undefined))) ?? {};
   if (previous === undefined || previous.end?.continuedAs === row.runId) return undefined;
-  if (previous.end === undefined) return { wake: { watches: [workflow.watch(key, revision)] } };
+  if (previous.end === undefined) return { wake: { watches: [watchRows(workflow, key, revision)] } };
   await cancelChain(host, row.runId, { by: `run ${previous.runId}`, abandoned: true });
   return {};
 }

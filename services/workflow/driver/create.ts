@@ -58,9 +58,9 @@ export async function createRun(host: HostContext, row: RunRow, contents: Conten
     admitRun(host, { runId, starter, ...(ceiling && { ceiling }) }),
   ]);
   await Promise.all([
-    workflow.create(workflowKey.program(runId, row.programHash), program),
-    records.create(runRecordKey("run", runId, "spec"), spec),
-    posts && workflow.create(workflowKey.posts(runId), posts),
+    workflow.tryCreate(workflowKey.program(runId, row.programHash), program),
+    records.tryCreate(runRecordKey("run", runId, "spec"), spec),
+    posts && workflow.tryCreate(workflowKey.posts(runId), posts),
   ]);
   if (entries !== undefined) row.fencingToken = await retryOnConflict(3, () => copyJournal(host, row, entries));
   await host.table.create(row);

@@ -90,7 +90,7 @@ async function continueRun(
 
 /** Keeps an existing output, which an earlier driver may have stored before it crashed. */
 async function storeOutput({ host, row }: LoadedRun, output: unknown): Promise<void> {
-  await host.store.workflow.create(workflowKey.output(row.runId, row.programHash), { output });
+  await host.store.workflow.tryCreate(workflowKey.output(row.runId, row.programHash), { output });
 }
 
 async function endRun(

@@ -71,7 +71,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       const current = await store.records.read(statusKey, RunStatus);
       if (current !== undefined && current.value.fencingToken > fencingToken) return;
       const position = { observedSpecRevision: spec.revision, journalHigh: progress.high, at: now() };
-      await store.records.write(statusKey, { v: 1, state, ...driver, ...position }, current?.revision ?? 0);
+      await store.records.put(statusKey, { v: 1, state, ...driver, ...position }, { ifRevision: current?.revision });
     });
   const openJournal = async (): Promise<JournalWriter> => {
     const connectWriter = async () => {

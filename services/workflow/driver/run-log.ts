@@ -21,7 +21,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
     const { value, revision } = (await workflow.read(key, LogRow)) ?? { value: { lines: [] }, revision: 0 };
     // Removes duplicates: a resumed run can log a line that is already stored.
     const lines = new Map([...value.lines, ...unsaved.splice(0)].map((line) => [`${line.id} ${line.text}`, line]));
-    await workflow.write(key, { lines: [...lines.values()].slice(-MAX_LINES) }, revision);
+    await workflow.put(key, { lines: [...lines.values()].slice(-MAX_LINES) }, { ifRevision: revision });
   };
   const flush = (): Promise<void> => {
     clearTimeout(timer);

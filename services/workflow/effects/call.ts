@@ -222,5 +222,5 @@ async function writeAttempts(run: EffectContext, request: Request, attempts: Att
   if ((await host.table.read(row.runId))?.fencingToken !== row.fencingToken) {
     throw new CotalError(ErrorCode.Expired, "another host drives this run");
   }
-  await host.store.workflow.write(workflowKey.retry(row.runId, request.requestId), attempts, revision);
+  await host.store.workflow.put(workflowKey.retry(row.runId, request.requestId), attempts, { ifRevision: revision });
 }

@@ -8,6 +8,7 @@
  */
 import pLimit from "p-limit";
 import type { z } from "zod";
+import { watchRows } from "../store/store.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { CHILD_LIMITS } from "../../../shared/workflows/language/pins.ts";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
@@ -45,12 +46,12 @@ export const child: Effect<"child"> = {
     const outcome = await outcomeOf(run, request);
     if (outcome !== undefined) return outcome;
     const refusal = (await host.table.read(runId)) === undefined ? await startChild(run, request, runId) : undefined;
-    return refusal ?? waiting({ watches: [host.store.workflow.watch(workflowKey.child(row.runId, runId), 0)] });
+    return refusal ?? waiting({ watches: [watchRows(host.store.workflow, workflowKey.child(row.runId, runId), 0)] });
   },
   peek: outcomeOf,
   stop: async ({ host, row }, { requestId }) => {
     const runId = childIdOf(requestId);
-    await host.store.workflow.create(workflowKey.child(row.runId, runId), {});
+    await host.store.workflow.tryCreate(workflowKey.child(row.runId, runId), {});
     await stopChild(host, row.runId, runId);
   },
 };
@@ -106,7 +107,7 @@ function addDescendant({ store: { workflow } }: HostContext, root: string, runId
     const runs = found?.value.runs ?? [];
     if (runs.includes(runId)) return true;
     if (runs.length >= CHILD_LIMITS.count) return false;
-    await workflow.write(key, { runs: [...runs, runId] }, found?.revision ?? 0);
+    await workflow.put(key, { runs: [...runs, runId] }, { ifRevision: found?.revision });
     return true;
   });
 }
@@ -138,5 +139,5 @@ export async function reportToParent({ store: { workflow }, table }: HostContext
   if ((await table.read(parent.run)) === undefined) return;
   const stored = await workflow.read(workflowKey.output(runId, row.programHash), OutputRow);
   const outcome: z.infer<typeof ChildRow> = { end: { ...end, error: errorOfEnded(row) }, output: stored?.value.output };
-  await workflow.create(workflowKey.child(parent.run, chainOf(runId)), outcome);
+  await workflow.tryCreate(workflowKey.child(parent.run, chainOf(runId)), outcome);
 }

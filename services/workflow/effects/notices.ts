@@ -30,7 +30,10 @@ export const notify: Effect<"notify"> = {
   advance: async ({ host, row: { runId } }, { requestId, key, startedAt, input: { agents, fact } }) => {
     for (const addressee of agents) {
       const spec = { v: 1, run: runId, step: key, addressee, fact, at: startedAt };
-      await host.store.records.create(noticeKey(runId, addressee, derivedId({ requestId, addressee }), "spec"), spec);
+      await host.store.records.tryCreate(
+        noticeKey(runId, addressee, derivedId({ requestId, addressee }), "spec"),
+        spec,
+      );
     }
     return succeeded(null);
   },
@@ -73,5 +76,5 @@ export async function markConsumed({ host, row }: EffectContext, agent: string, 
   const spec = await records.read(noticeKey(row.runId, agent, id, "spec"), z.unknown());
   if (spec === undefined) return;
   const status = { v: 1, consumedAt: host.now(), by, observedSpecRevision: spec.revision };
-  await records.create(noticeKey(row.runId, agent, id, "status"), status);
+  await records.tryCreate(noticeKey(row.runId, agent, id, "status"), status);
 }

@@ -1,5 +1,5 @@
 /** `cotal.post`: posts to a channel once. The message's id is the step's request id. */
-import { leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { concreteChannel } from "../../../shared/core/contract/channels.ts";
@@ -49,11 +49,9 @@ export const channelDenied = (action: string, channel: string): CotalError =>
   );
 
 async function isStored({ nc, space }: Store, subject: string, id: string): Promise<boolean> {
-  for (let after = 0; ;) {
-    const entry = await leaderNext(nc, spaceNames(space).chat, subject, after + 1);
-    if (entry === undefined) return false;
-    const message = parseJson(entry.data);
+  for await (const { data } of entriesAfter(nc, { stream: spaceNames(space).chat, filter: subject, after: 0 })) {
+    const message = parseJson(data);
     if (isObject(message) && message["id"] === id) return true;
-    after = entry.seq;
   }
+  return false;
 }

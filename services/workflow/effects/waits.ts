@@ -5,6 +5,7 @@
  * the journal and on stored messages. It is therefore the same whenever, and on whichever host, the run is loaded.
  */
 import { z } from "zod";
+import { watchRows } from "../store/store.ts";
 import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
@@ -227,7 +228,7 @@ async function firstSilence(run: EffectContext, watch: Watch, since: number, dur
  * reason is never the standard's `superseded`.
  */
 async function observeDown({ host, admission, row }: EffectContext, agent: string): Promise<Observation> {
-  const watch = host.store.records.watch(nameKey(admission.identity.owner, agent), 0);
+  const watch = watchRows(host.store.records, nameKey(admission.identity.owner, agent), 0);
   const entry = await leaderLast(host.store.nc, watch.stream, watch.filter);
   const state = entry && NameRow.parse(parseJson(entry.data)).state;
   if (entry !== undefined && (state === "draining" || state === "released"))

@@ -63,7 +63,7 @@ export function writeChunkIfDue({ workflow }: Store, runId: string, journal: Jou
   if (journal.bytes - journal.chunked.bytes < CHUNK_BYTES) return;
   const { entries, chunked, ...position } = journal;
   const data = deflateSync(JSON.stringify(entries.slice(chunked.entries)), { level: 1 }).toString("base64");
-  workflow.create(workflowKey.chunk(runId, chunked.high + 1), { ...position, data }).catch(() => undefined);
+  workflow.tryCreate(workflowKey.chunk(runId, chunked.high + 1), { ...position, data }).catch(() => undefined);
   markChunked(journal);
 }
 

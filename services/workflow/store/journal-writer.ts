@@ -6,7 +6,7 @@
  * 2. Appends are stored one at a time, in order. After one fails or is not acknowledged, all later ones fail.
  */
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
-import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { type Writer, putMessage } from "../../../shared/core/broker/storage/write.ts";
 import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -48,9 +48,7 @@ export function takeOverJournal(store: Store, takeover: Takeover): Promise<Journ
     if (!mayActivate(driver, stored.activation)) throw notExecuted(ErrorCode.Expired, "another host drives this run");
     const write = async (record: object): Promise<void> => {
       const data = Buffer.from(JSON.stringify(record));
-      stored.lastSeq = await (stored.lastSeq === 0
-        ? writer.create(stream, subject, data)
-        : writer.cas(stream, subject, data, stored.lastSeq));
+      stored.lastSeq = await putMessage(writer, stream, subject, data, stored.lastSeq);
       stored.high += 1;
       stored.bytes += data.length;
     };

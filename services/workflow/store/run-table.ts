@@ -7,17 +7,14 @@
 import { EventEmitter } from "node:events";
 import { LRUCache } from "lru-cache";
 import { z } from "zod";
+import type { Row } from "../../../shared/core/broker/storage/bucket.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
-import { allRows } from "../../../shared/core/broker/storage/rows.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/workflows/rows/runs.ts";
-import type { Store, Stored } from "./store.ts";
+import { type Store, watchRows } from "./store.ts";
 import { nextMatch } from "./watcher.ts";
-import { removeSubject } from "../../../shared/core/broker/storage/remove.ts";
-import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { withFastPath } from "../../../shared/core/contract/hot-schema.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
 
 const UPDATE_ATTEMPTS = 8;
 const PAGE = 500;
@@ -65,9 +62,9 @@ export type RunTable = {
 };
 
 export function createRunTable({ nc, workflow }: Store): RunTable {
-  const rows = new Map<string, Stored<RunRow>>();
-  const recent = new LRUCache<string, Stored<RunRow>>({ max: RECENT_ROWS });
-  const cached = (runId: string): Stored<RunRow> | undefined => rows.get(runId) ?? recent.get(runId);
+  const rows = new Map<string, Row<RunRow>>();
+  const recent = new LRUCache<string, Row<RunRow>>({ max: RECENT_ROWS });
+  const cached = (runId: string): Row<RunRow> | undefined => rows.get(runId) ?? recent.get(runId);
   const unfinished = new Set<string>();
   let toRecheck: string[] = [];
   const changes = new EventEmitter<Record<string, [RunRow]>>().setMaxListeners(0);
@@ -85,7 +82,7 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     return value;
   };
   const forget = (runId: string): void => [rows, recent, unfinished].forEach((index) => index.delete(runId));
-  const read = async (runId: string): Promise<Stored<RunRow> | undefined> => {
+  const read = async (runId: string): Promise<Row<RunRow> | undefined> => {
     const before = cached(runId);
     const found = await workflow.read(workflowKey.state(runId), StoredRow);
     if (found !== undefined && !isPruned(found.value)) {
@@ -96,13 +93,13 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     return undefined;
   };
   const write = async (row: RunRow, revision: number): Promise<RunRow> =>
-    remember(row, await workflow.write(workflowKey.state(row.runId), row, revision));
+    remember(row, await workflow.put(workflowKey.state(row.runId), row, { ifRevision: revision }));
 
   const table: RunTable = {
     cached: (runId) => cached(runId)?.value,
     open: () => Array.from(rows.values(), ({ value }) => value),
     async *finished() {
-      for await (const { data, timeMs } of allRows(nc, workflow.name, { filter: workflowKey.states, limit: PAGE })) {
+      for await (const { data, timeMs } of workflow.rows({ filter: workflowKey.states, limit: PAGE })) {
         const row = parseRow(data);
         if (isPruned(row)) yield { runId: row.pruned, endedAt: timeMs };
         else if (row?.cleanedUp === true && row.end !== undefined) yield { runId: row.runId, endedAt: row.end.at, row };
@@ -130,7 +127,7 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
       });
     },
     remove: async (runId) => {
-      await removeSubject(nc, bucketStream(workflow.name), kvKey(workflow.name, workflowKey.state(runId)));
+      await workflow.prune(workflowKey.state(runId));
       forget(runId);
     },
     recheck: async () => {
@@ -139,16 +136,16 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     },
     catchUp: async () => {
       const request = { filter: workflowKey.states, cursor: readThrough + 1, limit: PAGE };
-      for await (const { key, seq, data, pruned } of allRows(nc, workflow.name, request)) {
+      for await (const { key, seq, data, pruned } of workflow.rows(request)) {
         const row = parseRow(data);
         if (pruned === true || isPruned(row)) forget(key.slice(key.indexOf(".") + 1));
         else if (row !== undefined) remember(row, seq);
         readThrough = Math.max(readThrough, seq);
       }
-      return workflow.watch(workflowKey.states, readThrough);
+      return watchRows(workflow, workflowKey.states, readThrough);
     },
     hasRolledBack: async () =>
-      newest > 0 && (await nextMatch(nc, workflow.watch(workflowKey.states, newest - 1))) === undefined,
+      newest > 0 && (await nextMatch(nc, watchRows(workflow, workflowKey.states, newest - 1))) === undefined,
     onChange: (runId, listener) => {
       changes.on(runId, listener);
       return () => void changes.off(runId, listener);

@@ -3,7 +3,6 @@
  * write replaces one entry of a row, and can therefore be repeated.
  */
 import { isDeepStrictEqual } from "node:util";
-import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { type Usage, totalUsage } from "../../../shared/agents/contract/usage.ts";
 import type { RunUsage } from "../../../shared/workflows/contract/shapes.ts";
 import { UsageRow, usageKey } from "../../../shared/workflows/rows/usage.ts";
@@ -17,11 +16,8 @@ async function setEntry({ workflow }: Store, key: string, name: string, usage: U
     const { value, revision } = (await workflow.read(key, UsageRow)) ?? { value: { entries: {} }, revision: 0 };
     const entries: UsageRow["entries"] = value.entries;
     if (isDeepStrictEqual(entries[name], usage) || Object.keys(entries).length > MAX_ENTRIES) return;
-    try {
-      return void (await workflow.write(key, { entries: { ...entries, [name]: usage } }, revision));
-    } catch (error) {
-      if (!isConflict(error)) throw error;
-    }
+    const row = { entries: { ...entries, [name]: usage } };
+    if ((await workflow.tryPut(key, row, { ifRevision: revision })) !== undefined) return;
   }
 }
 

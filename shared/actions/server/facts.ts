@@ -3,8 +3,9 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { z } from "zod";
+import { parseStored } from "../../core/broker/storage/bucket.ts";
 import type { GoalStatus } from "../contract/goal-shapes.ts";
-import { parseJson } from "../../core/contract/json.ts";
+import { parseJson, encodeJson } from "../../core/contract/json.ts";
 import { bucketStream, spaceNames } from "../../core/contract/names.ts";
 import { BindFact, DecisionFact, EffectFact, GoalStatusRow, ResultFact, goalStatusOf } from "../contract/facts.ts";
 import {
@@ -17,9 +18,8 @@ import {
   resultSubject,
 } from "../contract/subjects.ts";
 import { isConflict } from "../../core/broker/errors.ts";
-import { unreadableRowError } from "../../core/broker/storage/json-rows.ts";
 import { type StoredEntry, leaderLast } from "../../core/broker/storage/leader.ts";
-import type { Writer } from "../../core/broker/storage/write.ts";
+import { type Writer, putMessage } from "../../core/broker/storage/write.ts";
 import { type PoolRef, itemKey, poolOfRoute, poolSubjects } from "../../pools/contract/subjects.ts";
 import { LeaseRow, WorkFact } from "../../pools/rows.ts";
 
@@ -27,11 +27,8 @@ import { LeaseRow, WorkFact } from "../../pools/rows.ts";
 export type FactReader = { readonly store: NatsConnection; readonly space: string };
 export type FactWriter = FactReader & { readonly writer: Writer };
 
-export function parseEntry<T>(schema: z.ZodType<T>, { subject, data }: StoredEntry): T {
-  const parsed = schema.safeParse(parseJson(data));
-  if (parsed.success) return parsed.data;
-  throw unreadableRowError(subject);
-}
+export const parseEntry = <T>(schema: z.ZodType<T>, { subject, data }: StoredEntry): T =>
+  parseStored(subject, schema, parseJson(data));
 
 export async function readFact<T>(
   { store, space }: FactReader,
@@ -92,8 +89,7 @@ export async function writeStatusRow(
 ): Promise<StoredStatus> {
   const row = { ...before.row, checkpoint: undefined, prompt: undefined, ...change, ts: Date.now() };
   const stream = bucketStream(spaceNames(space).bucket.records);
-  const write = [stream, goalStatusSubject(space, goal), Buffer.from(JSON.stringify(row))] as const;
-  const revision = await (before.revision === 0 ? writer.create(...write) : writer.cas(...write, before.revision));
+  const revision = await putMessage(writer, stream, goalStatusSubject(space, goal), encodeJson(row), before.revision);
   return { row, revision };
 }
 

@@ -8,7 +8,7 @@ import { randomBytes } from "node:crypto";
 import { backoffDelay } from "../../core/async/backoff.ts";
 import { pause } from "../../core/async/wait.ts";
 import { type Connection, openConnection } from "../../core/broker/connection/connect.ts";
-import { type Writer, createWriter } from "../../core/broker/storage/write.ts";
+import { type Writer, createWriter, putMessage } from "../../core/broker/storage/write.ts";
 import { TransferCommand } from "../../core/contract/command-names.ts";
 import type { LogEntry } from "../contract/manager-shapes.ts";
 import { objectChunks, objectMeta } from "../../core/contract/broker-subjects.ts";
@@ -123,8 +123,7 @@ export async function uploadFrom(writer: Writer, upload: Upload, position: shape
     const chunk = bytes.subarray(offset, offset + shape.CHUNK_BYTES);
     [offset, chunks] = [offset + chunk.length, chunks + 1];
     const headers = { [Header.TransferOffset]: String(offset), [Header.TransferChunk]: String(chunks) };
-    const write = [stream, objectChunks(bucket, hex), chunk] as const;
-    seq = await (seq === 0 ? writer.create(...write, { headers }) : writer.cas(...write, seq, { headers }));
+    seq = await putMessage(writer, stream, objectChunks(bucket, hex), chunk, seq, { headers });
   }
   const meta = encodeJson({
     name: `sha256:${hex}`,

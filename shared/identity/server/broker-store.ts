@@ -1,10 +1,10 @@
 /** A `LedgerStore` backed by JetStream. All reads go to the stream leader and nothing is cached. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { allRows, leaderLast } from "../../core/broker/storage/reads.ts";
+import { type Bucket, bucketOf } from "../../core/broker/storage/bucket.ts";
+import { leaderLast } from "../../core/broker/storage/reads.ts";
 import type { Writer } from "../../core/broker/storage/write.ts";
-import { kvKey } from "../../core/contract/broker-subjects.ts";
 import { encodeJson } from "../../core/contract/json.ts";
-import { bucketStream, spaceNames } from "../../core/contract/names.ts";
+import { spaceNames } from "../../core/contract/names.ts";
 import { rawRow, scanWithLeaderReads } from "./scan.ts";
 import type { LedgerStore, ReadBucket } from "./store.ts";
 
@@ -18,29 +18,24 @@ export function brokerLedgerStore(
   space: string,
   scan: LedgerStore["scan"] = scanWithLeaderReads(nc, space),
 ): LedgerStore {
-  const { bucket } = spaceNames(space);
-  const locate = (name: ReadBucket, key: string) => ({
-    stream: bucketStream(bucket[name]),
-    subject: kvKey(bucket[name], key),
-  });
+  const context = { store: nc, names: spaceNames(space), writer };
+  const open = (name: ReadBucket): Bucket => bucketOf(context, name);
   return {
     read: async (name, key) => {
-      const { stream, subject } = locate(name, key);
-      const entry = await leaderLast(nc, stream, subject);
+      const bucket = open(name);
+      const entry = await leaderLast(nc, bucket.stream, bucket.subject(key));
       return entry === undefined ? { kind: "absent" } : rawRow(entry);
     },
-    create: async (name, key, value) => {
-      const { stream, subject } = locate(name, key);
-      return writer.create(stream, subject, encodeJson(value));
-    },
+    create: (name, key, value) => open(name).put(key, value, { ifRevision: 0 }),
     cas: async (name, key, value, revision) => {
-      const { stream, subject } = locate(name, key);
-      return writer.cas(stream, subject, encodeJson(value), revision);
+      const bucket = open(name);
+      // Unlike `put`, this rejects revision 0 instead of creating the row.
+      return writer.cas(bucket.stream, bucket.subject(key), encodeJson(value), revision);
     },
     scan,
     keys: async (name, filter) => {
       const found = new Set<string>();
-      for await (const row of allRows(nc, bucket[name], { filter, limit: 100, via: "leader" })) {
+      for await (const row of open(name).rows({ filter, limit: 100, via: "leader" })) {
         if (row.kind === "value") found.add(row.key);
       }
       return [...found];

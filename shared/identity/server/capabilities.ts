@@ -6,7 +6,6 @@
  * 2. An unregistered endpoint allows nothing and is listed in the result. A corrupt head is an error.
  * 3. Several capabilities for one endpoint allow the union of their commands, without duplicates.
  */
-import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import {
   type Capability,
   SERVE_CAPABILITY,
@@ -15,7 +14,7 @@ import {
 } from "../../endpoints/contract/wire/capabilities.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import { GovernRow } from "../../endpoints/rows/instances.ts";
-import { type LedgerStore, readRow } from "./store.ts";
+import { type LedgerStore, readRow, corrupt } from "./store.ts";
 import type { GrantedCommand } from "../../endpoints/permissions.ts";
 
 export type ResolvedCapabilities = {
@@ -53,10 +52,7 @@ async function readHead(ledger: Pick<LedgerStore, "read">, endpoint: string): Pr
   const key = recordKey("govern", { endpoint });
   const head = (await readRow(ledger, "records", key, GovernRow))?.value;
   if (head === undefined || head.endpoint === endpoint) return head;
-  throw new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} names another endpoint`, {
-    outcome: Outcome.NotExecuted,
-    next: "the row is corrupt; compare it with a backup, or restore the space",
-  });
+  throw corrupt(key, "names another endpoint");
 }
 
 function allowedCommands({ endpoint, commands }: GovernRow, held: readonly EndpointCapability[]): GrantedCommand[] {

@@ -9,13 +9,14 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../core/broker/storage/bucket.ts";
 import { parseJson } from "../../core/contract/json.ts";
-import { type StoredEntry, isKvTombstone, leaderNext } from "../../core/broker/storage/reads.ts";
+import { type StoredEntry, isKvTombstone, entriesAfter } from "../../core/broker/storage/reads.ts";
 import type { ScannedEntry, Scanner } from "../../core/broker/consumers/scanner.ts";
 import { kvKey, kvKeyOf } from "../../core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { Header } from "../../core/contract/headers.ts";
-import { bucketStream, spaceNames } from "../../core/contract/names.ts";
+import { spaceNames } from "../../core/contract/names.ts";
 import type { FoundRow, LedgerStore, Scan, ScannedBucket } from "./store.ts";
 
 const MAX_ATTEMPTS = 10;
@@ -62,15 +63,17 @@ async function scanOnce<T>(
 /** Scans with one leader read per row. Suits the small ledger of a static space. */
 export function scanWithLeaderReads(nc: NatsConnection, space: string): LedgerStore["scan"] {
   return async (query, pick) => {
-    const bucket = spaceNames(space).bucket[query.bucket];
+    const bucket = bucketOf({ store: nc, space }, query.bucket);
     const found = [];
-    for (let seq = 1; ;) {
-      const entry = await leaderNext(nc, bucketStream(bucket), kvKey(bucket, query.family), seq);
-      if (entry === undefined) return found;
-      const picked = pick(kvKeyOf(bucket, entry.subject) ?? "", rawRow(entry));
+    for await (const entry of entriesAfter(nc, {
+      stream: bucket.stream,
+      filter: bucket.subject(query.family),
+      after: 0,
+    })) {
+      const picked = pick(kvKeyOf(bucket.name, entry.subject) ?? "", rawRow(entry));
       if (picked !== undefined) found.push(picked);
-      seq = entry.seq + 1;
     }
+    return found;
   };
 }
 

@@ -5,6 +5,8 @@
  * race (§13.9).
  */
 import type { z } from "zod";
+import type { Row } from "../../core/broker/storage/bucket.ts";
+import { isConflict } from "../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { withFastPath } from "../../core/contract/hot-schema.ts";
 import { isPrunable } from "../rows/families.ts";
@@ -54,7 +56,7 @@ export type LedgerStore = {
 /** Maximum concurrent reads or writes in a bulk operation. */
 export const LEDGER_CONCURRENCY = 256;
 
-export type Row<T> = { readonly value: T; readonly revision: number };
+export type { Row };
 
 /** Reads and validates a row. Throws `failed-precondition` if it is invalid, or if a permanent row has been deleted. */
 export async function readRow<Schema extends z.ZodType>(
@@ -83,11 +85,23 @@ export function parseLedgerRow<Schema extends z.ZodType>(
   return { value: parsed.data, revision: raw.revision };
 }
 
+/** The error for a row that is damaged or contradicts its key. */
 export function corrupt(key: string, reason: string): CotalError {
   return new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} ${reason}`, {
     outcome: Outcome.NotExecuted,
     next: "the row is corrupt; compare it with a backup, or restore the space",
   });
+}
+
+/** Replaces the row that was read, or creates one if none was. Throws `conflict` if another writer got there first. */
+export function putRow(
+  store: Pick<LedgerStore, "create" | "cas">,
+  bucket: LedgerBucket,
+  key: string,
+  value: object,
+  found: { readonly revision: number } | undefined,
+): Promise<number> {
+  return found === undefined ? store.create(bucket, key, value) : store.cas(bucket, key, value, found.revision);
 }
 
 export async function createOrRead<Schema extends z.ZodType>(
@@ -100,7 +114,7 @@ export async function createOrRead<Schema extends z.ZodType>(
   try {
     return { value, revision: await store.create(bucket, key, value), created: true };
   } catch (error) {
-    if (!(error instanceof CotalError) || error.code !== ErrorCode.Conflict) throw error;
+    if (!isConflict(error)) throw error;
     const found = await readRow(store, bucket, key, schema);
     if (found === undefined) throw error;
     return { ...found, created: false };

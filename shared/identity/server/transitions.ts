@@ -5,23 +5,20 @@
  * Invariant: every new state comes from the state machine and is written by compare-and-set. After a conflict the row
  * is reread, and the machine decides whether the step still applies.
  */
-import { isConflict } from "../../core/broker/errors.ts";
+import { retryOnConflict } from "../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { type Principal, dotForm, samePrincipal } from "../../core/contract/principals.ts";
 import { type GateStep, stepGate } from "../rows/gate-machine.ts";
 import { type HeadStep, stepHead } from "../rows/head-machine.ts";
 import { GateRow, HeadRow, ledgerKey } from "../rows/ledger.ts";
-import { type LedgerStore, type Row, readRow } from "./store.ts";
+import { type LedgerStore, type Row, readRow, putRow, corrupt } from "./store.ts";
 
 /** Throws `failed-precondition` if the row names another alias (§13.1). */
 export async function readHead(store: Pick<LedgerStore, "read">, who: Principal): Promise<Row<HeadRow> | undefined> {
   const key = ledgerKey.head(who);
   const found = await readRow(store, "records", key, HeadRow);
   if (found === undefined || samePrincipal(found.value, who)) return found;
-  throw new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} names another alias`, {
-    outcome: Outcome.NotExecuted,
-    next: "the row is corrupt; compare it with a backup, or restore the space",
-  });
+  throw corrupt(key, "names another alias");
 }
 
 export const readGate = (store: Pick<LedgerStore, "read">, uid: string): Promise<Row<GateRow> | undefined> =>
@@ -32,50 +29,36 @@ export type LedgerTransition<T> =
   | { readonly kind: "moved" | "done"; readonly now: Row<T> }
   | { readonly kind: "refused"; readonly now: Row<T> | undefined };
 
-export function moveGate(store: LedgerStore, uid: string, step: GateStep): Promise<LedgerTransition<GateRow>> {
-  const key = ledgerKey.gate(uid);
-  return applyLedgerTransition(
+export const moveGate = (store: LedgerStore, uid: string, step: GateStep): Promise<LedgerTransition<GateRow>> =>
+  applyLedgerTransition(
     () => readGate(store, uid),
     (gate) => stepGate(gate, step),
-    (row, revision) =>
-      revision === undefined ? store.create("auth", key, row) : store.cas("auth", key, row, revision),
+    (row, found) => putRow(store, "auth", ledgerKey.gate(uid), row, found),
   );
-}
 
-export function moveHead(store: LedgerStore, who: Principal, step: HeadStep): Promise<LedgerTransition<HeadRow>> {
-  const key = ledgerKey.head(who);
-  return applyLedgerTransition(
+export const moveHead = (store: LedgerStore, who: Principal, step: HeadStep): Promise<LedgerTransition<HeadRow>> =>
+  applyLedgerTransition(
     () => readHead(store, who),
     (head) => stepHead(head, step),
-    (row, revision) =>
-      revision === undefined ? store.create("records", key, row) : store.cas("records", key, row, revision),
+    (row, found) => putRow(store, "records", ledgerKey.head(who), row, found),
   );
-}
 
 const MAX_ATTEMPTS = 8;
 
 type Move<T> = { readonly kind: "move"; readonly row: T } | { readonly kind: "done" | "refused" };
 
 /** Reads a row, computes its next state and writes it, retrying on conflict. */
-export async function applyLedgerTransition<T>(
+export function applyLedgerTransition<T>(
   read: () => Promise<Row<T> | undefined>,
   decide: (found: T | undefined) => Move<T>,
-  write: (row: T, revision: number | undefined) => Promise<number>,
+  write: (row: T, found: Row<T> | undefined) => Promise<number>,
 ): Promise<LedgerTransition<T>> {
-  for (let attempt = 1; ; attempt += 1) {
-    const found = await read();
-    const decision = decide(found?.value);
-    if (decision.kind !== "move") {
-      return decision.kind === "done" && found !== undefined
-        ? { kind: "done", now: found }
-        : { kind: "refused", now: found };
-    }
-    try {
-      return { kind: "moved", now: { value: decision.row, revision: await write(decision.row, found?.revision) } };
-    } catch (error) {
-      if (!isConflict(error) || attempt === MAX_ATTEMPTS) throw error;
-    }
-  }
+  return retryOnConflict<LedgerTransition<T>>(MAX_ATTEMPTS, async () => {
+    const now = await read();
+    const move = decide(now?.value);
+    if (move.kind === "move") return { kind: "moved", now: { value: move.row, revision: await write(move.row, now) } };
+    return move.kind === "done" && now !== undefined ? { kind: "done", now } : { kind: "refused", now };
+  });
 }
 
 export function describeGate(gate: GateRow | undefined): string {

@@ -5,15 +5,12 @@
  * Deletions use the `cleaner` connection, whose credential is limited to this lifecycle. Reads use `store`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { kvKey } from "../../core/contract/broker-subjects.ts";
-import { Header } from "../../core/contract/headers.ts";
-import { bucketStream, dlvDurable, dmDurable, spaceNames } from "../../core/contract/names.ts";
+import { bucketOf } from "../../core/broker/storage/bucket.ts";
+import { dlvDurable, dmDurable, spaceNames } from "../../core/contract/names.ts";
 import type { Principal } from "../../core/contract/principals.ts";
 import { ledgerKey } from "../../identity/rows/ledger.ts";
 import { deleteConsumer, streamState } from "../../core/broker/streams/ensure.ts";
-import { leaderLast } from "../../core/broker/storage/leader.ts";
-import { isKvTombstone } from "../../core/broker/storage/stored-headers.ts";
-import { type Writer, createWriter } from "../../core/broker/storage/write.ts";
+import type { Writer } from "../../core/broker/storage/write.ts";
 
 export type RetiredLifecycle = { readonly space: string; readonly principal: Principal; readonly uid: string };
 
@@ -37,14 +34,10 @@ export async function removeReadList(
   cleaner: NatsConnection,
   { space, principal, uid }: RetiredLifecycle,
 ): Promise<void> {
-  const bucket = spaceNames(space).bucket.acl;
   const key = ledgerKey.acl(principal, uid);
-  const stream = bucketStream(bucket);
-  const entry = await leaderLast(store, stream, kvKey(bucket, key));
-  if (entry === undefined || isKvTombstone(entry.headers)) return;
-  await createWriter({ nc: cleaner }).cas(stream, kvKey(bucket, key), new Uint8Array(), entry.seq, {
-    headers: { [Header.KvOperation]: "DEL" },
-  });
+  const row = await bucketOf({ store, space }, "acl").get(key);
+  if (row?.deleted === false)
+    await bucketOf({ store: cleaner, space }, "acl").delete(key, { ifRevision: row.revision });
 }
 
 /** Returns the last sequence of each message stream. */

@@ -1,8 +1,8 @@
 /** Crashes the canonicalizer and goal writer around each of their writes, and checks the stored facts after recovery. */
 import { expect } from "vitest";
+import { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { directPage, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
-import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
 import type { CotalError } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -74,7 +74,7 @@ export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashi
     if (state === "cancelled") await until("it is cancelled", async () => (await waitAtMost(cancel(), 2000)) === true);
     expect(await goal.outcome()).toMatchObject({ id, state });
     const ref = refOf(erin.minted, endpoint, id);
-    const row = async (key: string) => (await readJson(store, bucket.records, key))?.value;
+    const row = async (key: string) => (await new Bucket(store, bucket.records).get(key))?.value;
     const obligation = obligationKey.of({ ...ref, target: target.lifecycleUid });
     await expect.poll(() => row(obligation), { timeout: 40_000 }).toMatchObject({ state: "terminal" });
     expect(await row(recordKey("goal", ref, "status"))).toMatchObject({ state });

@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { expect } from "vitest";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { retryWhileLeaderless } from "../../../shared/backup/messages.ts";
-import { entriesAfter } from "../../../shared/core/broker/storage/long-poll.ts";
+import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import type { Checkpoints, Host } from "../../../shared/sdk/endpoint/index.ts";
 import { settlementFilter, settlementSubject } from "../../../shared/checkpoints/rows.ts";
 import { DEPLOY, hostDeploy } from "../../support/deploy-endpoint.ts";

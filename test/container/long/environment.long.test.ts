@@ -3,10 +3,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { cli, matching } from "../../support/cli.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/managed-space.ts";
 import { connectStoreObserver } from "../../support/store-observer.ts";
-import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
@@ -49,7 +49,7 @@ test("W136R.08 an agent in a container answers messages and takes turns", async 
   // The roster leaves out this field, so read the stored heartbeat.
   const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
   onTestFinished(close);
-  const heartbeat = () => readJson(nc, "cotal_presence_main", `${space.session.me.principal.owner}.boxed`);
+  const heartbeat = () => new Bucket(nc, "cotal_presence_main").get(`${space.session.me.principal.owner}.boxed`);
   await expect
     .poll(heartbeat, { timeout: 20_000 })
     .toMatchObject({ value: { environment: (await listed())[0]?.["id"] } });

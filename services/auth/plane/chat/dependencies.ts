@@ -2,9 +2,9 @@
  * Dependencies, reads and state transitions for chat sessions (§10). Each session has a holder row, keyed by the hash
  * of its secret, and a session row, keyed by its lifecycle UID.
  */
-import type { Row } from "../../../../shared/identity/server/store.ts";
+import { type Row, corrupt } from "../../../../shared/identity/server/store.ts";
 import { readRow } from "../../../../shared/identity/server/store.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, principal } from "../../../../shared/core/contract/principals.ts";
 import type { ActorRow } from "../../../../shared/identity/rows/actors.ts";
 import {
@@ -57,10 +57,7 @@ export async function readSession({ ledger }: ChatLedgerDeps, uid: string): Prom
 }
 
 function keyMismatch(key: string): CotalError {
-  return new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} does not match its key`, {
-    outcome: Outcome.NotExecuted,
-    next: "the row is corrupt; compare it with a backup, or restore the space",
-  });
+  return corrupt(key, "does not match its key");
 }
 
 export async function advanceHolder(

@@ -14,17 +14,13 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
+import { type UncheckedRow, Bucket } from "../storage/bucket.ts";
 import { TIMINGS } from "../../async/timings.ts";
 import { ErrorCode } from "../../contract/errors.ts";
-import { kvKey } from "../../contract/broker-subjects.ts";
-import { Header } from "../../contract/headers.ts";
-import { bucketStream, leaseKey, spaceNames } from "../../contract/names.ts";
+import { leaseKey, spaceNames } from "../../contract/names.ts";
 import { streamState } from "../streams/ensure.ts";
 import { isCode, isUnknownOutcome } from "../errors.ts";
-import { encodeJson, parseJson } from "../../contract/json.ts";
-import { leaderLast } from "../storage/leader.ts";
-import { isKvTombstone } from "../storage/stored-headers.ts";
-import { type Writer, createWriter } from "../storage/write.ts";
+import { type Writer, unlessConflict } from "../storage/write.ts";
 
 export const LEASE_TTL_MS = TIMINGS.leaseTtlMs;
 export const LEASE_RENEW_MS = LEASE_TTL_MS / 3;
@@ -95,37 +91,23 @@ export type FoundLease = {
   readonly timeMs: number;
 };
 
-type Location = { readonly stream: string; readonly subject: string };
+type Location = { readonly leases: Bucket; readonly key: string };
 
-function locate({ space, service, duty, n }: LeaseId): Location {
-  const bucket = spaceNames(space).bucket.leases;
-  return { stream: bucketStream(bucket), subject: kvKey(bucket, leaseKey(service, duty, n)) };
+function locate(store: NatsConnection, { space, service, duty, n }: LeaseId, writer?: Writer): Location {
+  return { leases: new Bucket(store, spaceNames(space).bucket.leases, writer), key: leaseKey(service, duty, n) };
 }
 
-type StoredLease = {
-  readonly revision: number;
-  readonly timeMs: number;
-  /** True if the lease was released, leaving a delete marker. */
-  readonly free: boolean;
-  /** `undefined` if it cannot be parsed. A newer version may have written it, so it is respected until it expires. */
-  readonly row: LeaseRow | undefined;
-};
+/** `deleted` means released. An unparseable `row` may be from a newer version, so it is respected until it expires. */
+type StoredLease = UncheckedRow & { readonly row: LeaseRow | undefined };
 
-async function readStored(nc: NatsConnection, { stream, subject }: Location): Promise<StoredLease | undefined> {
-  const entry = await leaderLast(nc, stream, subject);
-  if (entry === undefined) return undefined;
-  const free = isKvTombstone(entry.headers);
-  return {
-    revision: entry.seq,
-    timeMs: entry.timeMs,
-    free,
-    row: free ? undefined : LeaseRow.safeParse(parseJson(entry.data)).data,
-  };
+async function readStored({ leases, key }: Location): Promise<StoredLease | undefined> {
+  const found = await leases.get(key);
+  return found && { ...found, row: LeaseRow.safeParse(found.value).data };
 }
 
 /** Reads the current holder from the stream leader, without checking for expiry. */
 export async function readLease(nc: NatsConnection, id: LeaseId): Promise<FoundLease | undefined> {
-  const found = await readStored(nc, locate(id));
+  const found = await readStored(locate(nc, id));
   if (found?.row === undefined) return undefined;
   const { row, revision, timeMs } = found;
   return { row, revision, timeMs, epoch: row.epoch === 0 ? revision : row.epoch };
@@ -133,19 +115,19 @@ export async function readLease(nc: NatsConnection, id: LeaseId): Promise<FoundL
 
 /** Like `readLease`, but distinguishes an unreadable row from a missing one. */
 export async function inspectLease(nc: NatsConnection, id: LeaseId): Promise<LeaseRow | "none" | "unreadable"> {
-  const found = await readStored(nc, locate(id));
-  if (found === undefined || found.free) return "none";
+  const found = await readStored(locate(nc, id));
+  if (found === undefined || found.deleted) return "none";
   return found.row ?? "unreadable";
 }
 
 /** Counts the unexpired leases of a numbered duty. They are taken from `n` = 0 up, so it stops at an unused `n`. */
 export async function countHeld(nc: NatsConnection, duty: Omit<LeaseId, "n">, maxSlots: number): Promise<number> {
-  const brokerNow = await brokerClock(nc, locate(duty).stream);
+  const brokerNow = await brokerClock(nc, locate(nc, duty).leases.stream);
   let held = 0;
   for (let n = 0; n < maxSlots; n += 1) {
-    const found = await readStored(nc, locate({ ...duty, n }));
+    const found = await readStored(locate(nc, { ...duty, n }));
     if (found === undefined) break;
-    if (!found.free && brokerNow - found.timeMs < LEASE_TTL_MS) held += 1;
+    if (!found.deleted && brokerNow - found.timeMs < LEASE_TTL_MS) held += 1;
   }
   return held;
 }
@@ -156,25 +138,18 @@ export async function takeLease(
   id: LeaseId,
   claimant: LeaseHolder,
   clock: LeaseClock = {},
-  writer: Writer = createWriter({ nc }),
+  writer?: Writer,
 ): Promise<TakeResult> {
-  const location = locate(id);
-  const found = await readStored(nc, location);
-  if (found !== undefined && !found.free && !isOwn(found.row, claimant)) {
-    const brokerNow = await (clock.brokerNow ?? (() => brokerClock(nc, location.stream)))();
+  const location = locate(nc, id, writer);
+  const { leases, key } = location;
+  const found = await readStored(location);
+  if (found !== undefined && !found.deleted && !isOwn(found.row, claimant)) {
+    const brokerNow = await (clock.brokerNow ?? (() => brokerClock(nc, leases.stream)))();
     if (brokerNow - found.timeMs < LEASE_TTL_MS) return { kind: "busy", row: found.row };
   }
-  const row = rowOf(claimant, 0, false, clock);
-  try {
-    const revision =
-      found === undefined
-        ? await writer.create(location.stream, location.subject, encodeJson(row))
-        : await writer.cas(location.stream, location.subject, encodeJson(row), found.revision);
-    return { kind: "held", hold: createHeldLease(nc, location, claimant, revision, clock, writer) };
-  } catch (error) {
-    if (!isCode(error, ErrorCode.Conflict)) throw error;
-    return { kind: "busy", row: (await readStored(nc, location))?.row };
-  }
+  const revision = await leases.tryPut(key, rowOf(claimant, 0, false, clock), { ifRevision: found?.revision });
+  if (revision === undefined) return { kind: "busy", row: (await readStored(location))?.row };
+  return { kind: "held", hold: createHeldLease(location, claimant, revision, clock) };
 }
 
 function isOwn(row: LeaseRow | undefined, { holder, isPredecessor }: LeaseHolder): boolean {
@@ -187,21 +162,15 @@ function rowOf(claimant: LeaseHolder, epoch: number, ready: boolean, { now = Dat
   return { v: 1, holder: claimant.holder, principal: claimant.principal, epoch, ready, at: now() };
 }
 
-function createHeldLease(
-  nc: NatsConnection,
-  location: Location,
-  claimant: LeaseHolder,
-  epoch: number,
-  clock: LeaseClock,
-  writer: Writer,
-): HeldLease {
+function createHeldLease(location: Location, claimant: LeaseHolder, epoch: number, clock: LeaseClock): HeldLease {
+  const { leases, key } = location;
   let revision = epoch;
   let isHeld = true;
   let isReady = false;
 
   /** Rereads the row after a failed write, whose ack may just be lost. If it is still ours, uses its revision. */
   const confirmStillHeld = async (): Promise<boolean> => {
-    const found = await readStored(nc, location);
+    const found = await readStored(location);
     const isOurs = found?.row?.holder === claimant.holder && (found.row.epoch === epoch || found.revision === epoch);
     if (isOurs) ({ revision } = found);
     isHeld = isOurs;
@@ -212,7 +181,7 @@ function createHeldLease(
     if (!isHeld) return false;
     for (let tries = 1; ; tries += 1) {
       try {
-        revision = await writer.cas(location.stream, location.subject, encodeJson(row), revision);
+        revision = await leases.put(key, row, { ifRevision: revision });
         return true;
       } catch (error) {
         const isResolvable = isCode(error, ErrorCode.Conflict) || isUnknownOutcome(error);
@@ -231,13 +200,8 @@ function createHeldLease(
     },
     release: async () => {
       if (!isHeld) return;
-      const { stream, subject } = location;
       isHeld = false;
-      try {
-        await writer.cas(stream, subject, new Uint8Array(), revision, { headers: { [Header.KvOperation]: "DEL" } });
-      } catch (error) {
-        if (!isCode(error, ErrorCode.Conflict)) throw error;
-      }
+      await unlessConflict(leases.delete(key, { ifRevision: revision }));
     },
   };
 }

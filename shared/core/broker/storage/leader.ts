@@ -44,12 +44,20 @@ export function leaderNext(
   return leaderRead(nc, stream, { seq: fromSeq, next_by_subj: filter });
 }
 
-/** Yields the messages whose subjects match the filter, with one read each. Skips those that have just been pruned. */
+export type StreamPosition = { readonly stream: string; readonly filter: string; readonly after: number };
+
+/** Yields the messages after a sequence whose subjects match the filter, with one read each. */
+export async function* entriesAfter(
+  nc: NatsConnection,
+  { stream, filter, after }: StreamPosition,
+): AsyncGenerator<StoredEntry, undefined> {
+  const next = (seq: number) => leaderNext(nc, stream, filter, seq + 1);
+  for (let entry = await next(after); entry !== undefined; entry = await next(entry.seq)) yield entry;
+}
+
+/** Yields every matching message, except those that have just been pruned. */
 export async function* leaderEntries(nc: NatsConnection, stream: string, filter: string): AsyncGenerator<StoredEntry> {
-  const after = (seq: number) => leaderNext(nc, stream, filter, seq + 1);
-  for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) {
-    if (!isPruned(entry.headers)) yield entry;
-  }
+  for await (const entry of entriesAfter(nc, { stream, filter, after: 0 })) if (!isPruned(entry.headers)) yield entry;
 }
 
 /** Reads with a raw `STREAM.MSG.GET` request body. */

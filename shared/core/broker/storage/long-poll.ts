@@ -2,26 +2,12 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { deferred } from "../../async/deferred.ts";
 import { waitAtMost } from "../../async/wait.ts";
-import { type StoredEntry, leaderNext } from "./leader.ts";
+import { type StreamPosition, leaderNext } from "./leader.ts";
 
 /** How long `waitForEntry` waits. Clients use a longer deadline than this. */
 const MAX_WAIT_MS = 5000;
 /** A subscriber can see a message before it is stored, so the read is repeated at growing intervals. */
 const RECHECK = { firstMs: 250, afterPublishMs: 2, factor: 4 } as const;
-
-export type StreamPosition = { readonly stream: string; readonly filter: string; readonly after: number };
-
-/** Yields the matching messages after a sequence, from the stream leader. */
-export async function* entriesAfter(
-  nc: NatsConnection,
-  { stream, filter, after }: StreamPosition,
-): AsyncGenerator<StoredEntry> {
-  let entry = await leaderNext(nc, stream, filter, after + 1);
-  while (entry !== undefined) {
-    yield entry;
-    entry = await leaderNext(nc, stream, filter, entry.seq + 1);
-  }
-}
 
 /** Resolves when a matching message is stored, after a few seconds, or on abort. It subscribes to the filter. */
 export async function waitForEntry(

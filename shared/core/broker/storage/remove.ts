@@ -6,9 +6,8 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { Header } from "../../contract/headers.ts";
-import { isConflict } from "../errors.ts";
 import { type StoredEntry, leaderEntries, leaderLast } from "./leader.ts";
-import { createWriter } from "./write.ts";
+import { createWriter, unlessConflict } from "./write.ts";
 
 /** The shortest TTL that the broker accepts. Until it has passed, reads find nothing, but a create conflicts. */
 export const REMOVAL_MS = 1000;
@@ -24,11 +23,7 @@ export async function removeEntry(
   { subject, seq }: Pick<StoredEntry, "subject" | "seq">,
   data: Uint8Array = new Uint8Array(),
 ): Promise<void> {
-  try {
-    await createWriter({ nc }).cas(stream, subject, data, seq, MARKER);
-  } catch (error) {
-    if (!isConflict(error)) throw error;
-  }
+  await unlessConflict(createWriter({ nc }).cas(stream, subject, data, seq, MARKER));
 }
 
 export async function removeSubject(nc: NatsConnection, stream: string, subject: string): Promise<void> {

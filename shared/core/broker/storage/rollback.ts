@@ -10,12 +10,13 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
+import { encodeJson } from "../../contract/json.ts";
+import { bucketOf } from "./bucket.ts";
 import { kvAll, kvKey } from "../../contract/broker-subjects.ts";
 import { bucketStream, leaseKey, spaceNames } from "../../contract/names.ts";
 import { spaceSubjects } from "../../contract/subjects.ts";
 import { streamState } from "../streams/ensure.ts";
-import { parseJson } from "../../contract/json.ts";
-import { leaderLast, leaderNext, leaderRead } from "./leader.ts";
+import { leaderNext, leaderRead } from "./leader.ts";
 import type { Writer } from "./write.ts";
 
 /** Allowance for clock skew between servers. It hides no rollback, because recovery from a power cut takes longer. */
@@ -74,11 +75,6 @@ export type Rollback = z.infer<typeof Rollback>;
 /** The service that made the repair. Each has one record in the leases bucket. */
 type Repairer = "delivery" | "provisioner";
 
-function recordLocation(space: string, by: Repairer): readonly [stream: string, subject: string] {
-  const { leases } = spaceNames(space).bucket;
-  return [bucketStream(leases), kvKey(leases, leaseKey(by, "rollback"))];
-}
-
 /** Replaces the previous record. It is only a report, so the write needs no fence. */
 export async function recordRollback(
   writer: Writer,
@@ -86,7 +82,8 @@ export async function recordRollback(
   rollback: Rollback,
   by: Repairer = "delivery",
 ): Promise<void> {
-  await writer.append(...recordLocation(space, by), Buffer.from(JSON.stringify(rollback)));
+  const { leases } = spaceNames(space).bucket;
+  await writer.append(bucketStream(leases), kvKey(leases, leaseKey(by, "rollback")), encodeJson(rollback));
 }
 
 export async function lastRollback(
@@ -94,8 +91,6 @@ export async function lastRollback(
   space: string,
   by: Repairer = "delivery",
 ): Promise<(Rollback & { timeMs: number }) | undefined> {
-  const entry = await leaderLast(nc, ...recordLocation(space, by));
-  if (entry === undefined) return undefined;
-  const rollback = Rollback.safeParse(parseJson(entry.data)).data;
-  return rollback === undefined ? undefined : { ...rollback, timeMs: entry.timeMs };
+  const row = await bucketOf({ store: nc, space }, "leases").readIfValid(leaseKey(by, "rollback"), Rollback);
+  return row && { ...row.value, timeMs: row.timeMs };
 }

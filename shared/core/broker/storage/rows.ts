@@ -1,5 +1,5 @@
 /**
- * Pages through a bucket's rows in write order.
+ * Pages through a bucket's rows in write order, for `bucket.ts`.
  *
  * Buckets keep one value per key, so a scan by sequence visits every key. A row updated during the scan appears again
  * later with its new value, and readers should keep the last one. A direct get with `multi_last` is unsuitable
@@ -8,7 +8,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { kvKey, kvKeyOf } from "../../contract/broker-subjects.ts";
 import { bucketStream } from "../../contract/names.ts";
-import { type StoredEntry, leaderNext } from "./leader.ts";
+import { type StoredEntry, entriesAfter } from "./leader.ts";
 import { type Page, directPage } from "./pages.ts";
 import { isKvTombstone, isPruned } from "./stored-headers.ts";
 
@@ -25,8 +25,8 @@ export type BucketRow = {
 
 export type RowPageRequest = {
   /** A key or key pattern. Default: all keys. */
-  readonly filter?: string;
-  readonly cursor?: number;
+  readonly filter?: string | undefined;
+  readonly cursor?: number | undefined;
   readonly limit: number;
   /** Use "leader" if the bucket has no direct gets or the result must not be stale (§13.9). */
   readonly via?: "direct" | "leader";
@@ -55,7 +55,7 @@ export async function* allRows(
 ): AsyncGenerator<BucketRow, void, undefined> {
   let cursor = request.cursor;
   do {
-    const page = await rowPage(nc, bucket, { ...request, ...(cursor === undefined ? {} : { cursor }) });
+    const page = await rowPage(nc, bucket, { ...request, cursor });
     yield* page.rows;
     ({ cursor } = page);
   } while (cursor !== undefined);
@@ -69,15 +69,12 @@ async function leaderPage(
   limit: number,
 ): Promise<Page> {
   const messages: StoredEntry[] = [];
-  let nextSeq = fromSeq;
-  while (messages.length < Math.max(1, limit)) {
-    const entry = await leaderNext(nc, stream, filter, nextSeq);
-    if (entry === undefined) return { messages, done: true };
+  for await (const entry of entriesAfter(nc, { stream, filter, after: fromSeq - 1 })) {
     // Copy the data out of Node's buffer pool. In a busy process, each row would keep another 64 KiB block alive.
     messages.push({ ...entry, data: new Uint8Array(entry.data) });
-    nextSeq = entry.seq + 1;
+    if (messages.length >= limit) return { messages, done: false, nextSeq: entry.seq + 1 };
   }
-  return { messages, done: false, nextSeq };
+  return { messages, done: true };
 }
 
 function rowOf(bucket: string, { subject, seq, timeMs, headers, data }: StoredEntry): BucketRow[] {

@@ -14,7 +14,7 @@ import { type MsgHdrs, type NatsConnection, TimeoutError, headers } from "@nats-
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
 import { Header } from "../../contract/headers.ts";
 import { type Json, numberIn, parseApiResponse } from "../api.ts";
-import { fromNats } from "../errors.ts";
+import { fromNats, isConflict } from "../errors.ts";
 import { request } from "../connection/requests.ts";
 
 /** For tests: the point at which to simulate a crash. */
@@ -122,6 +122,27 @@ export function createWriter({ nc, crashAt }: WriterOptions): Writer {
     effect,
     count: () => count,
   };
+}
+
+/** Writes after `lastSeq`, the subject's last sequence as it was read: `undefined` or 0 if the subject was empty. */
+export function putMessage(
+  writer: Writer,
+  stream: string,
+  subject: string,
+  data: Uint8Array,
+  lastSeq = 0,
+  options?: WriteOptions,
+): Promise<number> {
+  if (lastSeq === 0) return writer.create(stream, subject, data, options);
+  return writer.cas(stream, subject, data, lastSeq, options);
+}
+
+/** Resolves with `undefined` if another writer got there first. */
+export function unlessConflict<T>(write: Promise<T>): Promise<T | undefined> {
+  return write.catch((error: unknown) => {
+    if (isConflict(error)) return undefined;
+    throw error;
+  });
 }
 
 function baseHeaders(stream: string, options?: WriteOptions): MsgHdrs {

@@ -30,7 +30,7 @@ import { revokeRow } from "./family.ts";
 import { rollBackCredential } from "./record.ts";
 import { applyLedgerTransition, readGate, readHead } from "../transitions.ts";
 import { readReservation } from "../lifecycle/reservation.ts";
-import { type LedgerStore, type Row, LEDGER_CONCURRENCY, corrupt, createOrRead, readRow } from "../store.ts";
+import { type LedgerStore, type Row, LEDGER_CONCURRENCY, corrupt, createOrRead, readRow, putRow } from "../store.ts";
 
 export type DerivedEntry = {
   readonly principal: Principal;
@@ -94,7 +94,9 @@ async function recordOnce(store: LedgerStore, entry: DerivedEntry, wrote: { row:
       return createOrRead(store, "auth", sourceKey.index(index, uid, credentialId), SourceIndexRow, index);
     }),
   );
-  await Promise.all(handles.map((handle, index) => rewriteHandleGate(store, handle, handleGates[index])));
+  await Promise.all(
+    handles.map((handle, at) => putRow(store, "auth", sourceKey.gate(handle), { state: "open" }, handleGates[at])),
+  );
   await store.cas("auth", ledgerKey.gate(uid), gate.value, gate.revision);
 }
 
@@ -107,8 +109,7 @@ export async function revokeHandle(store: LedgerStore, handle: HandleSource): Pr
   await applyLedgerTransition<SourceGateRow>(
     () => readRow(store, "auth", gateKey, SourceGateRow),
     (gate) => (gate?.state === "frozen" ? { kind: "done" } : { kind: "move", row: { state: "frozen" } }),
-    (row, revision) =>
-      revision === undefined ? store.create("auth", gateKey, row) : store.cas("auth", gateKey, row, revision),
+    (row, found) => putRow(store, "auth", gateKey, row, found),
   );
   return mapConcurrent(await store.keys("auth", sourceKey.indexOf(handle)), LEDGER_CONCURRENCY, (key) => {
     const entry = parseSourceIndexKey(handle, key);
@@ -158,12 +159,6 @@ export async function requireLiveHandle(
     outcome: Outcome.NotExecuted,
     next: "ask the issuer for a new handle",
   });
-}
-
-async function rewriteHandleGate(store: LedgerStore, handle: HandleSource, gate: Row<SourceGateRow> | undefined) {
-  const key = sourceKey.gate(handle);
-  if (gate === undefined) await store.create("auth", key, { state: "open" });
-  else await store.cas("auth", key, gate.value, gate.revision);
 }
 
 function lineageMismatch(key: string): CotalError {

@@ -14,7 +14,15 @@ import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts
 import { CredentialRow, ledgerKey } from "../../rows/ledger.ts";
 import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
 import { describeGate, readGate } from "../transitions.ts";
-import { type FoundRow, type LedgerStore, type Row, readRow, parseLedgerRow, LEDGER_CONCURRENCY } from "../store.ts";
+import {
+  type FoundRow,
+  type LedgerStore,
+  type Row,
+  readRow,
+  parseLedgerRow,
+  LEDGER_CONCURRENCY,
+  corrupt,
+} from "../store.ts";
 
 const MAX_ATTEMPTS = 8;
 
@@ -65,10 +73,7 @@ function requireSameLifecycle(row: Row<CredentialRow> | undefined, key: string, 
 }
 
 function lifecycleMismatch(key: string): CotalError {
-  return new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} does not belong to its lifecycle`, {
-    outcome: Outcome.NotExecuted,
-    next: "the row is corrupt; compare it with a backup, or restore the space",
-  });
+  return corrupt(key, "does not belong to its lifecycle");
 }
 
 function gateNotClosed(uid: string, state: string): CotalError {

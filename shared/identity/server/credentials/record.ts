@@ -6,7 +6,8 @@
  * that it finds. If the gate is frozen between the read and the rewrite, the rewrite fails, and the new row is revoked
  * here. If the gate is frozen after the rewrite, the new row is already there to be found.
  */
-import { isConflict, isStoreFull, retryOnConflict } from "../../../core/broker/errors.ts";
+import { unlessConflict } from "../../../core/broker/storage/write.ts";
+import { isStoreFull, retryOnConflict } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../core/contract/principals.ts";
 import { CredentialRow, ledgerKey } from "../../rows/ledger.ts";
@@ -96,7 +97,5 @@ async function recordOnce(store: LedgerStore, entry: CredentialEntry, wrote: { r
 export async function rollBackCredential(store: LedgerStore, key: string): Promise<void> {
   const row = await readRow(store, "auth", key, CredentialRow);
   if (row?.value.state !== "active") return;
-  await store.cas("auth", key, { ...row.value, state: "revoked" }, row.revision).catch((error: unknown) => {
-    if (!isConflict(error)) throw error;
-  });
+  await unlessConflict(store.cas("auth", key, { ...row.value, state: "revoked" }, row.revision));
 }

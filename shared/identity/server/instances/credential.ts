@@ -2,7 +2,7 @@
  * Records the credential with which an endpoint instance serves requests (§13.1). After writing its row, this rewrites
  * the instance's gate unchanged. That fails if a takeover has begun, and the credential must then not be handed out.
  */
-import { isConflict } from "../../../core/broker/errors.ts";
+import { unlessConflict } from "../../../core/broker/storage/write.ts";
 import { dotForm } from "../../../core/contract/principals.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey, instancePrincipal } from "../../rows/endpoints.ts";
 import { startedCurrentEpoch, instanceReplacedError } from "./keys.ts";
@@ -53,7 +53,5 @@ export async function recordServeCredential(
 
 /** Revokes the row of a mint that lost to a takeover. A concurrent change to the row takes precedence. */
 async function rollBack(ledger: LedgerStore, key: string, row: Row<EndpointCredentialRow>): Promise<void> {
-  await ledger.cas("auth", key, { ...row.value, state: "revoked" }, row.revision).catch((error: unknown) => {
-    if (!isConflict(error)) throw error;
-  });
+  await unlessConflict(ledger.cas("auth", key, { ...row.value, state: "revoked" }, row.revision));
 }

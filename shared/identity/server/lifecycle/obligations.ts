@@ -13,7 +13,7 @@
  * 3. It stores the key, value and expected revision, so an accepted write can be completed after a crash.
  * 4. Retirement continues only when a complete scan finds nothing left to settle.
  */
-import { isConflict } from "../../../core/broker/errors.ts";
+import { unlessConflict } from "../../../core/broker/storage/write.ts";
 import { canonicalDigest } from "../../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../core/contract/principals.ts";
@@ -27,7 +27,7 @@ import {
 } from "../../rows/obligations.ts";
 import { readHead } from "../transitions.ts";
 import { readReservation } from "./reservation.ts";
-import { type LedgerStore, type Row, type Scan, createOrRead, readRow, parseLedgerRow } from "../store.ts";
+import { type LedgerStore, type Row, type Scan, createOrRead, readRow, parseLedgerRow, putRow } from "../store.ts";
 
 type PendingWrite = Omit<
   Extract<ObligationRow, { decision: "self" }>,
@@ -104,13 +104,10 @@ async function apply(store: LedgerStore, key: string, found: Row<ObligationRow>)
   const target = await store.read("records", value.commitKey);
   const revision = target.kind === "absent" ? 0 : target.revision;
   if (revision === value.commitBaseRevision) {
-    try {
-      if (revision === 0) await store.create("records", value.commitKey, value.commitValue);
-      else await store.cas("records", value.commitKey, value.commitValue, revision);
-    } catch (error) {
-      // The write was already applied or has been superseded.
-      if (!isConflict(error)) throw error;
-    }
+    // A conflict means that the write was already applied or has been superseded.
+    await unlessConflict(
+      putRow(store, "records", value.commitKey, value.commitValue, revision === 0 ? undefined : { revision }),
+    );
   }
   return trySetState(store, key, found, "terminal");
 }
@@ -127,9 +124,7 @@ export async function trySetState(
   to: ObligationState,
 ) {
   if (!obligationMayMove(value.state, to)) throw new CotalError(ErrorCode.Internal, "invalid state transition");
-  await store.cas("records", key, { ...value, state: to }, revision).catch((error: unknown) => {
-    if (!isConflict(error)) throw error;
-  });
+  await unlessConflict(store.cas("records", key, { ...value, state: to }, revision));
 }
 
 /** The default `Settle`: fails the retirement with an error that names the obligation. */

@@ -10,7 +10,7 @@
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import { ReservationRow, isServiceReservation, reservedUid } from "../../rows/reservations.ts";
 import { type UidRow, ledgerKey } from "../../rows/ledger.ts";
-import { type LedgerStore, type Row, createOrRead, readRow } from "../store.ts";
+import { type LedgerStore, type Row, createOrRead, readRow, corrupt } from "../store.ts";
 
 /** Error detail kind for a UID that is reserved for a service. */
 export const SERVICE_CUSTODY = "ai.cotal.auth.service-custody";
@@ -29,10 +29,7 @@ export async function reserve(store: LedgerStore, row: UidRow): Promise<UidRow> 
 
 function requireOrdinary({ value, revision }: Row<ReservationRow>, uid: string): Row<UidRow> {
   if (reservedUid(value) !== uid) {
-    throw new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${ledgerKey.uid(uid)} names another UID`, {
-      outcome: Outcome.NotExecuted,
-      next: "the row is corrupt; compare it with a backup, or restore the space",
-    });
+    throw corrupt(ledgerKey.uid(uid), "names another UID");
   }
   if (!isServiceReservation(value)) return { value, revision };
   throw new CotalError(ErrorCode.FailedPrecondition, `the lifecycle UID ${uid} is reserved for service custody`, {
