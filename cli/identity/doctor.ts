@@ -8,7 +8,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { z } from "zod";
 import { TIMINGS } from "../../shared/core/async/timings.ts";
-import { AuthCommand } from "../../shared/core/contract/command-names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { OperationListAnswer } from "../../shared/identity/contract/shapes.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
@@ -41,11 +40,7 @@ async function scan(client: Pick<CommandClient, "askAuth">): Promise<ScanResult>
   const unreadable: string[] = [];
   for (let cursor: number | undefined; ;) {
     const args = cursor === undefined ? {} : { cursor };
-    const page: z.infer<typeof OperationListAnswer> = await client.askAuth(
-      AuthCommand.OperationList,
-      args,
-      OperationListAnswer,
-    );
+    const page: z.infer<typeof OperationListAnswer> = await client.askAuth("operation-list", args, OperationListAnswer);
     unfinished.push(...page.operations);
     unreadable.push(...page.unreadable);
     if (page.cursor === undefined) return { unfinished, unreadable };

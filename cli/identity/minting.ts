@@ -11,7 +11,6 @@ import { createHash } from "node:crypto";
 import { existsSync, linkSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
-import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
 import { MintAnswer, type MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { readOrCreateKey, writePrivate } from "../../shared/identity/keys/folder.ts";
@@ -95,11 +94,7 @@ function agentRenewalRequest(view: CredentialView, identity: Pick<Request, "owne
 }
 
 async function requestMint(client: CommandClient, key: SigningKey, request: Request) {
-  const { jwt, principal, uid, expires } = await client.ask(
-    ProvisionerCommand.Mint,
-    { ...request, userKey: key.publicKey },
-    MintAnswer,
-  );
+  const { jwt, principal, uid, expires } = await client.ask("mint", { ...request, userKey: key.publicKey }, MintAnswer);
   return { jwt, principal, uid, expires };
 }
 

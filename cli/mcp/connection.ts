@@ -1,7 +1,6 @@
 /** Opens one session for `cotal mcp` and joins its channels. */
 import type { SessionEvent } from "../../shared/messaging/client/events.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
-import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
 import { createBatchInbox } from "../../shared/mcp/inbox.ts";
 import type { Agent } from "../../shared/mcp/tool.ts";
 import { containedIn } from "../../shared/core/contract/channels.ts";
@@ -15,6 +14,7 @@ import { findRecipient } from "../messaging/recipient.ts";
 import type { Output } from "../core/output/output.ts";
 import { oneLine } from "../core/output/text.ts";
 import type { Access } from "./access.ts";
+import type { DeliveryCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 
 export type AgentConnection = Agent & {
   readonly access: Access;
@@ -88,7 +88,7 @@ async function initialChannels(
 ): Promise<readonly string[]> {
   const channels = [...access.target.channels];
   const list = async (args: object) =>
-    (await session.call(EndpointName.Delivery, DeliveryCommand.DurableList, args)).data;
+    (await session.call(EndpointName.Delivery, "durable-list" satisfies DeliveryCommand, args)).data;
   try {
     if (session.me.mode !== "open") for await (const { channel } of activeMemberships(list)) channels.push(channel);
   } catch (thrown) {

@@ -8,7 +8,6 @@ import { existsSync } from "node:fs";
 import { isCode } from "../../shared/core/broker/errors.ts";
 import { parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
-import { AuthCommand } from "../../shared/core/contract/command-names.ts";
 import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
 import { defaultAgentName } from "../../shared/core/contract/agent-names.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -73,7 +72,7 @@ export async function grantedActors(target: Target, ...wanted: string[]): Promis
     const matches: Principal[] = [];
     let cursor: number | undefined;
     do {
-      const page = await askAuth(AuthCommand.ActorList, cursor === undefined ? {} : { cursor }, ActorListAnswer);
+      const page = await askAuth("actor-list", cursor === undefined ? {} : { cursor }, ActorListAnswer);
       for (const { owner, actor, name, state } of page.actors) {
         if (
           state === "active" &&

@@ -1,9 +1,8 @@
 /** Calls the serving gateway's commands. This is a separate module, so that other CLI commands skip its schemas. */
 import type { z } from "zod";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
-import type { ServingCommand } from "../../shared/serving/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
-import { SERVING_CLUSTER } from "../../shared/serving/contract/commands.ts";
+import { SERVING_CLUSTER, type ServingCommand } from "../../shared/serving/contract/commands.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
 
 export function askServing<S extends z.ZodType>(

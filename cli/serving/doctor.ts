@@ -1,5 +1,4 @@
 /** Finds Serving services that cannot complete commands, or that will soon refuse them. */
-import { ServingCommand } from "../../shared/serving/contract/command-names.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { ServicesAnswer } from "../../shared/serving/contract/commands.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
@@ -9,7 +8,7 @@ const MAX_BACKLOG_MS = 30_000;
 const STORAGE_WARNING_RATIO = 0.9;
 
 export async function servingFindings(client: CommandClient): Promise<readonly Finding[]> {
-  const { services } = await askServing(client, ServingCommand.Services, {}, ServicesAnswer);
+  const { services } = await askServing(client, "services", {}, ServicesAnswer);
   const findings: Finding[] = [];
   const warn = (message: string, next: string): void =>
     void findings.push({ check: "serving", level: "warning", message, next });

@@ -3,10 +3,15 @@ import { writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { z } from "zod";
 import { readTextFile } from "../../shared/core/text-file.ts";
-import { ServingCommand } from "../../shared/serving/contract/command-names.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { type Principal, parseDotForm, principal } from "../../shared/core/contract/principals.ts";
-import { Empty, PolicyAnswer, ServiceInfo, ServicesAnswer } from "../../shared/serving/contract/commands.ts";
+import {
+  Empty,
+  PolicyAnswer,
+  ServiceInfo,
+  ServicesAnswer,
+  type ServingCommand,
+} from "../../shared/serving/contract/commands.ts";
 import { MAX_ACTIVE, ROUTE_PROFILE } from "../../shared/serving/rows/records.ts";
 import { UNSUPPORTED_PROFILES, refuse } from "../../shared/serving/contract/refusals.ts";
 import { publicKeyHex } from "../../shared/serving/client/signing.ts";
@@ -76,7 +81,7 @@ async function publish({ options, out, target }: Invocation<PublishOptions>, nam
   const { routes, codec, expect: expectedRevision, active: activeLimit, maxWait: maxWaitMs } = options;
   if (routes !== ROUTE_PROFILE) throw refuse(UNSUPPORTED_PROFILES.get(routes.toLowerCase()) ?? "unknown_route");
   const args = { name, endpoint, codec, expectedRevision, activeLimit, maxWaitMs };
-  const service = await call(target(), ServingCommand.Publish, args, ServiceInfo);
+  const service = await call(target(), "publish", args, ServiceInfo);
   out.item(
     { kind: "service", ...service },
     `Published ${name} (revision ${service.revision}) at ${service.url}.`,
@@ -85,7 +90,7 @@ async function publish({ options, out, target }: Invocation<PublishOptions>, nam
 }
 
 async function retire({ options, out, target }: Invocation<ChangeOptions>, name = ""): Promise<void> {
-  const service = await call(target(), ServingCommand.Retire, { name, expectedRevision: options.expect }, ServiceInfo);
+  const service = await call(target(), "retire", { name, expectedRevision: options.expect }, ServiceInfo);
   out.item({ kind: "service", ...service }, `Retired ${name} (revision ${service.revision}).`);
 }
 
@@ -100,7 +105,7 @@ async function policy({ options, out, target }: Invocation<PolicyOptions>, name 
     expectedRevision,
     activeLimit,
   };
-  const answer = await call(target(), ServingCommand.Policy, args, PolicyAnswer);
+  const answer = await call(target(), "policy", args, PolicyAnswer);
   const { profile, revision, missingCapability } = answer;
   if (options.profile !== undefined) writeFileSync(options.profile, `${JSON.stringify(profile, undefined, 2)}\n`);
   const allowed = (["command", "read"] as const).filter((permission) => answer[permission]).join(", ") || "none";
@@ -114,7 +119,7 @@ async function policy({ options, out, target }: Invocation<PolicyOptions>, name 
 }
 
 async function list({ out, target }: Invocation<object>): Promise<void> {
-  const { services } = await call(target(), ServingCommand.Services, {}, ServicesAnswer);
+  const { services } = await call(target(), "services", {}, ServicesAnswer);
   for (const service of services) out.item({ kind: "service", ...service });
   const [first] = services;
   if (first === undefined) return out.note("No services. Create one with cotal serving publish.");
@@ -131,7 +136,7 @@ async function list({ out, target }: Invocation<object>): Promise<void> {
 
 async function expire({ out, target }: Invocation<object>, name = "", actor = "", id = ""): Promise<void> {
   const args = { name, operation: operationId(id), caller: await resolveActor(target(), actor) };
-  await call(target(), ServingCommand.Expire, args, Empty);
+  await call(target(), "expire", args, Empty);
   out.item({ kind: "expired", ...args }, `Expired operation ${args.operation} of ${actor}.`);
 }
 

@@ -1,8 +1,7 @@
 /**
  * Handlers of the `auth` endpoint, which the operator and other daemons call. The broker enforces who may call each
- * command (`shared/core/contract/command-names.ts`).
+ * command (its `callers` in the contract).
  */
-import { AuthCommand as Name } from "../../shared/core/contract/command-names.ts";
 import type { PrincipalConnections } from "../../shared/core/broker/cluster/principal-connections.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import { AUTH_CLUSTER } from "../../shared/identity/contract/commands.ts";
@@ -25,9 +24,9 @@ export function authHandlers(
   const ownerOf = (owner: ActorGrantArgs["owner"]): string =>
     typeof owner === "string" ? owner : ownerToken(ownerSecret, owner.issuer, owner.subject);
   // This type requires a handler and a contract entry for every granted command.
-  const handlers: { readonly [N in Name]: AuthHandlers[N] } = {
+  const handlers: AuthHandlers = {
     ...managed,
-    [Name.ActorGrant]: async ({ owner, name, kind, ...args }) => {
+    "actor-grant": async ({ owner, name, kind, ...args }) => {
       const granted = await administration.grant({
         ...args,
         owner: ownerOf(owner),
@@ -39,7 +38,7 @@ export function authHandlers(
       });
       return toChangeReply(granted);
     },
-    [Name.ActorNarrow]: async ({ owner, actor, role, ...lists }) => {
+    "actor-narrow": async ({ owner, actor, role, ...lists }) => {
       const narrowed = await administration.narrow(principal(owner, actor), {
         ...definedLists(lists),
         // A `null` role removes the role, which `narrow` expects as an empty string.
@@ -47,27 +46,27 @@ export function authHandlers(
       });
       return toChangeReply(narrowed);
     },
-    [Name.ActorRevoke]: async ({ owner, actor }) => {
+    "actor-revoke": async ({ owner, actor }) => {
       const { connections, ...revoked } = await administration.revoke(principal(owner, actor));
       return { ...revoked, connections: toConnectionsReply(connections) };
     },
-    [Name.RetireLifecycle]: ({ owner, actor, lifecycleUid }) =>
+    "retire-lifecycle": ({ owner, actor, lifecycleUid }) =>
       administration.retire(principal(owner, actor), lifecycleUid),
-    [Name.TakeoverLifecycle]: async ({ owner, actor, lifecycleUid, epoch }) => ({
+    "takeover-lifecycle": async ({ owner, actor, lifecycleUid, epoch }) => ({
       epoch: await administration.takeOver(principal(owner, actor), lifecycleUid, epoch),
     }),
-    [Name.OperationList]: async ({ cursor }) => {
+    "operation-list": async ({ cursor }) => {
       const { held, unreadable, ...rest } = await administration.operations(cursor);
       return { ...rest, operations: [...held], unreadable: [...unreadable] };
     },
-    [Name.DaemonEnter]: (args, { caller }) => administration.recordDaemonCredentials(caller, args),
-    [Name.Serving]: (args, { caller }) => administration.registrationStep(caller, args),
-    [Name.Enrol]: async (args, { caller }) => {
+    "daemon-enter": (args, { caller }) => administration.recordDaemonCredentials(caller, args),
+    serving: (args, { caller }) => administration.registrationStep(caller, args),
+    enrol: async (args, { caller }) => {
       await forwarding.enrol(caller, args);
       return {};
     },
-    [Name.ChatOpen]: async (args, { caller }) => ({ session: await forwarding.chatOpen(caller, args) }),
-    [Name.ActorList]: async (page) => {
+    "chat-open": async (args, { caller }) => ({ session: await forwarding.chatOpen(caller, args) }),
+    "actor-list": async (page) => {
       const { actors, unreadable, ...rest } = await administration.list(page);
       return { ...rest, actors: actors.map(withoutSecret), unreadable: [...unreadable] };
     },

@@ -1,7 +1,6 @@
-/** The `delivery` endpoint's handlers, except reads. The broker restricts callers (`shared/core/contract/command-names.ts`). */
+/** The `delivery` endpoint's handlers, except reads. The broker restricts callers as the contract says. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type GroupCountSetting, isRegroupFinished, currentMarkers } from "../../shared/messaging/server/markers.ts";
-import { DeliveryCommand as Name } from "../../shared/core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../shared/endpoints/server/serve.ts";
@@ -41,36 +40,36 @@ export function deliveryHandlers({
 }: DeliveryHandlerDeps): HandlerTable {
   const statusDeps = { store, space, setting, statusOf: anycast.status };
   // This annotation fails to compile if a command in the grants has no handler or no contract entry.
-  const handlers: { readonly [N in Name]: DeliveryHandlers[N] } = {
+  const handlers: DeliveryHandlers = {
     ...anycast.handlers,
-    [Name.EvictPrincipals]: async ({ principals }) => ({ principals: await checker.evict(principals) }),
-    [Name.PrincipalLiveness]: async ({ principals }) => ({ principals: await checker.liveness(principals) }),
-    [Name.DurableJoin]: async ({ channel, cursor }, { caller, signal }) => {
+    "evict-principals": async ({ principals }) => ({ principals: await checker.evict(principals) }),
+    "principal-liveness": async ({ principals }) => ({ principals: await checker.liveness(principals) }),
+    "durable-join": async ({ channel, cursor }, { caller, signal }) => {
       const membership = await groups.change({ kind: "join", pattern: channel, cursor }, caller, signal);
       if (membership === undefined)
         throw new CotalError(ErrorCode.Internal, "the join stored no membership", { outcome: Outcome.Unknown });
       return membership;
     },
-    [Name.DurableLeave]: async ({ channel }, { caller, signal }) => {
+    "durable-leave": async ({ channel }, { caller, signal }) => {
       const membership = await groups.change({ kind: "leave", pattern: channel }, caller, signal);
       return membership === undefined ? {} : { membership };
     },
     // `hears` asks who receives the channel's posts. The alternative asks whom a mention there would reach.
-    [Name.Members]: (args) => (args.of === "hears" ? readMembers : readMentionRecipients)(store, space, args),
-    [Name.ReloadCreds]: () => reload(),
-    [Name.DurableList]: ({ cursor }, { caller }) => listMemberships(store, space, caller, cursor),
-    [Name.DurablePage]: (args, { caller }) => copyPage(store, space, caller, args),
+    members: (args) => (args.of === "hears" ? readMembers : readMentionRecipients)(store, space, args),
+    "reload-creds": () => reload(),
+    "durable-list": ({ cursor }, { caller }) => listMemberships(store, space, caller, cursor),
+    "durable-page": (args, { caller }) => copyPage(store, space, caller, args),
     // Whether the copies that a narrowed read list no longer allows have been removed.
-    [Name.AclSwept]: async (args, { signal }) => ({
+    "acl-swept": async (args, { signal }) => ({
       swept: await isSwept({ nc: store, space, setting }, args, signal),
     }),
-    [Name.GroupsShow]: async () => {
+    "groups-show": async () => {
       const [found, wanted] = [await currentMarkers(store, space, setting), await setting()];
       const state = isRegroupFinished(found, wanted) ? "changed" : "changing";
       return { wanted, inForce: found.length, state };
     },
-    [Name.Pending]: (args) => pendingPage(statusDeps, args),
-    [Name.Proof]: (args, { caller, signal }) => deliveryStatus(statusDeps, caller, args, signal),
+    pending: (args) => pendingPage(statusDeps, args),
+    proof: (args, { caller, signal }) => deliveryStatus(statusDeps, caller, args, signal),
   };
   return handlersOf(DELIVERY_CLUSTER, handlers);
 }

@@ -3,23 +3,21 @@
  * of reads cannot delay a membership change and a member cannot block its own eviction by sending requests.
  */
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
-import {
-  EVICTION_COMMANDS,
-  DeliveryCommand,
-  RELOAD_COMMANDS,
-  ReadCommand,
-} from "../../shared/core/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import type { HandlerTable } from "../../shared/endpoints/server/serve.ts";
 import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
 import type { JoinedDaemon } from "../../shared/daemon/join.ts";
 import type { Disconnect } from "../../shared/daemon/request-limits.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
+import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
+import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 
-const READS: ReadonlySet<string> = new Set(Object.values(ReadCommand));
+const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<string> => new Set(names);
+
+const READS: ReadonlySet<string> = new Set(READS_CLUSTER.commands.map(({ name }) => name));
 /** Delivery status queries, which are expensive and never urgent. */
-const STATUS_QUERIES: ReadonlySet<string> = new Set([DeliveryCommand.Pending, DeliveryCommand.Proof]);
-const DAEMON_ONLY: ReadonlySet<string> = new Set([...EVICTION_COMMANDS, ...RELOAD_COMMANDS, DeliveryCommand.AclSwept]);
+const STATUS_QUERIES = commandSet("pending", "proof");
+const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload-creds", "acl-swept");
 
 /** A member's request names an ID or one channel of up to 4,096 characters. */
 const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
@@ -27,11 +25,11 @@ const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 /** A command uses the first lane that lists it, or else the lane `members`. */
 const LANES = [
   // Every sender makes these lookups in the background, so they must not use the slots of the other reads.
-  ["recipients", new Set<string>([ReadCommand.Recipients])],
+  ["recipients", commandSet("recipients")],
   // A watch holds its slot for seconds.
-  ["watches", new Set<string>([ReadCommand.Watch])],
+  ["watches", commandSet("watch")],
   ["reads", READS],
-  ["pages", new Set<string>([DeliveryCommand.DurablePage])],
+  ["pages", commandSet("durable-page")],
   ["proofs", STATUS_QUERIES],
   ["daemons", DAEMON_ONLY],
 ] as const;

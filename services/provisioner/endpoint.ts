@@ -4,13 +4,6 @@
  * Invariant: its status says "ready" only once the endpoint is being served.
  */
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
-import {
-  AnchorCommand,
-  ServiceCommand,
-  TraitCommand,
-  PROVISIONER_ADMIN_COMMANDS,
-  ProvisionerCommand,
-} from "../../shared/core/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { awaitStopReport, serveBuiltin } from "../../shared/daemon/endpoint.ts";
 import type { JoinedDaemon } from "../../shared/daemon/join.ts";
@@ -20,7 +13,7 @@ import type { SpaceContext } from "./context.ts";
 import { type RecordWriterHooks, startRecordWriter } from "./endpoints/record-writer.ts";
 import { registerInstance, writeStatus } from "./endpoints/instance-records.ts";
 import { MAX_CHECKPOINT_BYTES } from "../../shared/checkpoints/contract/shapes.ts";
-import { StateCommand } from "../../shared/checkpoints/contract/commands.ts";
+import { STATE_CLUSTER } from "../../shared/checkpoints/contract/commands.ts";
 import { startStateWriter } from "./checkpoints/start.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { anchorHandlers } from "./delegation/anchors.ts";
@@ -29,25 +22,26 @@ import { handleCheckHandlers } from "./delegation/handle-check.ts";
 import type { Journal } from "./actions/context.ts";
 import { poolHandlers } from "./pools/inspect.ts";
 import { transferBucketHandlers } from "./agents/transfer-bucket.ts";
-import { RetentionCommand } from "../../shared/spaces/contract/retention.ts";
+import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { startRetention } from "./retention/start.ts";
+import { ANCHOR_CLUSTER } from "../../shared/delegation/contract/anchor-commands.ts";
+import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
+import { SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
+import { servedCommands } from "../../shared/profiles/command-rows.ts";
+import type { BuiltinCluster } from "../../shared/endpoints/contract/builtin.ts";
 
-const DAEMON_COMMANDS: readonly string[] = [
-  ProvisionerCommand.DaemonEnter,
-  ProvisionerCommand.DaemonCredential,
-  RetentionCommand.PruneRuns,
-  RetentionCommand.ReleaseReserve,
-];
+const namesOf = (...clusters: BuiltinCluster[]): string[] =>
+  clusters.flatMap(({ commands }) => commands.map(({ name }) => name));
 
-const isOperatorCommand = (command: string): boolean =>
-  command === RetentionCommand.Limits || PROVISIONER_ADMIN_COMMANDS.some((name) => name === command);
-const isStateCommand = (command: string): boolean => Object.values<string>(StateCommand).includes(command);
+const OPERATOR_COMMANDS = servedCommands(EndpointName.Provisioner, "provisioner-desk");
+const DAEMON_COMMANDS = ["daemon-enter", "daemon-credential", ...namesOf(RETENTION_CLUSTER)];
+const STATE_COMMANDS = namesOf(STATE_CLUSTER);
+const OWN_LANES = namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER);
 
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
 export function provisionerLane(command: string): string {
-  if (isOperatorCommand(command)) return "desk";
-  if (isStateCommand(command) || Object.values<string>(AnchorCommand).includes(command)) return command;
-  if (Object.values<string>(TraitCommand).includes(command) || command === ServiceCommand.Service) return command;
+  if (OPERATOR_COMMANDS.includes(command)) return "desk";
+  if (OWN_LANES.includes(command)) return command;
   return DAEMON_COMMANDS.includes(command) ? "daemons" : "members";
 }
 
@@ -82,8 +76,8 @@ export async function serveProvisioner(
       ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },
-    maxRequestBytes: (command) => (isStateCommand(command) ? MAX_CHECKPOINT_BYTES : Infinity),
-    connectionFor: (command) => (isOperatorCommand(command) ? instance.operatorFront : instance.front).nc,
+    maxRequestBytes: (command) => (STATE_COMMANDS.includes(command) ? MAX_CHECKPOINT_BYTES : Infinity),
+    connectionFor: (command) => (OPERATOR_COMMANDS.includes(command) ? instance.operatorFront : instance.front).nc,
     lane: provisionerLane,
     registrationRevision: () => revision,
   });

@@ -1,8 +1,7 @@
 /**
- * Handlers of the `provisioner` endpoint. The broker enforces who may call each (`shared/core/contract/command-names.ts`), and some
- * handlers restrict it further.
+ * Handlers of the `provisioner` endpoint. The broker enforces who may call each, and some handlers restrict
+ * it further.
  */
-import { ProvisionerCommand as Name } from "../../shared/core/contract/command-names.ts";
 import { PROVISIONER_CLUSTER } from "../../shared/spaces/contract/provisioner.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../shared/endpoints/server/serve.ts";
 import { issueDaemonCredential } from "../../shared/daemon/issue-credential.ts";
@@ -23,25 +22,25 @@ type ProvisionerHandlers = Handlers<typeof PROVISIONER_CLUSTER>;
 
 export function provisionerHandlers(context: SpaceContext, instanceId: string): HandlerTable {
   // This annotation fails to compile if a command in the grants has no handler or no contract entry.
-  const handlers: { readonly [N in Name]: ProvisionerHandlers[N] } = {
-    [Name.Space]: async () => ({ settings: await readCurrentSettings(context) }),
-    [Name.Mint]: (args) => mint(context, instanceId, args),
-    [Name.Deprovision]: (args) => deprovision(context, args),
-    [Name.DeprovisionComplete]: (args) => deprovisionComplete(context, args),
-    [Name.ChannelSet]: (args) => channelSet(context, args),
-    [Name.ChannelPurge]: (args) => channelPurge(context, args),
-    [Name.HistoryPurge]: () => historyPurge(context),
-    [Name.LimitsShow]: () => limitsShow(context),
-    [Name.LimitsSet]: (args) => limitsSet(context, args),
-    [Name.LimitsPreview]: (args) => limitsPreview(context, args),
-    [Name.GroupsSet]: (args) => groupsSet(context, args),
-    [Name.Check]: singleFlight(() => check(context)),
-    [Name.CallerView]: (args, { caller }) => callerView(context, caller, args),
-    [Name.Register]: (args, { caller }) => register(context, caller, args),
-    [Name.DaemonCredential]: (args, { caller }) =>
+  const handlers: ProvisionerHandlers = {
+    space: async () => ({ settings: await readCurrentSettings(context) }),
+    mint: (args) => mint(context, instanceId, args),
+    deprovision: (args) => deprovision(context, args),
+    "deprovision-complete": (args) => deprovisionComplete(context, args),
+    "channel-set": (args) => channelSet(context, args),
+    "channel-purge": (args) => channelPurge(context, args),
+    "history-purge": () => historyPurge(context),
+    "limits-show": () => limitsShow(context),
+    "limits-set": (args) => limitsSet(context, args),
+    "limits-preview": (args) => limitsPreview(context, args),
+    "groups-set": (args) => groupsSet(context, args),
+    check: singleFlight(() => check(context)),
+    "caller-view": (args, { caller }) => callerView(context, caller, args),
+    register: (args, { caller }) => register(context, caller, args),
+    "daemon-credential": (args, { caller }) =>
       issueDaemonCredential({ ...staticAuthority(context), space: context.space }, caller, args),
-    [Name.DaemonEnter]: (args, { caller }) => daemonEnter(context, caller, args),
-    [Name.EndpointAssign]: (args, { caller }) => endpointAssign(context, caller, args),
+    "daemon-enter": (args, { caller }) => daemonEnter(context, caller, args),
+    "endpoint-assign": (args, { caller }) => endpointAssign(context, caller, args),
   };
   return handlersOf(PROVISIONER_CLUSTER, handlers);
 }

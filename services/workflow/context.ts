@@ -12,6 +12,8 @@ import type { Watcher } from "./store/watcher.ts";
 import type { Telemetry } from "./telemetry.ts";
 import type { RunQuota } from "./store/run-quota.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
+import type { CommandName } from "../../shared/endpoints/contract/schema/declare.ts";
+import type { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 
 export type HostSettings = {
   /** Maximum runs that this host has in memory at once. Further runs are queued. */
@@ -43,7 +45,7 @@ export type HostContext = {
   readonly telemetry: Telemetry;
   readonly identities: RunIdentities;
   readonly withinQuota: RunQuota;
-  readonly callProvisioner: (command: string, args: object) => Promise<unknown>;
+  readonly callProvisioner: (command: CommandName<typeof RETENTION_CLUSTER>, args: object) => Promise<unknown>;
   readonly checkpoints: Checkpoints;
   /** Validates and compiles a program, using a cache. */
   readonly compile: (source: string, name: string, language: string) => Program;

@@ -10,11 +10,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { backoffDelay } from "../core/async/backoff.ts";
 import { pause } from "../core/async/wait.ts";
 import { createCheckpoints } from "../checkpoints/client/checkpoints.ts";
-import type { Call } from "../endpoints/client/caller.ts";
-import { ProvisionerCommand } from "../core/contract/command-names.ts";
+import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 import { builtinContract } from "../profiles/builtin-contracts.ts";
-import { RegisterAnswer } from "../spaces/contract/provisioner-shapes.ts";
-import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import type { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { createExecutor } from "../actions/server/executor.ts";
 import { type ServeOptions, type ServedEndpoint, serveEndpoint } from "../endpoints/server/serve.ts";
 import { daemonCalls } from "./calls.ts";
@@ -22,6 +20,7 @@ import { disconnectViaDelivery } from "./evictions.ts";
 import type { JoinedDaemon } from "./join.ts";
 import { type Disconnect, createCallerLimits, maxRequestBytes } from "./request-limits.ts";
 import type { SpaceScope } from "./scope.ts";
+import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
 
 const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
@@ -73,8 +72,7 @@ export async function serveAndRegister(
   const call = daemonCalls(instance.front, scope.space, instance.me);
   const report = async (state: "ready" | "stopped", deadlineMs: number): Promise<number> => {
     const args = { endpoint: options.endpoint, ...instance.incarnation, state };
-    const { data } = await call(EndpointName.Provisioner, ProvisionerCommand.Register, args, { deadlineMs });
-    return RegisterAnswer.parse(data).registrationRevision;
+    return (await callBuiltin(call, PROVISIONER_CLUSTER, "register", args, { deadlineMs })).registrationRevision;
   };
   const stopping = new AbortController();
   let revision: number | undefined;

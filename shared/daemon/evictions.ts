@@ -5,7 +5,6 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PrincipalConnections } from "../core/broker/cluster/principal-connections.ts";
-import { DeliveryCommand } from "../core/contract/command-names.ts";
 import { CotalError, ErrorCode } from "../core/contract/errors.ts";
 import type { Principal } from "../core/contract/principals.ts";
 import {
@@ -13,11 +12,12 @@ import {
   CONNECTION_CHECK_DEADLINE_MS,
   MAX_PRINCIPALS_PER_REQUEST,
   type PrincipalVerdict,
-  PrincipalsAnswer,
   ACL_SWEEP_WAIT_MS,
 } from "../messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../endpoints/contract/wire/grammar.ts";
-import type { Call } from "../endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
+import { DELIVERY_CLUSTER } from "../messaging/contract/delivery.ts";
+import type { DeliveryCommand } from "../endpoints/client/builtin-digests.ts";
 
 type ConnectionsOf = (principal: Principal) => Promise<PrincipalConnections>;
 
@@ -40,7 +40,7 @@ export function checkSweptViaDelivery(
     const args = { owner, actor, uid, revision };
     const options = { deadlineMs: 2 * ACL_SWEEP_WAIT_MS };
     try {
-      const answer = await getCall()?.(EndpointName.Delivery, DeliveryCommand.AclSwept, args, options);
+      const answer = await getCall()?.(EndpointName.Delivery, "acl-swept" satisfies DeliveryCommand, args, options);
       return AclSweptAnswer.safeParse(answer?.data).data?.swept === true;
     } catch (thrown) {
       if (thrown instanceof CotalError) return false;
@@ -106,8 +106,7 @@ async function requestEviction(call: Call | undefined, principals: readonly Prin
   if (call === undefined) return [];
   try {
     const options = { deadlineMs: CONNECTION_CHECK_DEADLINE_MS };
-    const { data } = await call(EndpointName.Delivery, DeliveryCommand.EvictPrincipals, { principals }, options);
-    return PrincipalsAnswer.parse(data).principals;
+    return (await callBuiltin(call, DELIVERY_CLUSTER, "evict-principals", { principals }, options)).principals;
   } catch (thrown) {
     if (thrown instanceof CotalError) return [];
     throw thrown;

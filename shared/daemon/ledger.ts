@@ -3,7 +3,6 @@
  * otherwise the provisioner. Every other service sends it requests and holds no connection that could write the ledger.
  */
 import type { Connection } from "../core/broker/connection/connect.ts";
-import { AuthCommand, ProvisionerCommand } from "../core/contract/command-names.ts";
 import type { BuiltProfile } from "../profiles/matrix.ts";
 import { createBootstrapRecorder } from "../identity/server/credentials/bootstrap.ts";
 import { recordRootCredential } from "../identity/server/credentials/record.ts";
@@ -23,12 +22,13 @@ import { type DaemonLedger, type Identity, type LedgerEntry, type ProfileArgs, n
 import type { Reconnect, SpaceScope } from "./scope.ts";
 import { type Wait, isUnreachable, waitFor } from "./wait.ts";
 import { CredentialLifetime } from "../core/keys/lifetimes.ts";
+import type { AuthCommand, ProvisionerCommand } from "../endpoints/client/builtin-digests.ts";
 
 const DEADLINE_MS = 5_000;
 
 export const LEDGER_WRITERS = {
-  user: { endpoint: EndpointName.Auth, command: AuthCommand.DaemonEnter },
-  static: { endpoint: EndpointName.Provisioner, command: ProvisionerCommand.DaemonEnter },
+  user: { endpoint: EndpointName.Auth, command: "daemon-enter" satisfies AuthCommand },
+  static: { endpoint: EndpointName.Provisioner, command: "daemon-enter" satisfies ProvisionerCommand },
 } as const;
 
 export const ledgerWriterWait = (mode: keyof typeof LEDGER_WRITERS): Wait => ({

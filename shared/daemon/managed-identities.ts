@@ -5,43 +5,40 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import pLimit from "p-limit";
-import type { z } from "zod";
 import { pause } from "../core/async/wait.ts";
 import type { Connection } from "../core/broker/connection/connect.ts";
-import type { Call } from "../endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 import { mayRetryCall, withRetries } from "../endpoints/client/retry.ts";
-import { AuthCommand } from "../core/contract/command-names.ts";
-import { TakeoverLifecycleAnswer } from "../identity/contract/shapes.ts";
-import * as shape from "../identity/contract/managed-identities.ts";
+import type * as shape from "../identity/contract/managed-identities.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
 import { ErrorCode, toCotalError } from "../core/contract/errors.ts";
 import { generateNonce } from "../core/contract/principals.ts";
-import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { newKey } from "../core/keys/keys.ts";
 import { isStoreFull } from "../core/broker/errors.ts";
 import {
   IDENTITY_RETENTION_CLUSTER,
-  PruneIdentitiesAnswer,
+  type PruneIdentitiesAnswer,
   type PruneIdentitiesArgs,
-  RetentionCommand,
 } from "../spaces/contract/retention.ts";
 import { isOverQuota } from "./retention.ts";
-import { addBuiltinEndpoint } from "../endpoints/client/builtin-digests.ts";
+import { AUTH_CLUSTER } from "../identity/contract/commands.ts";
+import type { Answer, BuiltinCluster } from "../endpoints/contract/builtin.ts";
+import type { CommandName } from "../endpoints/contract/schema/declare.ts";
 
 const DEADLINE_MS = 30_000;
 /** The auth service's default limit per caller and command. */
 const CONCURRENCY = 16;
 const CLOCK = { now: () => performance.now(), sleep: (ms: number) => sleep(ms), jitter: Math.random };
 
-function client<Args, Answer>(call: Call, command: string, answer: z.ZodType<Answer>) {
+function client<C extends BuiltinCluster, N extends CommandName<C>>(call: Call, cluster: C, command: N) {
   const limit = pLimit(CONCURRENCY);
-  return (args: Args): Promise<Answer> =>
+  return (args: object): Promise<Answer<C, N>> =>
     limit(() =>
       withRetries(CLOCK, {
         deadlineMs: DEADLINE_MS,
         // These commands are as safe to repeat as a read.
         shouldRetry: (error) => mayRetryCall(error, "read") && !isOverQuota(error) && !isStoreFull(error),
-        attempt: async () => answer.parse((await call(EndpointName.Auth, command, args)).data),
+        attempt: () => callBuiltin(call, cluster, command, args),
       }),
     );
 }
@@ -65,10 +62,10 @@ export type AgentIdentities = {
 
 export function agentIdentities(call: Call): AgentIdentities {
   return {
-    enrol: client(call, AuthCommand.AgentEnrol, shape.EnrolledAgent),
-    resume: client(call, AuthCommand.AgentResume, shape.EnrolledAgent),
-    takeOver: client(call, AuthCommand.AgentTakeover, TakeoverLifecycleAnswer),
-    retire: client(call, AuthCommand.AgentRetire, shape.Retired),
+    enrol: client(call, AUTH_CLUSTER, "agent-enrol"),
+    resume: client(call, AUTH_CLUSTER, "agent-resume"),
+    takeOver: client(call, AUTH_CLUSTER, "agent-takeover"),
+    retire: client(call, AUTH_CLUSTER, "agent-retire"),
   };
 }
 
@@ -88,15 +85,14 @@ export type RunIdentities = {
 };
 
 export function runIdentities(call: Call): RunIdentities {
-  addBuiltinEndpoint(EndpointName.Auth, IDENTITY_RETENTION_CLUSTER);
-  const requestJwt = client<shape.RunLoginArgs, shape.RunLoginAnswer>(call, AuthCommand.RunLogin, shape.RunLoginAnswer);
+  const requestJwt = client(call, AUTH_CLUSTER, "run-login");
   // All runs share the key, so each has one ledger row per host process, however often it logs in.
   const user = newKey("user");
   return {
-    admit: client(call, AuthCommand.RunAdmit, shape.AdmittedRun),
+    admit: client(call, AUTH_CLUSTER, "run-admit"),
     login: (run) => logIn(user.sign, (inboxNonce) => requestJwt({ ...run, userKey: user.publicKey, inboxNonce })),
-    retire: client(call, AuthCommand.RunRetire, shape.Retired),
-    prune: client(call, RetentionCommand.PruneIdentities, PruneIdentitiesAnswer),
+    retire: client(call, AUTH_CLUSTER, "run-retire"),
+    prune: client(call, IDENTITY_RETENTION_CLUSTER, "run-identity-prune"),
   };
 }
 

@@ -6,7 +6,6 @@
  * key rotation and after the daemon's other credentials have expired.
  */
 import { randomBytes } from "node:crypto";
-import { AuthCommand } from "../core/contract/command-names.ts";
 import { DaemonCredentialAnswer, type DaemonCredentialArgs } from "../identity/contract/managed-identities.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
 import { generateNonce } from "../core/contract/principals.ts";
@@ -17,6 +16,7 @@ import { LEDGER_WRITERS, ledgerWriterWait } from "./ledger.ts";
 import type { SpaceScope } from "./scope.ts";
 import { waitFor } from "./wait.ts";
 import { limitLifetime, CredentialLifetime } from "../core/keys/lifetimes.ts";
+import type { AuthCommand } from "../endpoints/client/builtin-digests.ts";
 
 const DEADLINE_MS = 5_000;
 
@@ -35,7 +35,9 @@ export function createRequester(scope: SpaceScope) {
     try {
       const call = daemonCalls(connection, space, me);
       const { endpoint } = LEDGER_WRITERS[file.mode];
-      const { data } = await call(endpoint, AuthCommand.DaemonCredential, args, { deadlineMs: DEADLINE_MS });
+      const { data } = await call(endpoint, "daemon-credential" satisfies AuthCommand, args, {
+        deadlineMs: DEADLINE_MS,
+      });
       const issued = DaemonCredentialAnswer.parse(data);
       return { ...issued, renewAt: Date.now() + (issued.lifeSeconds * 1000) / 2 };
     } finally {

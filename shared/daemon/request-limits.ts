@@ -1,10 +1,10 @@
 /** Limits the size and rate of requests to a daemon's endpoint, and reports callers that flood it. */
-import { AnchorCommand, ProvisionerCommand, ReadCommand } from "../core/contract/command-names.ts";
 import { type Principal, dotForm, parseDotForm } from "../core/contract/principals.ts";
 import { DESCRIBE, EndpointName } from "../endpoints/contract/wire/grammar.ts";
 import { type RequestKind, createRequestBudget } from "../endpoints/server/request-budget.ts";
 import type { CallerLimits } from "../endpoints/server/serve.ts";
 import type { SpaceScope } from "./scope.ts";
+import type { ReadCommand } from "../endpoints/client/builtin-digests.ts";
 
 /** Closes a principal's connections. */
 export type Disconnect = (who: Principal) => Promise<unknown>;
@@ -13,9 +13,9 @@ const KIB = 1024;
 /** Ordinary clients may call these, and their arguments are a few names at most. */
 const SMALL_COMMANDS: ReadonlySet<string> = new Set([
   DESCRIBE,
-  ProvisionerCommand.Space,
-  ProvisionerCommand.CallerView,
-  AnchorCommand.List,
+  "space",
+  "caller-view",
+  "anchors",
   "handle-list",
   "session-close",
 ]);
@@ -26,13 +26,13 @@ export function maxRequestBytes(endpoint: string, command: string, serviceLimit 
   if (serviceLimit < Infinity || (endpoint !== EndpointName.Auth && endpoint !== EndpointName.Provisioner))
     return serviceLimit;
   // A registration carries the endpoint's schemas.
-  return command === ProvisionerCommand.Register ? 1024 * KIB : 256 * KIB;
+  return command === "register" ? 1024 * KIB : 256 * KIB;
 }
 
-const { Channels, Roster, History, DmHistory, OwnDms, Endpoints, Records, Goals, Recipients } = ReadCommand;
-const DELIVERY_KINDS = new Map<string, RequestKind>([
-  ...[Channels, Roster, History, DmHistory, OwnDms, Endpoints, Records, Goals].map((name) => [name, "read"] as const),
-  [Recipients, "background"],
+const READS = ["channels", "roster", "history", "dm-history", "own-dms", "endpoints", "records", "goals"] as const;
+const DELIVERY_KINDS: ReadonlyMap<string, RequestKind> = new Map<ReadCommand, RequestKind>([
+  ...READS.map((name) => [name, "read"] as const),
+  ["recipients", "background"],
 ]);
 
 /** Names the request budget (rate limit) that all messages with an unknown sender share. */

@@ -2,13 +2,12 @@
 import { z } from "zod";
 import { peerLabel } from "../messaging/client/publish/peer-label.ts";
 import type { Session } from "../sdk/session/types.ts";
-import { DeliveryCommand } from "../core/contract/command-names.ts";
-import { DurableLeaveAnswer } from "../messaging/contract/delivery-shapes.ts";
 import { channelPattern } from "../core/contract/channels.ts";
 import { PresenceStatus } from "../messaging/contract/presence.ts";
-import { EndpointName } from "../endpoints/contract/wire/grammar.ts";
 import { clip, formatList, formatObject } from "./format.ts";
 import { type Agent, type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool, isNotObserver } from "./tool.ts";
+import { DELIVERY_CLUSTER } from "../messaging/contract/delivery.ts";
+import { callBuiltin } from "../endpoints/client/caller.ts";
 
 const canJoin = (permissions: AgentPermissions): boolean =>
   isNotObserver(permissions) && permissions.allowSubscribe.length > 0;
@@ -123,6 +122,5 @@ async function countUnread({ session, inbox }: Agent): Promise<number | "unknown
 /** Ends a durable membership that another session of this actor created. */
 async function endMembership(session: Session, channel: string): Promise<boolean> {
   if (session.me.mode === "open") return false;
-  const { data } = await session.call(EndpointName.Delivery, DeliveryCommand.DurableLeave, { channel });
-  return DurableLeaveAnswer.parse(data).membership !== undefined;
+  return (await callBuiltin(session.call, DELIVERY_CLUSTER, "durable-leave", { channel })).membership !== undefined;
 }

@@ -1,12 +1,9 @@
 /** The client for managing user-owned services. */
 import { pause } from "../core/async/wait.ts";
-import { ServiceCommand } from "../core/contract/command-names.ts";
 import { RETRY_AFTER, badRequest, toCotalError } from "../core/contract/errors.ts";
 import { parseDotForm } from "../core/contract/principals.ts";
-import { EndpointName } from "../endpoints/contract/wire/names.ts";
-import { SERVICE_CLUSTER, ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
-import { addBuiltinEndpoint } from "../endpoints/client/builtin-digests.ts";
-import type { Call } from "../endpoints/client/caller.ts";
+import { SERVICE_CLUSTER, type ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
+import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 
 /** An owner's services. All methods but `list` need the capability `approve`. An `actor` is `OWNER.ACTOR`. */
 export type Services = {
@@ -26,8 +23,7 @@ const DEADLINE_MS = 25_000;
 const REVOKE_ATTEMPTS = 10;
 
 export async function callService(call: Call, args: object, deadlineMs = DEADLINE_MS): Promise<ServiceAnswer> {
-  addBuiltinEndpoint(EndpointName.Provisioner, SERVICE_CLUSTER);
-  return ServiceAnswer.parse((await call(EndpointName.Provisioner, ServiceCommand.Service, args, { deadlineMs })).data);
+  return callBuiltin(call, SERVICE_CLUSTER, "service", args, { deadlineMs });
 }
 
 /** Returns the API for user-owned services. */

@@ -4,7 +4,6 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { daemonCalls } from "../../shared/daemon/calls.ts";
-import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { barrierCaller } from "../support/barrier-caller.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
@@ -28,7 +27,7 @@ async function agent(actor: string) {
   const call = daemonCalls(await space.open(credential), "main", credential.view);
   const join = async (channel: string, deadlineMs?: number): Promise<unknown> => {
     const options = deadlineMs === undefined ? {} : { deadlineMs };
-    const { data } = await call(EndpointName.Delivery, DeliveryCommand.DurableJoin, { channel, cursor: 0 }, options);
+    const { data } = await call(EndpointName.Delivery, "durable-join", { channel, cursor: 0 }, options);
     return data;
   };
   return { principal: credential.view.principal, join };

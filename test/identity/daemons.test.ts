@@ -10,7 +10,6 @@ import { ownCredential } from "../../shared/profiles/self-minted-credential.ts";
 import { allRows, leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { createCaller } from "../../shared/endpoints/client/caller.ts";
 import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
-import { AuthCommand } from "../../shared/core/contract/command-names.ts";
 import { daemonPrincipal } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
 import { kvKey, sys } from "../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
@@ -148,7 +147,7 @@ describe("authorization", () => {
       random: randomBytes,
     });
     const enter = (expires: number) =>
-      call(EndpointName.Auth, AuthCommand.DaemonEnter, {
+      call(EndpointName.Auth, "daemon-enter", {
         begin: true,
         credentials: [{ credentialId: newKey("user").publicKey, expires }],
       });
@@ -183,7 +182,7 @@ describe("authorization", () => {
   });
 
   test("W9.14 the operator's credential may not ask at all", async () => {
-    const asked = space.call(AuthCommand.DaemonEnter, {}, { endpoint: EndpointName.Auth, deadlineMs: 20_000 });
+    const asked = space.call("daemon-enter", {}, { endpoint: EndpointName.Auth, deadlineMs: 20_000 });
     expect((await failure(asked)).code).toBe("permission-denied");
   });
 });

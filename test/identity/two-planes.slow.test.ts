@@ -10,7 +10,6 @@ import { createCaller } from "../../shared/endpoints/client/caller.ts";
 import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { AuthCommand } from "../../shared/core/contract/command-names.ts";
 import { Outcome } from "../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { daemonCredential, freshHolder } from "../support/holders.ts";
@@ -95,7 +94,7 @@ test("PI.01 W132.12 a frozen holder that lost the plane executes no queued reque
   const system = await space.connect(await daemonCredential(space, "connection-evictor", "system", scope));
   const { call, flush } = await operator();
   const granted = (actor: string) =>
-    call(EndpointName.Auth, AuthCommand.ActorGrant, { owner: OWNER, actor }, { deadlineMs: 60_000 });
+    call(EndpointName.Auth, "actor-grant", { owner: OWNER, actor }, { deadlineMs: 60_000 });
   const { epoch } = await granted("before");
   stopProcess(second.pid());
   try {

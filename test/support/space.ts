@@ -20,7 +20,6 @@ import { MintAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { type Credential, formatCreds, parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { ReadCommand } from "../../shared/core/contract/command-names.ts";
 import { type DeliveryService, spawnDelivery } from "./delivery-process.ts";
 import { type IssuedAudit, auditIssues } from "./issued-audit.ts";
 import { type TestBroker, startBroker } from "./nats-server.ts";
@@ -28,6 +27,7 @@ import { recordState } from "./printed.ts";
 import { connectStoreObserver } from "./store-observer.ts";
 import { type DaemonProcess, spawnDaemon } from "./daemon-process.ts";
 import { runTrust } from "./programs.ts";
+import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
 
 export type SpaceOptions = {
   /** `user` enables sign-in. Start the auth service with `auth-service.ts`. */
@@ -280,7 +280,7 @@ export async function startSpace(options: SpaceOptions = {}): Promise<TestSpace>
 
 /** Returns which of the two daemons serves a built-in command. */
 export const servedBy = (command: string): EndpointName =>
-  Object.values<string>(ReadCommand).includes(command) ? EndpointName.Delivery : EndpointName.Provisioner;
+  READS_CLUSTER.commands.some(({ name }) => name === command) ? EndpointName.Delivery : EndpointName.Provisioner;
 
 async function brokerConfig(trust: TestSpace["trust"], port: number): Promise<string> {
   const ports = ["--port", String(port)];

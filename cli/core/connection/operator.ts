@@ -19,7 +19,6 @@ import { type Reads, createReads } from "../../../shared/messaging/client/reads.
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
 import { type Credentials, identityConnectOptions } from "../../../shared/identity/client/identity.ts";
 import { openIdentity } from "../../../shared/identity/client/user-identity.ts";
-import type { AuthCommand, DeliveryCommand, ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -29,6 +28,11 @@ import { knownSpaces } from "../../../launcher/state-folder.ts";
 import { addSpaceAdvice, notRunningError, withConnectAdvice } from "./connect.ts";
 import { readFullRoster } from "../../messaging/roster.ts";
 import type { Target } from "./target.ts";
+import type {
+  AuthCommand,
+  DeliveryCommand,
+  ProvisionerCommand,
+} from "../../../shared/endpoints/client/builtin-digests.ts";
 
 export type CommandClient = {
   readonly me: Principal;

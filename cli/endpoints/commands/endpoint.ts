@@ -1,6 +1,5 @@
 /** `cotal endpoint assign`: the operator permanently assigns an endpoint name to an owner (§13.2). */
 import type { Command } from "commander";
-import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { EndpointAssignAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";
@@ -26,7 +25,7 @@ async function assign({ options, out, target: getTarget }: Invocation<AssignOpti
   const target = getTarget();
   const args = { endpoint: endpointName(name), owner: options.owner };
   const assigned = await withClient(target, operatorCredentials(target), (client) =>
-    client.ask(ProvisionerCommand.EndpointAssign, args, EndpointAssignAnswer),
+    client.ask("endpoint-assign", args, EndpointAssignAnswer),
   );
   out.item({ kind: "assigned", ...assigned }, `Assigned ${assigned.endpoint} to ${options.owner}.`);
   out.note("To let an actor serve it, pass --capability serve to cotal mint or cotal actor grant.");

@@ -1,7 +1,6 @@
 /** `cotal actor`: manages actors and their permissions in a space with sign-in. */
 import type { Command } from "commander";
 import type { z } from "zod";
-import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import {
   type Principal,
@@ -36,6 +35,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type PeerLabels, peerLabels } from "../../messaging/format-peers.ts";
 import { examples } from "../../core/output/help.ts";
+import type { AuthCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
 
 type PermissionOptions = {
   readonly subscribe?: string[];
@@ -106,7 +106,7 @@ async function grantActor(invocation: Invocation<GrantOptions>, who = ""): Promi
   const name = options.name === undefined ? undefined : argument(() => checkName(options.name ?? ""));
   const { role, ...permissions } = parsePermissions(out, options);
   argument(() => grantedCapabilities(permissions.capabilities ?? []));
-  const { actor, narrowing } = await callAuthOnce(invocation, who, AuthCommand.ActorGrant, ActorAnswer, (actorId) => ({
+  const { actor, narrowing } = await callAuthOnce(invocation, who, "actor-grant", ActorAnswer, (actorId) => ({
     ...actorId,
     ...permissions,
     ...(role === undefined || role === null ? {} : { role }),
@@ -148,7 +148,7 @@ async function narrowActor(invocation: Invocation<PermissionOptions>, who = ""):
       next: "list the permissions to keep with --subscribe, --publish, --role or --capability",
     });
   }
-  const { actor, narrowing } = await callAuthOnce(invocation, who, AuthCommand.ActorNarrow, ActorAnswer, (actorId) => ({
+  const { actor, narrowing } = await callAuthOnce(invocation, who, "actor-narrow", ActorAnswer, (actorId) => ({
     ...actorId,
     ...permissions,
   }));
@@ -175,7 +175,7 @@ function warnPendingCopies(out: Output): void {
 async function revokeActor(invocation: Invocation<object>, who = ""): Promise<Exit> {
   const { out } = invocation;
   return withActor(invocation, who, async (actorId, callAuth) => {
-    const { uid, connections, remains, copies } = await callAuth(AuthCommand.ActorRevoke, actorId, ActorRevokeAnswer);
+    const { uid, connections, remains, copies } = await callAuth("actor-revoke", actorId, ActorRevokeAnswer);
     const id = dotForm(actorId);
     out.item(
       { kind: "revoked", principal: id, uid, ...(remains === undefined ? {} : { remains }) },
@@ -196,7 +196,7 @@ async function retireActor(invocation: Invocation<RetireOptions>, who = ""): Pro
   const { options, out } = invocation;
   return withActor(invocation, who, async (actorId, callAuth) => {
     const lifecycleUid = options.uid ?? (await currentLifecycleUid(actorId, callAuth));
-    const { opId } = await callAuth(AuthCommand.RetireLifecycle, { ...actorId, lifecycleUid }, RetireLifecycleAnswer);
+    const { opId } = await callAuth("retire-lifecycle", { ...actorId, lifecycleUid }, RetireLifecycleAnswer);
     const id = dotForm(actorId);
     const item = { kind: "retired", principal: id, uid: lifecycleUid, opId };
     out.item(item, `Retired ${oneLine(who)}. It is disconnected, and its name can be reused.`);
@@ -208,11 +208,7 @@ async function rotateActor(invocation: Invocation<object>, who = ""): Promise<Ex
   const { out } = invocation;
   return withActor(invocation, who, async (actorId, callAuth) => {
     const lifecycleUid = await currentLifecycleUid(actorId, callAuth);
-    const { epoch } = await callAuth(
-      AuthCommand.TakeoverLifecycle,
-      { ...actorId, lifecycleUid },
-      TakeoverLifecycleAnswer,
-    );
+    const { epoch } = await callAuth("takeover-lifecycle", { ...actorId, lifecycleUid }, TakeoverLifecycleAnswer);
     const id = dotForm(actorId);
     const item = { kind: "rotated", principal: id, uid: lifecycleUid, epoch };
     out.item(item, `Signed ${oneLine(who)} out everywhere. It keeps its permissions and inbox.`);
@@ -230,7 +226,7 @@ type CallAuth = <S extends z.ZodType>(command: AuthCommand, args: object, replyS
 async function currentLifecycleUid(actorId: Principal, callAuth: CallAuth): Promise<string> {
   for (let cursor: number | undefined; ;) {
     const args = { owner: actorId.owner, ...(cursor === undefined ? {} : { cursor }) };
-    const page = await callAuth(AuthCommand.ActorList, args, ActorListAnswer);
+    const page = await callAuth("actor-list", args, ActorListAnswer);
     const found = page.actors.find(({ actor }) => actor === actorId.actor);
     if (found !== undefined) return found.lifecycleUid;
     if (page.cursor === undefined)
@@ -309,7 +305,7 @@ async function listActors({ options, out, target: getTarget }: Invocation<ListOp
     const actors: PublicActor[] = [];
     do {
       const args = { ...(owner === undefined ? {} : { owner }), ...(cursor === undefined ? {} : { cursor }) };
-      const page: z.infer<typeof ActorListAnswer> = await client.askAuth(AuthCommand.ActorList, args, ActorListAnswer);
+      const page: z.infer<typeof ActorListAnswer> = await client.askAuth("actor-list", args, ActorListAnswer);
       for (const actor of page.actors) out.item(toJson("actor", actor));
       for (const key of page.unreadable) {
         out.notice({ kind: "notice", about: "unreadable", key }, `Skipped unreadable ledger row ${oneLine(key)}.`);

@@ -4,7 +4,6 @@
  */
 import { existsSync, rmSync } from "node:fs";
 import type { Command } from "commander";
-import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { OWNER_LABEL, PRINCIPAL_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
@@ -37,7 +36,7 @@ async function deprovision({ options, out, target: getTarget }: Invocation<objec
   if (isOwnSpace(target)) throw signInSpaceError(target.space);
   await withClient(target, credentials, async (client) => {
     const agent = await resolveAgent(target, client, who);
-    const operation = await client.ask(ProvisionerCommand.Deprovision, agent, DeprovisionAnswer);
+    const operation = await client.ask("deprovision", agent, DeprovisionAnswer);
     // `users` are the NATS user keys of the agent and of the endpoint instances that it hosts.
     const { principal, uid, opId, users } = operation;
     out.note(`Revoked ${principal} in the ledger.`);
@@ -72,14 +71,14 @@ async function revokeAtBroker({ state, space, server }: Target, users: readonly 
 /** Deletes the agent's data. An operator that has just revoked itself is disconnected, and needs a new credential. */
 async function complete(target: Target, client: CommandClient, principal: string, args: object): Promise<void> {
   if (principal !== dotForm(client.me)) {
-    await client.ask(ProvisionerCommand.DeprovisionComplete, args, Done);
+    await client.ask("deprovision-complete", args, Done);
     return;
   }
   const { state, space, server } = target;
   // Running the trust program's `space` command on an existing space replaces the operator's revoked credential.
   await runTrust(TrustCommand.Space, { state, space, server });
   await withClient(target, operatorCredentials(target), (newConnection) =>
-    newConnection.ask(ProvisionerCommand.DeprovisionComplete, args, Done),
+    newConnection.ask("deprovision-complete", args, Done),
   );
 }
 

@@ -1,6 +1,5 @@
 /** `cotal channel set`: changes a channel's settings or the space's defaults. */
 import { type Command, Option } from "commander";
-import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { DeliveryClass, replayWindowMs } from "../../../shared/messaging/contract/channel-config.ts";
 import { ChannelSetAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { View } from "../../../shared/endpoints/contract/wire/views.ts";
@@ -65,11 +64,7 @@ async function channelSet({ options, out, target: getTarget }: Invocation<SetOpt
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, { view: View.ChannelWriter });
   const { config } = await withClient(target, credentials, (client) =>
-    client.ask(
-      ProvisionerCommand.ChannelSet,
-      { ...(channel === undefined ? {} : { channel }), change },
-      ChannelSetAnswer,
-    ),
+    client.ask("channel-set", { ...(channel === undefined ? {} : { channel }), change }, ChannelSetAnswer),
   );
   const name = channel === undefined ? "(default)" : `#${channel}`;
   const rows = Object.entries(config).map(([field, value]) => [field, oneLine(String(value))]);

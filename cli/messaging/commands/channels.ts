@@ -5,7 +5,6 @@
 import type { Command } from "commander";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { type Reach, reachOf } from "../../../shared/messaging/client/channels/reach.ts";
-import { DeliveryCommand } from "../../../shared/core/contract/command-names.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type ChannelConfig, effectiveConfig } from "../../../shared/messaging/contract/channel-config.ts";
 import { DurableListAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
@@ -82,7 +81,7 @@ async function joinedPatterns(client: CommandClient, { as, creds }: CommonOption
   if (as === undefined && creds === undefined) return undefined;
   const joined: string[] = [];
   try {
-    const readPage = (args: object) => client.askDelivery(DeliveryCommand.DurableList, args, DurableListAnswer);
+    const readPage = (args: object) => client.askDelivery("durable-list", args, DurableListAnswer);
     for await (const { channel } of activeMemberships(readPage)) joined.push(channel);
   } catch (thrown) {
     // Observers and open spaces have no durable memberships.

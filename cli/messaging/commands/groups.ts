@@ -1,6 +1,5 @@
 /** `cotal groups`: shows or sets the number of member groups. Each group has its own fan-out writer. */
 import type { Command } from "commander";
-import { DeliveryCommand, ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { GroupsShowAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { GroupsSetAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { wholeNumber } from "../../core/exit.ts";
@@ -22,7 +21,7 @@ async function showGroups({ options, out, target: getTarget }: Invocation<object
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out);
   const { wanted, inForce, state } = await withClient(target, credentials, (client) =>
-    client.askDelivery(DeliveryCommand.GroupsShow, {}, GroupsShowAnswer),
+    client.askDelivery("groups-show", {}, GroupsShowAnswer),
   );
   const item = { kind: "groups", wanted, inForce, state } as const;
   // `changed` means that no change is in progress: the number in force is the one that was requested.
@@ -35,7 +34,7 @@ async function setGroups({ options, out, target: getTarget }: Invocation<object>
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out);
   const { wanted, before } = await withClient(target, credentials, (client) =>
-    client.ask(ProvisionerCommand.GroupsSet, args, GroupsSetAnswer),
+    client.ask("groups-set", args, GroupsSetAnswer),
   );
   out.item(
     { kind: "groups-set", wanted, before },

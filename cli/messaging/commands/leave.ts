@@ -1,8 +1,6 @@
 /** `cotal leave`: ends a durable membership, which otherwise outlives the session that created it. */
 import type { Command } from "commander";
 import type { Session } from "../../../shared/sdk/session/types.ts";
-import { DeliveryCommand } from "../../../shared/core/contract/command-names.ts";
-import { DurableLeaveAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { patternArgument } from "../channel-names.ts";
 import { memberCredentials } from "../../identity/identity.ts";
@@ -11,6 +9,9 @@ import { type Invocation, handle } from "../../program.ts";
 import { withSession } from "../../core/connection/session.ts";
 import { activeMemberships } from "../memberships.ts";
 import { tableWithHeader } from "../../core/output/text.ts";
+import { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delivery.ts";
+import { callBuiltin } from "../../../shared/endpoints/client/caller.ts";
+import type { DeliveryCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
 
 export function registerLeave(program: Command): void {
   const command = program
@@ -27,8 +28,7 @@ async function leave({ options, out, target: getTarget }: Invocation<object>, na
   const credentials = await memberCredentials(target, options, out);
   await withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
     if (channel === undefined) return listMemberships(session, out);
-    const { data } = await session.call(EndpointName.Delivery, DeliveryCommand.DurableLeave, { channel });
-    const { membership } = DurableLeaveAnswer.parse(data);
+    const { membership } = await callBuiltin(session.call, DELIVERY_CLUSTER, "durable-leave", { channel });
     if (membership === undefined)
       out.item({ kind: "left", channel, wasMember: false }, `You are not a member of #${channel}.`);
     else out.item({ kind: "left", wasMember: true, ...membership }, `Left #${channel}.`);
@@ -38,7 +38,7 @@ async function leave({ options, out, target: getTarget }: Invocation<object>, na
 async function listMemberships(session: Session, out: Output): Promise<void> {
   const rows: string[][] = [];
   const readPage = async (args: object) =>
-    (await session.call(EndpointName.Delivery, DeliveryCommand.DurableList, args)).data;
+    (await session.call(EndpointName.Delivery, "durable-list" satisfies DeliveryCommand, args)).data;
   for await (const membership of activeMemberships(readPage)) {
     out.item({ kind: "membership", ...membership });
     rows.push([`#${membership.channel}`, membership.state]);

@@ -6,7 +6,6 @@
  * posts have not been copied to it yet.
  */
 import type { Command } from "commander";
-import { DeliveryCommand } from "../../../shared/core/contract/command-names.ts";
 import { namesPeer } from "../../../shared/core/contract/agent-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
@@ -85,7 +84,7 @@ export async function readAsOperator(
     let page: PendingAnswer;
     do {
       const args = { ...(address === undefined ? {} : { of: address }), ...(cursor === undefined ? {} : { cursor }) };
-      page = await client.askDelivery(DeliveryCommand.Pending, args, PendingAnswer);
+      page = await client.askDelivery("pending", args, PendingAnswer);
       members.push(...page.members.filter((member) => address !== undefined || matchesName(member, who)));
       if (who === undefined) {
         queues.push(...(page.queues ?? []));

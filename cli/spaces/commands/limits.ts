@@ -1,7 +1,6 @@
 /** `cotal limits`: shows or sets how much history (§8) and work a space retains, and its quotas. */
 import { Argument, type Command } from "commander";
 import type { z } from "zod";
-import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import { replayWindowMs } from "../../../shared/messaging/contract/channel-config.ts";
 import {
   type HistoryLimit,
@@ -17,15 +16,11 @@ import { type Invocation, handle } from "../../program.ts";
 import { oneLine, plural, table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import {
-  RETENTION_CLUSTER,
-  RetentionCommand,
-  WorkLimits,
-  type WorkLimitsChange,
-} from "../../../shared/spaces/contract/retention.ts";
+import { RETENTION_CLUSTER, WorkLimits, type WorkLimitsChange } from "../../../shared/spaces/contract/retention.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
 
 type SetOptions = { readonly age?: string; readonly count?: string; readonly dryRun?: boolean };
 
@@ -63,7 +58,7 @@ export function registerLimits(program: Command): void {
 async function showLimits({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   await withClient(target, await adminCredentials(target, options, out), async (client) => {
-    const history = await client.ask(ProvisionerCommand.LimitsShow, {}, LimitsAnswer);
+    const history = await client.ask("limits-show", {}, LimitsAnswer);
     const work = await changeWorkLimits(client, {}).catch((error: unknown) => {
       // An operator's credential from an earlier version lacks this permission.
       if (!isCode(error, ErrorCode.PermissionDenied)) throw error;
@@ -81,7 +76,12 @@ async function showLimits({ options, out, target: getTarget }: Invocation<object
 
 function changeWorkLimits(client: CommandClient, change: WorkLimitsChange): Promise<WorkLimits> {
   addBuiltinEndpoint(EndpointName.Provisioner, RETENTION_CLUSTER);
-  return client.askBuiltin(EndpointName.Provisioner, RetentionCommand.Limits, change, WorkLimits);
+  return client.askBuiltin(
+    EndpointName.Provisioner,
+    "work-limits" satisfies CommandName<typeof RETENTION_CLUSTER>,
+    change,
+    WorkLimits,
+  );
 }
 
 type Change = { readonly maxAgeSeconds?: number | null; readonly maxPerSubject?: number | null };
@@ -126,9 +126,8 @@ async function setLimit({ options, out, target: getTarget }: Invocation<SetOptio
       return out.item({ kind: "work-limits", work }, ...workLines(work));
     }
     const args = { store: LimitStore.parse(store), ...limit };
-    if (options.dryRun !== true)
-      return printLimits(out, await client.ask(ProvisionerCommand.LimitsSet, args, LimitsAnswer));
-    printPreview(out, await client.ask(ProvisionerCommand.LimitsPreview, args, LimitsPreviewAnswer));
+    if (options.dryRun !== true) return printLimits(out, await client.ask("limits-set", args, LimitsAnswer));
+    printPreview(out, await client.ask("limits-preview", args, LimitsPreviewAnswer));
   });
 }
 

@@ -9,7 +9,6 @@
 import { existsSync } from "node:fs";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
 import type { Credentials } from "../../../shared/identity/client/identity.ts";
 import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
 import { CheckAnswer, type Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
@@ -295,7 +294,7 @@ async function checkSpace(target: Target, credentials: Credentials): Promise<rea
     });
   }
   const reply = await withClient(target, credentials, (client) =>
-    withCoreDaemon(target, "provisioner", () => client.ask(ProvisionerCommand.Check, {}, CheckAnswer, CHECK_MS)),
+    withCoreDaemon(target, "provisioner", () => client.ask("check", {}, CheckAnswer, CHECK_MS)),
   );
   return reply.findings;
 }

@@ -6,7 +6,6 @@
  * ledger.
  */
 import { setMaxListeners } from "node:events";
-import { AuthCommand as Name } from "../../../shared/core/contract/command-names.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
 import type { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
@@ -58,25 +57,25 @@ export function managedCommands(
   const forInstance = restrictTo(deps, EndpointName.Provisioner);
   const withinQuota = createAgentQuota(deps, readAgentLimit);
   const handlers = {
-    [Name.DaemonCredential]: async (args, { caller }) => {
+    "daemon-credential": async (args, { caller }) => {
       await assertHoldsPlane(deps);
       return deps.lifecycleQueue(caller.uid, () => issueDaemonCredential(runDeps, caller, args));
     },
-    [Name.InstanceLogin]: async (login, { caller }) => {
+    "instance-login": async (login, { caller }) => {
       await forInstance(caller, login.instanceId, () => recordLogin(deps.ledger, login, "callout"));
       const { file, authSigner: signer } = runDeps.keys;
       return { jwt: instanceSentinel(deps.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }) };
     },
-    [Name.AgentEnrol]: (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args, withinQuota)),
-    [Name.AgentResume]: (args, { caller }) => forAgent(caller, args.actor, () => resumeAgent(deps, args)),
-    [Name.AgentTakeover]: (args, { caller }) => forAgent(caller, args.actor, () => takeOverAgent(deps, args)),
-    [Name.AgentRetire]: async (args, { caller }) => {
+    "agent-enrol": (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args, withinQuota)),
+    "agent-resume": (args, { caller }) => forAgent(caller, args.actor, () => resumeAgent(deps, args)),
+    "agent-takeover": (args, { caller }) => forAgent(caller, args.actor, () => takeOverAgent(deps, args)),
+    "agent-retire": async (args, { caller }) => {
       await forAgent(caller, args.actor, () => retireAgent(deps, agentRetirer, args));
       return {};
     },
-    [Name.RunAdmit]: (args, { caller }) => forRun(caller, args.runId, () => admitRun(runDeps, args)),
-    [Name.RunLogin]: (args, { caller }) => forRun(caller, args.runId, () => logInRun(runDeps, args)),
-    [Name.RunRetire]: async ({ runId }, { caller }) => {
+    "run-admit": (args, { caller }) => forRun(caller, args.runId, () => admitRun(runDeps, args)),
+    "run-login": (args, { caller }) => forRun(caller, args.runId, () => logInRun(runDeps, args)),
+    "run-retire": async ({ runId }, { caller }) => {
       await forRun(caller, runId, () => retireRun(runDeps, runRetirer, runId));
       return {};
     },

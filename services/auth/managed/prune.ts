@@ -17,7 +17,6 @@ import {
   IDENTITY_RETENTION_CLUSTER,
   type PruneIdentitiesAnswer,
   type PruneIdentitiesArgs,
-  RetentionCommand,
 } from "../../../shared/spaces/contract/retention.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { ActivationStage, CredentialRow, GateRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
@@ -41,8 +40,7 @@ export function startPruning(deps: PruneDeps, onFault: (error: unknown) => void,
   void sweepUntilStopped({ retentionSeconds, sweep, onFault }, stopping);
   const forRun = restrictTo(deps, EndpointName.Workflow);
   return handlersOf(IDENTITY_RETENTION_CLUSTER, {
-    [RetentionCommand.PruneIdentities]: (args, { caller }) =>
-      forRun(caller, args.runId, () => pruneRunIdentities(deps, args)),
+    "run-identity-prune": (args, { caller }) => forRun(caller, args.runId, () => pruneRunIdentities(deps, args)),
   });
 }
 

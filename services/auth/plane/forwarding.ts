@@ -10,13 +10,12 @@
  *    actors that are already enrolled, which are not forwarded.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
-import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, principal, type Caller } from "../../../shared/core/contract/principals.ts";
-import { ChatOpenAnswer, type ChatOpenArgs, type EnrolArgs } from "../../../shared/identity/contract/shapes.ts";
+import type { ChatOpenArgs, EnrolArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { ChatSession } from "../../../shared/identity/rows/chat-sessions.ts";
 import { openChat } from "./chat/open.ts";
@@ -24,6 +23,8 @@ import type { ChatDeps } from "./chat/dependencies.ts";
 import { enrolForwarded } from "./enrol.ts";
 import { assertHoldsPlane, isNoPlane } from "./dependencies.ts";
 import type { RemotePlane } from "./remote-plane.ts";
+import { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
+import type { AuthCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
 
 const DEADLINE_MS = 5_000;
 /** Failover takes 2 to 4 s, and clients time out after 10 s. */
@@ -64,7 +65,7 @@ export function createRemotePlane(directCall: Call): RemotePlane {
     begin: async ({ owner, actor }, signIn) => {
       const args: EnrolArgs =
         signIn.by === "agent" ? { by: "agent", owner, actor } : { by: "person", owner, actor, name: signIn.name };
-      await call(EndpointName.Auth, AuthCommand.Enrol, args, { deadlineMs: DEADLINE_MS });
+      await call(EndpointName.Auth, "enrol" satisfies AuthCommand, args, { deadlineMs: DEADLINE_MS });
     },
     openChat: async ({ allowSubscribe, allowPublish, ...request }) => {
       const args: ChatOpenArgs = {
@@ -72,8 +73,7 @@ export function createRemotePlane(directCall: Call): RemotePlane {
         ...(allowSubscribe === undefined ? {} : { allowSubscribe: [...allowSubscribe] }),
         ...(allowPublish === undefined ? {} : { allowPublish: [...allowPublish] }),
       };
-      const { data } = await call(EndpointName.Auth, AuthCommand.ChatOpen, args, { deadlineMs: DEADLINE_MS });
-      return ChatOpenAnswer.parse(data).session;
+      return (await callBuiltin(call, AUTH_CLUSTER, "chat-open", args, { deadlineMs: DEADLINE_MS })).session;
     },
   };
 }

@@ -2,7 +2,6 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { within } from "../../../shared/messaging/client/shutdown.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
-import { DeliveryCommand as Name } from "../../../shared/core/contract/command-names.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import type { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delivery.ts";
 import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
@@ -39,7 +38,7 @@ export type AnycastOptions = {
 
 const STOP_MS = 1000;
 
-type Commands = typeof Name.AnycastStatus | typeof Name.AnycastCancel | typeof Name.AnycastTakes;
+type Commands = "anycast-status" | "anycast-cancel" | "anycast-takes";
 
 export type Anycast = {
   readonly handlers: Pick<Handlers<typeof DELIVERY_CLUSTER>, Commands>;
@@ -78,10 +77,10 @@ export function createAnycast(options: AnycastOptions): Anycast {
   return {
     status: requests.status,
     handlers: {
-      [Name.AnycastStatus]: (args, { from }) => requests.status(from, args),
-      [Name.AnycastCancel]: (args, { from }) => requests.cancel(from, args),
+      "anycast-status": (args, { from }) => requests.status(from, args),
+      "anycast-cancel": (args, { from }) => requests.cancel(from, args),
       // This `epoch` is not a process epoch but the queue stream's creation time, which every take must quote.
-      [Name.AnycastTakes]: async () => ({ takes: true, epoch: await requests.created() }),
+      "anycast-takes": async () => ({ takes: true, epoch: await requests.created() }),
     },
     start: async () => {
       const { front: nc, concurrency, perHolder } = options;

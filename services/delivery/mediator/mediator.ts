@@ -7,7 +7,6 @@
  * 3. Reads leave no state in the broker, so any process can serve the next page or a retry.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ReadCommand as Name } from "../../../shared/core/contract/command-names.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { READS_CLUSTER } from "../../../shared/spaces/contract/reads.ts";
@@ -48,20 +47,20 @@ export function readHandlers(mediator: Mediator, scope: Pick<SpaceScope, "onStop
   const stopping = stopSignal(scope);
   const directory = createDirectory(mediator);
   // This annotation fails to compile unless the grants and the contract list the same reads.
-  const handlers: { readonly [N in Name]: ReadHandlers[N] } = {
-    [Name.Channels]: (args, { caller }) => channels(mediator, caller, args),
-    [Name.Roster]: (args) => roster(mediator, args),
-    [Name.Frontier]: (args, { caller }) => frontier(mediator, caller, args),
-    [Name.History]: (args, { caller }) => history(mediator, caller, args),
-    [Name.DmHistory]: (args) => dmHistory(mediator, args),
-    [Name.OwnDms]: (args, { caller }) => ownDms(mediator, caller, args),
-    [Name.Artifacts]: (args) => artifacts(mediator, args),
-    [Name.Endpoints]: ({ cursor }) => registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES)),
-    [Name.Goal]: (args, { caller }) => goal(mediator, caller, args),
-    [Name.Goals]: (args, { caller }) => goals(mediator, caller, args),
-    [Name.Records]: (args) => records(mediator, args),
-    [Name.Watch]: (args, { caller }) => watch(mediator, caller, args, stopping),
-    [Name.Recipients]: (args, { caller }) => recipients({ ...mediator, directory }, caller, args),
+  const handlers: ReadHandlers = {
+    channels: (args, { caller }) => channels(mediator, caller, args),
+    roster: (args) => roster(mediator, args),
+    frontier: (args, { caller }) => frontier(mediator, caller, args),
+    history: (args, { caller }) => history(mediator, caller, args),
+    "dm-history": (args) => dmHistory(mediator, args),
+    "own-dms": (args, { caller }) => ownDms(mediator, caller, args),
+    artifacts: (args) => artifacts(mediator, args),
+    endpoints: ({ cursor }) => registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES)),
+    goal: (args, { caller }) => goal(mediator, caller, args),
+    goals: (args, { caller }) => goals(mediator, caller, args),
+    records: (args) => records(mediator, args),
+    watch: (args, { caller }) => watch(mediator, caller, args, stopping),
+    recipients: (args, { caller }) => recipients({ ...mediator, directory }, caller, args),
   };
   return handlersOf(READS_CLUSTER, handlers);
 }

@@ -5,10 +5,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
-import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
-import type { Call } from "../../../shared/endpoints/client/caller.ts";
-import { TransferCommand } from "../../../shared/core/contract/command-names.ts";
-import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../../../shared/agents/contract/transfer.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
@@ -52,7 +49,6 @@ async function withBucket<T>(
 }
 
 export function transferHandlers(context: RoutingContext, access: BucketAccess, call: Call): HandlerTable {
-  addBuiltinEndpoint(EndpointName.Provisioner, TRANSFER_BUCKET_CLUSTER);
   return handlersOf(TRANSFER_CLUSTER, {
     "transcript-receive": async ({ instanceId, hex: digestHex }, { caller }) => {
       await assertAdmin(context, caller);
@@ -64,7 +60,7 @@ export function transferHandlers(context: RoutingContext, access: BucketAccess, 
         receiveTranscript(bucket, digestHex, sendPiece).catch(async (thrown: unknown) => {
           if (apiNumber(thrown) !== ApiCode.StreamNotFound) throw thrown;
           // This manager has no bucket yet, so ask the provisioner to create one.
-          await call(EndpointName.Provisioner, TransferCommand.Bucket, { instanceId });
+          await callBuiltin(call, TRANSFER_BUCKET_CLUSTER, "transfer-bucket", { instanceId });
           return receiveTranscript(bucket, digestHex, sendPiece);
         }),
       );

@@ -2,7 +2,6 @@
  * Forwards endpoint registration to the auth service, which writes the ledger in a space with sign-in. `assign` gives a
  * name its owner, `begin` freezes an instance's gate, `open` opens it, and `enter` records the instance's credential.
  */
-import { AuthCommand, ServiceCommand } from "../../../shared/core/contract/command-names.ts";
 import type { RegistrationLedger } from "../../../shared/identity/server/instances/types.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { RegistrationStepAnswer, type RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
@@ -10,8 +9,9 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { OneShotCall } from "../../../shared/daemon/calls.ts";
 import { InstanceLoginAnswer } from "../../../shared/identity/contract/managed-identities.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
-import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import { addBuiltinEndpoint, type AuthCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { SERVICE_AUTHORITY_CLUSTER, StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
+import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
 
 /** Long enough for a takeover, which waits for pending logins before it counts connections. */
 const DEADLINE_MS = 20_000;
@@ -20,7 +20,7 @@ const LIST_DEADLINE_MS = 3_000;
 
 export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger {
   const call = async (args: RegistrationStepArgs, deadlineMs = DEADLINE_MS) =>
-    RegistrationStepAnswer.parse(await send(EndpointName.Auth, AuthCommand.Serving, args, deadlineMs));
+    RegistrationStepAnswer.parse(await send(EndpointName.Auth, "serving" satisfies AuthCommand, args, deadlineMs));
   return {
     assign: async (request) => void (await call({ step: "assign", ...request })),
     begin: async ({ instanceId, ...request }) => {
@@ -42,13 +42,22 @@ export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger 
 
 /** Returns the JWT that directs an endpoint instance's logins to the auth callout. */
 export async function requestCalloutJwt(send: OneShotCall, login: InstanceLogin): Promise<string> {
-  return InstanceLoginAnswer.parse(await send(EndpointName.Auth, AuthCommand.InstanceLogin, login, DEADLINE_MS)).jwt;
+  return InstanceLoginAnswer.parse(
+    await send(EndpointName.Auth, "instance-login" satisfies AuthCommand, login, DEADLINE_MS),
+  ).jwt;
 }
 
 /** Runs one step, such as `stage` or `renew`, on the instance authority of a user-owned service. */
 export async function requestServiceStep(send: OneShotCall, args: StepArgs): Promise<StepAnswer> {
   addBuiltinEndpoint(EndpointName.Auth, SERVICE_AUTHORITY_CLUSTER);
-  return StepAnswer.parse(await send(EndpointName.Auth, ServiceCommand.Authority, args, DEADLINE_MS));
+  return StepAnswer.parse(
+    await send(
+      EndpointName.Auth,
+      "service-authority" satisfies CommandName<typeof SERVICE_AUTHORITY_CLUSTER>,
+      args,
+      DEADLINE_MS,
+    ),
+  );
 }
 
 const unexpectedResponse = (message: string) =>

@@ -12,7 +12,6 @@ import {
   NO_WORK_LIMITS,
   type PrunedRun,
   RETENTION_CLUSTER,
-  RetentionCommand,
   WORK_LIMITS_KEY,
   WorkLimits,
   type WorkLimitsChange,
@@ -66,13 +65,13 @@ export function startRetention(
     throw notExecuted(ErrorCode.PermissionDenied, "only the workflow host may send this", "use cotal run prune");
   };
   return handlersOf(RETENTION_CLUSTER, {
-    [RetentionCommand.Limits]: (change) => withReserve(context, () => changeLimits(state, change)),
-    [RetentionCommand.PruneRuns]: async ({ runs }, { caller }) => {
+    "work-limits": (change) => withReserve(context, () => changeLimits(state, change)),
+    "run-data-prune": async ({ runs }, { caller }) => {
       assertWorkflowHost(caller);
       await pruneRunData(pruner, runs);
       return {};
     },
-    [RetentionCommand.ReleaseReserve]: async (_, { caller }) => {
+    "reserve-release": async (_, { caller }) => {
       assertWorkflowHost(caller);
       await releaseReserve(context);
       return {};

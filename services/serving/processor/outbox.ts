@@ -11,8 +11,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
-import { ApplicationCommand } from "../../../shared/serving/contract/command-names.ts";
-import { type InvocationArgs, InvocationReply } from "../../../shared/serving/contract/application-contract.ts";
+import {
+  type InvocationArgs,
+  InvocationReply,
+  type APPLICATION_CLUSTER,
+} from "../../../shared/serving/contract/application-contract.ts";
 import {
   type Active,
   type Configuration,
@@ -21,6 +24,7 @@ import {
   sha256,
 } from "../../../shared/serving/rows/records.ts";
 import type { ServingStore } from "../store.ts";
+import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
 
 /** An application that dies during a call sends nothing, so a call is repeated after this time. */
 const ATTEMPT_MS = pollInterval(5000);
@@ -42,7 +46,7 @@ export function createOutbox(options: OutboxOptions): (active: Active) => void {
     const added = slots.filter((slot) => !pending.includes(slot));
     pending = slots;
     for (const slot of added) void deliver(options, slot, () => pending.includes(slot));
-    for (const slot of cancelled) callApplication(options, ApplicationCommand.Cancel, slot).catch(options.onFailure);
+    for (const slot of cancelled) callApplication(options, "serving-cancel", slot).catch(options.onFailure);
   };
 }
 
@@ -51,7 +55,7 @@ async function deliver(options: OutboxOptions, slot: Invocation, isPending: () =
   let reply: string | undefined;
   for (let retries = 0; isPending() && Date.now() < deadline && !options.signal.aborted; retries += 1) {
     try {
-      reply ??= InvocationReply.parse(await callApplication(options, ApplicationCommand.Invoke, slot)).result;
+      reply ??= InvocationReply.parse(await callApplication(options, "serving-invoke", slot)).result;
       // The reply is hex. If it is too large, only its size is stored.
       const replyBytes = reply.length / 2;
       const result = replyBytes > MAX_PAYLOAD_BYTES ? "" : reply;
@@ -73,7 +77,7 @@ async function deliver(options: OutboxOptions, slot: Invocation, isPending: () =
 
 async function callApplication(
   { store, configuration, call }: OutboxOptions,
-  command: string,
+  command: CommandName<typeof APPLICATION_CLUSTER>,
   slot: Invocation,
 ): Promise<unknown> {
   // Stored records refer to names by number.

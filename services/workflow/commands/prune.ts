@@ -9,7 +9,7 @@
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { isCode, isStoreFull } from "../../../shared/core/broker/errors.ts";
-import { type PrunedRun, RetentionCommand } from "../../../shared/spaces/contract/retention.ts";
+import type { PrunedRun } from "../../../shared/spaces/contract/retention.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -48,11 +48,10 @@ export async function pruneRuns(
     await deleteRuns(host, batch);
   } catch (error) {
     // After a broker restart, the auth service needs a little room before it answers again.
-    if (isCode(error, ErrorCode.Unavailable))
-      await host.callProvisioner(RetentionCommand.ReleaseReserve, {}).catch(() => undefined);
+    if (isCode(error, ErrorCode.Unavailable)) await host.callProvisioner("reserve-release", {}).catch(() => undefined);
     if (!isStoreFull(error)) throw error;
     // Only a purge needs no write. The store may be far above its limit, so purge as much as possible.
-    await host.callProvisioner(RetentionCommand.ReleaseReserve, {});
+    await host.callProvisioner("reserve-release", {});
     await purgeRuns(host, await findOldRuns(host, cutoff, Infinity));
     await deleteRuns(host, batch);
   }
@@ -75,7 +74,7 @@ async function findOldRuns({ table }: HostContext, cutoff: number, limit: number
 
 async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]): Promise<void> {
   const identified = await mapConcurrent(runs, CONCURRENCY, (run) => pruneIdentities(host, run));
-  await host.callProvisioner(RetentionCommand.PruneRuns, { runs: identified });
+  await host.callProvisioner("run-data-prune", { runs: identified });
   await purgeRuns(host, runs);
   await mapConcurrent(runs, CONCURRENCY, (run) => removeRows(host, run));
 }

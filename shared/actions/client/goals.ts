@@ -1,12 +1,11 @@
 /** Submits actions and opens their goals, for one caller on one connection (§13.6). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ReadCommand } from "../../core/contract/command-names.ts";
 import { GoalAnswer, GoalsAnswer } from "../contract/goal-shapes.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { submitterOf } from "../contract/subjects.ts";
-import { builtinDigests } from "../../endpoints/client/builtin-digests.ts";
+import { builtinDigests, type ReadCommand } from "../../endpoints/client/builtin-digests.ts";
 import { callOn } from "../../endpoints/client/caller.ts";
 import { closedBeforeSend } from "../../endpoints/client/call-errors.ts";
 import type { RequestTransport } from "../../endpoints/client/transport.ts";
@@ -48,7 +47,7 @@ export function createGoals({ nc, transport, caller, name, resolve = builtinActi
       return (notices ??= subscribeToNotices(nc, transport.space, submitter))(endpoint, id);
     },
     read: async (args, deadlineMs = READ_TIMEOUT_MS) =>
-      GoalAnswer.parse((await call(EndpointName.Delivery, ReadCommand.Goal, args, { deadlineMs })).data),
+      GoalAnswer.parse((await call(EndpointName.Delivery, "goal" satisfies ReadCommand, args, { deadlineMs })).data),
   };
   return {
     open: (endpoint, id) => openGoal(deps, endpoint, id),
@@ -66,7 +65,7 @@ export function createGoals({ nc, transport, caller, name, resolve = builtinActi
       let cursor: number | undefined;
       do {
         const page = GoalsAnswer.parse(
-          (await call(EndpointName.Delivery, ReadCommand.Goals, { ...filter, cursor })).data,
+          (await call(EndpointName.Delivery, "goals" satisfies ReadCommand, { ...filter, cursor })).data,
         );
         yield* page.goals;
         ({ cursor } = page);

@@ -9,7 +9,6 @@ import { backoffDelay } from "../../core/async/backoff.ts";
 import { pause } from "../../core/async/wait.ts";
 import { type Connection, openConnection } from "../../core/broker/connection/connect.ts";
 import { type Writer, createWriter, putMessage } from "../../core/broker/storage/write.ts";
-import { TransferCommand } from "../../core/contract/command-names.ts";
 import type { LogEntry } from "../contract/manager-shapes.ts";
 import { objectChunks, objectMeta } from "../../core/contract/broker-subjects.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
@@ -17,14 +16,13 @@ import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../core/con
 import { Header } from "../../core/contract/headers.ts";
 import { encodeJson } from "../../core/contract/json.ts";
 import { objectStream, transferBucket, transferObject } from "../../core/contract/names.ts";
-import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { View } from "../../endpoints/contract/wire/views.ts";
 import * as shape from "../contract/transfer.ts";
 import { type UserCredentials, identityConnectOptions } from "../../identity/client/identity.ts";
-import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import type { SessionOptions } from "../../sdk/session/options.ts";
 import type { Session } from "../../sdk/session/types.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
+import { callBuiltin } from "../../endpoints/client/caller.ts";
 
 /**
  * Options of `transferTranscript`. The upload needs a connection of its own, so pass the servers and credentials of the
@@ -54,11 +52,10 @@ export async function transferTranscript(
   session: Pick<Session, "call" | "me">,
   options: TransferOptions,
 ): Promise<string> {
-  addBuiltinEndpoint(EndpointName.Manager, shape.TRANSFER_CLUSTER);
   const upload = prepareUpload(session.me.space, options);
   const ref = { instanceId: upload.instanceId, hex: upload.hex };
-  const receive = async (): Promise<shape.ReceiveAnswer> =>
-    shape.ReceiveAnswer.parse((await session.call(EndpointName.Manager, TransferCommand.Receive, ref)).data);
+  const receive = (): Promise<shape.ReceiveAnswer> =>
+    callBuiltin(session.call, shape.TRANSFER_CLUSTER, "transcript-receive", ref);
   const connection = await connectUploader(options, upload);
   const writer = createWriter({ nc: connection.nc });
   try {

@@ -1,18 +1,17 @@
 /** Lists and answers the checkpoints that wait for a person, across all endpoints. */
 import {
   ApprovalRequest,
-  ApprovalsAnswer,
+  type ApprovalsAnswer,
   type ApprovalsArgs,
   Checkpoint,
   type CheckpointRef,
   type CheckpointResponse,
 } from "../contract/shapes.ts";
-import { StateCommand } from "../contract/commands.ts";
+import { STATE_CLUSTER } from "../contract/commands.ts";
 import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
-import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import type { Call } from "../../endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 
 /** A checkpoint that asks a person. `id` is a short name for its endpoint and token. */
 export type Approval = Checkpoint & { readonly id: string; readonly approval: ApprovalRequest };
@@ -40,8 +39,7 @@ export function approvalId({ endpoint, token }: CheckpointRef): string {
 
 /** The approvals of a session, whose actor needs the `approve` capability. */
 export function approvalsOf({ call }: { readonly call: Call }): Approvals {
-  const send = async (args: ApprovalsArgs): Promise<ApprovalsAnswer> =>
-    ApprovalsAnswer.parse((await call(EndpointName.Provisioner, StateCommand.Approvals, args)).data);
+  const send = (args: ApprovalsArgs): Promise<ApprovalsAnswer> => callBuiltin(call, STATE_CLUSTER, "approvals", args);
 
   const list = async (): Promise<Approval[]> => {
     // An approval whose deadline changes between pages appears twice.

@@ -6,18 +6,17 @@ import { setMaxListeners } from "node:events";
 import pLimit from "p-limit";
 import {
   Checkpoint,
-  CheckpointAnswer,
+  type CheckpointAnswer,
   type CheckpointResponse,
   type CheckpointTerms,
   Settlements,
 } from "../contract/shapes.ts";
-import { StateCommand } from "../contract/commands.ts";
+import { STATE_CLUSTER } from "../contract/commands.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import { dotForm, type Caller } from "../../core/contract/principals.ts";
-import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { derivedId } from "../rows.ts";
-import type { Call } from "../../endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 import { LONG_POLL_DEADLINE_MS, retryTransient } from "../../endpoints/client/transient.ts";
 import { createWaiters } from "./waiters.ts";
 import type { CallingInstance } from "../../endpoints/contract/records.ts";
@@ -74,10 +73,7 @@ export function createCheckpoints({
   const send = async (args: object): Promise<CheckpointAnswer> => {
     closing.signal.throwIfAborted();
     const request = { ...args, endpoint, instanceId, epoch };
-    const options = { deadlineMs: LONG_POLL_DEADLINE_MS };
-    return CheckpointAnswer.parse(
-      (await call(EndpointName.Provisioner, StateCommand.Checkpoint, request, options)).data,
-    );
+    return callBuiltin(call, STATE_CLUSTER, "checkpoint", request, { deadlineMs: LONG_POLL_DEADLINE_MS });
   };
   const retried = async (args: object, limitMs = RETRY_MS): Promise<Checkpoint | undefined> =>
     (await retryTransient(() => limit(send, args), closing.signal, limitMs)).checkpoint;

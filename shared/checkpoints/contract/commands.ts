@@ -5,8 +5,6 @@ import { ApprovalsAnswer, ApprovalsArgs, CheckpointAnswer, CheckpointArgs } from
 import { RecordAnswer, RecordArgs } from "../../endpoints/contract/records.ts";
 
 /** Each command has several operations, because every granted command makes a credential larger. */
-export const StateCommand = { Checkpoint: "checkpoint", Approvals: "approvals", Record: "record" } as const;
-
 export const STATE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.state.v1",

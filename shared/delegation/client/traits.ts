@@ -1,10 +1,7 @@
 /** Signs and checks governed traits: the guards and prices on commands, which the operator must sign. */
-import { TraitCommand } from "../../core/contract/command-names.ts";
-import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { type DeclaredTrait, TRAIT_CLUSTER, TraitStatus } from "../contract/traits.ts";
+import { type DeclaredTrait, TRAIT_CLUSTER, type TraitStatus } from "../contract/traits.ts";
 import { type ArtifactKey, keyIdOf, signArtifact } from "./artifacts.ts";
-import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
-import type { Call } from "../../endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 
 /** The guards and prices of a space's commands. All methods but `check` are for the operator only. */
 export type Traits = {
@@ -20,19 +17,16 @@ export type Traits = {
 
 /** Returns the API for governed traits. */
 export function traitsOf({ call, me }: { readonly call: Call; readonly me: { readonly space: string } }): Traits {
-  addBuiltinEndpoint(EndpointName.Provisioner, TRAIT_CLUSTER);
-  const request = async (command: string, args: object): Promise<unknown> =>
-    (await call(EndpointName.Provisioner, command, args)).data;
   const add = async ({ endpoint, command, traitUrn, value }: DeclaredTrait, terms: object, key: ArtifactKey) => {
     const body = { space: me.space, endpoint, command, traitUrn, value, ...terms, keyId: keyIdOf(key.publicKey) };
-    await request(TraitCommand.Add, signArtifact(body, key));
+    await callBuiltin(call, TRAIT_CLUSTER, "trait-add", signArtifact(body, key));
   };
   return {
-    list: async (endpoint) => TraitStatus.array().parse(await request(TraitCommand.List, { endpoint })),
+    list: (endpoint) => callBuiltin(call, TRAIT_CLUSTER, "traits", { endpoint }),
     sign: (trait, key) => add(trait, { contractDigest: trait.contractDigest }, key),
     release: (trait, key) => add(trait, { release: true }, key),
     check: async ({ endpoint, command, contractDigest, traitUrn, value }) => {
-      await request(TraitCommand.Check, { endpoint, command, contractDigest, traitUrn, value });
+      await callBuiltin(call, TRAIT_CLUSTER, "trait-check", { endpoint, command, contractDigest, traitUrn, value });
     },
   };
 }

@@ -8,13 +8,13 @@
  * 3. Requests made in one event loop turn are batched, up to 32 per call.
  */
 import { LRUCache } from "lru-cache";
-import { ReadCommand } from "../../core/contract/command-names.ts";
 import { digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import type { FetchArtifact } from "../contract/schema/closure.ts";
 import { EndpointName } from "../contract/wire/grammar.ts";
 import type { Call } from "./caller.ts";
 import { ArtifactsAnswer } from "../contract/registry.ts";
+import type { ReadCommand } from "./builtin-digests.ts";
 
 const PER_CALL = 32;
 const CACHE_BYTES = 16 * 1024 * 1024;
@@ -58,7 +58,7 @@ export function createArtifacts({ call, deadlineMs, cacheBytes = CACHE_BYTES }: 
   };
 
   const fetchBatch = async (digests: readonly string[]) => {
-    const { data } = await call(EndpointName.Delivery, ReadCommand.Artifacts, { digests }, { deadlineMs });
+    const { data } = await call(EndpointName.Delivery, "artifacts" satisfies ReadCommand, { digests }, { deadlineMs });
     const reply = ArtifactsAnswer.safeParse(data);
     if (!reply.success) throw noProgressError();
     return reply.data;

@@ -2,7 +2,7 @@
  * Schema digests of the built-in commands. Each request carries them, so that the service can reject a caller with a
  * different schema (§13.3). They come from the local declarations, not fetched contracts, to keep CLI startup fast.
  */
-import type { ClusterDeclaration } from "../contract/schema/declare.ts";
+import type { ClusterDeclaration, CommandName } from "../contract/schema/declare.ts";
 import { zodClosure } from "../contract/schema/zod-schema.ts";
 import { AUTH_CLUSTER } from "../../identity/contract/commands.ts";
 import { DELIVERY_CLUSTER } from "../../messaging/contract/delivery.ts";
@@ -11,6 +11,12 @@ import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
 import { READS_CLUSTER } from "../../spaces/contract/reads.ts";
 import type { Digests } from "./request.ts";
 import { STATE_CLUSTER } from "../../checkpoints/contract/commands.ts";
+
+// For clients that need only a command's name, or that come before its contract in the order of features.
+export type ProvisionerCommand = CommandName<typeof PROVISIONER_CLUSTER>;
+export type AuthCommand = CommandName<typeof AUTH_CLUSTER>;
+export type DeliveryCommand = CommandName<typeof DELIVERY_CLUSTER>;
+export type ReadCommand = CommandName<typeof READS_CLUSTER>;
 
 const CLUSTERS = new Map<string, readonly ClusterDeclaration[]>([
   [EndpointName.Provisioner, [PROVISIONER_CLUSTER, STATE_CLUSTER]],

@@ -6,9 +6,11 @@
  */
 import { DEFAULT_DEADLINE_MS, replyError } from "../contract/wire/envelope.ts";
 import { Route } from "../contract/wire/grammar.ts";
-import { builtinDigests } from "./builtin-digests.ts";
+import { addBuiltinEndpoint, builtinDigests } from "./builtin-digests.ts";
 import { type TransportResponse, type RequestTransport, type TransportOptions, createTransport } from "./transport.ts";
 import type { Digests } from "./request.ts";
+import type { Answer, BuiltinCluster } from "../contract/builtin.ts";
+import type { CommandName } from "../contract/schema/declare.ts";
 
 export type CallerOptions = TransportOptions & {
   /** Returns the schema digests to send with a command. Defaults to those of the built-in commands. */
@@ -46,6 +48,19 @@ export function callOn(transport: RequestTransport, digestsOf: CallerOptions["di
     );
     return resultOf(response);
   };
+}
+
+/** Calls a command of `cluster` once, and parses the reply with the command's output schema. */
+export async function callBuiltin<C extends BuiltinCluster, N extends CommandName<C>>(
+  call: Call,
+  cluster: C,
+  command: N,
+  args: object,
+  options?: Parameters<Call>[3],
+): Promise<Answer<C, N>> {
+  addBuiltinEndpoint(cluster.endpoint, cluster);
+  const { data } = await call(cluster.endpoint, command, args, options);
+  return cluster.commands.find(({ name }) => name === command)?.output?.parse(data) as Answer<C, N>;
 }
 
 /** Returns a reply's data or throws its error. */

@@ -1,10 +1,10 @@
 /** Reads the endpoint registry through the delivery service, for listings and to find the instances for a scatter. */
-import { ReadCommand } from "../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
 import { PROTOCOL_VERSION } from "../contract/schema/descriptor.ts";
 import { EndpointName } from "../contract/wire/grammar.ts";
 import type { Call } from "./caller.ts";
 import { EndpointsAnswer, type ListedEndpoint } from "../contract/registry.ts";
+import type { ReadCommand } from "./builtin-digests.ts";
 
 /** Lists registered instances sorted by endpoint and id, optionally for one endpoint only. */
 export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: string): Promise<ListedEndpoint[]> {
@@ -12,7 +12,7 @@ export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: s
   let cursor: number | undefined;
   for (;;) {
     const args = cursor === undefined ? {} : { cursor };
-    const { data } = await call(EndpointName.Delivery, ReadCommand.Endpoints, args, { deadlineMs });
+    const { data } = await call(EndpointName.Delivery, "endpoints" satisfies ReadCommand, args, { deadlineMs });
     const page = EndpointsAnswer.safeParse(data);
     if (!page.success) throw malformed("the endpoint list is malformed");
     for (const entry of page.data.endpoints) {

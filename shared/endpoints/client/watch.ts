@@ -5,11 +5,11 @@
  * started, it continues through outages.
  */
 import { unlessAborted } from "../../core/async/wait.ts";
-import { ReadCommand } from "../../core/contract/command-names.ts";
 import { type RecordChange, WatchAnswer, type WatchedEvent } from "../contract/records.ts";
 import { EndpointName } from "../contract/wire/names.ts";
 import { LONG_POLL_DEADLINE_MS, retryTransient } from "./transient.ts";
 import type { Session } from "../../sdk/session/types.ts";
+import type { ReadCommand } from "./builtin-digests.ts";
 
 /** Options of `watchRecords` and `watchEvents`. */
 export type WatchOptions = {
@@ -90,7 +90,9 @@ async function* pages(
     // A crashed broker can reuse sequences, so records are read again from the start after any failure.
     if (failures > 0 && query.of === "records") cursor = 0;
     const args = { ...query, cursor, wait: started && follow && failures === 0 };
-    const { data } = await call(EndpointName.Delivery, ReadCommand.Watch, args, { deadlineMs: LONG_POLL_DEADLINE_MS });
+    const { data } = await call(EndpointName.Delivery, "watch" satisfies ReadCommand, args, {
+      deadlineMs: LONG_POLL_DEADLINE_MS,
+    });
     return WatchAnswer.parse(data);
   };
   try {

@@ -5,7 +5,7 @@
  * only restrict access further. The fields added here are not published, so they do not affect a contract's digest.
  */
 import type { z } from "zod";
-import { type ClusterDeclaration, type CommandDeclaration, defineCluster } from "./schema/declare.ts";
+import { type ClusterDeclaration, type Command, type CommandDeclaration, defineCluster } from "./schema/declare.ts";
 import type { Effect } from "./schema/documents.ts";
 import type { EndpointName } from "./wire/names.ts";
 
@@ -44,6 +44,10 @@ export type BuiltinCluster = Omit<ClusterDeclaration, "commands"> & {
   readonly servedBy?: SecondServer;
   readonly commands: readonly (CommandDeclaration & Access)[];
 };
+
+/** The parsed reply that a caller receives. */
+export type Answer<C extends BuiltinCluster, N> =
+  Command<C, N> extends { readonly output: infer O extends z.ZodType } ? z.output<O> : undefined;
 
 export const defineBuiltinCluster = <const C extends BuiltinCluster>(cluster: C): C => defineCluster(cluster);
 

@@ -5,7 +5,6 @@
  * A failed read or malformed reply is always an error, never an empty result (§6).
  */
 import type { z } from "zod";
-import { ProvisionerCommand, ReadCommand } from "../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import {
@@ -18,6 +17,7 @@ import {
 } from "../contract/reads-shapes.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
 import { SpaceAnswer } from "../../core/contract/space-settings.ts";
+import type { ReadCommand } from "../../endpoints/client/builtin-digests.ts";
 
 type Channels = z.infer<typeof ChannelsAnswer>;
 
@@ -32,11 +32,11 @@ export type Reads = {
 
 export function createReads(call: Call, deadlineMs: number): Reads {
   const read = async <Answer extends z.ZodType>(
-    command: ReadCommand | typeof ProvisionerCommand.Space,
+    command: ReadCommand | "space",
     args: unknown,
     replySchema: Answer,
   ): Promise<z.output<Answer>> => {
-    const endpoint = command === ProvisionerCommand.Space ? EndpointName.Provisioner : EndpointName.Delivery;
+    const endpoint = command === "space" ? EndpointName.Provisioner : EndpointName.Delivery;
     const { data } = await call(endpoint, command, args, { deadlineMs });
     const parsed = replySchema.safeParse(data);
     if (parsed.success) return parsed.data;
@@ -46,13 +46,13 @@ export function createReads(call: Call, deadlineMs: number): Reads {
     });
   };
   return {
-    space: () => read(ProvisionerCommand.Space, {}, SpaceAnswer),
+    space: () => read("space", {}, SpaceAnswer),
     channels: async () => {
       const byName = new Map<string, Channels["channels"][number]>();
       let cursor: number | undefined;
       for (;;) {
         const args = cursor === undefined ? {} : { cursor };
-        const page = await read(ReadCommand.Channels, args, ChannelsAnswer);
+        const page = await read("channels", args, ChannelsAnswer);
         // A channel that changes during paging appears again. The later entry wins.
         for (const entry of page.channels) byName.set(entry.channel, entry);
         if (page.cursor === undefined) {
@@ -63,9 +63,9 @@ export function createReads(call: Call, deadlineMs: number): Reads {
         ({ cursor } = page);
       }
     },
-    frontier: (channel) => read(ReadCommand.Frontier, { channel }, FrontierAnswer),
-    roster: (args) => read(ReadCommand.Roster, args, RosterAnswer),
-    history: (args) => read(ReadCommand.History, args, HistoryAnswer),
+    frontier: (channel) => read("frontier", { channel }, FrontierAnswer),
+    roster: (args) => read("roster", args, RosterAnswer),
+    history: (args) => read("history", args, HistoryAnswer),
   };
 }
 

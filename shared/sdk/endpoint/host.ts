@@ -14,15 +14,13 @@ import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { type Session, type SessionOptions, connect } from "../index.ts";
 import { resolveTarget } from "../session/options.ts";
 import { resolveIdentity } from "../../identity/client/identity.ts";
-import { ProvisionerCommand, HANDLE_CHECK } from "../../core/contract/command-names.ts";
 import { inboxPrefix } from "../../core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, RETRY_AFTER, badRequest, toCotalError } from "../../core/contract/errors.ts";
 import { generateNonce, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
 import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
 import type { BodyTarget } from "../../endpoints/contract/wire/envelope.ts";
-import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
-import { RegisterAnswer, type ServeCredential } from "../../spaces/contract/provisioner-shapes.ts";
+import type { ServeCredential } from "../../spaces/contract/provisioner-shapes.ts";
 import { createExecutor } from "../../actions/server/executor.ts";
 import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
 import type { Guard } from "../../endpoints/server/handlers.ts";
@@ -40,10 +38,10 @@ import type { ReceiptOptions } from "../../delegation/governed/context.ts";
 import { assertEnforceable, enforceTraits } from "../../delegation/governed/enforce.ts";
 import { checkReceiptKey, receiptSigner } from "../../delegation/governed/receipts.ts";
 import { type ApprovedService, type ServiceOptions, awaitApproval } from "./user-service.ts";
-import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
-import type { Call } from "../../endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 import { HANDLE_CHECK_CLUSTER, presentedOn } from "../../delegation/contract/commands.ts";
 import type { Responder } from "../../endpoints/server/answer.ts";
+import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
 
 /** What `hostEndpoint` serves, and its limits. */
 export type HostedEndpoint = ReceiptOptions & {
@@ -277,10 +275,7 @@ async function registerAndServe(
 }
 
 function registerWithCapability({ call }: Session): ApprovedService["register"] {
-  return async (args, deadlineMs) =>
-    RegisterAnswer.parse(
-      (await call(EndpointName.Provisioner, ProvisionerCommand.Register, args, { deadlineMs })).data,
-    );
+  return (args, deadlineMs) => callBuiltin(call, PROVISIONER_CLUSTER, "register", args, { deadlineMs });
 }
 
 /**
@@ -338,8 +333,7 @@ function servingConnectOptions(options: SessionOptions, { me }: Session, instanc
 
 /** Asks the provisioner whether the capability handle in a request allows that request. */
 function handleCheck(call: Call, instanceId: string): Responder["checkHandle"] {
-  addBuiltinEndpoint(EndpointName.Provisioner, HANDLE_CHECK_CLUSTER);
   return async (subject, handle) => {
-    await call(EndpointName.Provisioner, HANDLE_CHECK, { ...presentedOn(subject, handle), instanceId });
+    await callBuiltin(call, HANDLE_CHECK_CLUSTER, "handle-check", { ...presentedOn(subject, handle), instanceId });
   };
 }

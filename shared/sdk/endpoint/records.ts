@@ -1,11 +1,10 @@
 /** A hosted endpoint's records (§13.4). Each kind is declared as an attribute of one of its clusters. */
 import { z } from "zod";
-import type { Call } from "../../endpoints/client/caller.ts";
-import { EndpointRecord, RecordAnswer, type CallingInstance } from "../../endpoints/contract/records.ts";
-import { StateCommand } from "../../checkpoints/contract/commands.ts";
+import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
+import { EndpointRecord, type CallingInstance } from "../../endpoints/contract/records.ts";
+import { STATE_CLUSTER } from "../../checkpoints/contract/commands.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
-import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { declaringCluster, parseDeclared } from "./declared.ts";
 
 /** A kind of record. List it in a cluster's `attributes`. */
@@ -55,12 +54,12 @@ export function openRecords<Spec, Status>(
   // Throws if the kind is not in the contract.
   declaringCluster(clusters, "attributes", kind);
   const send = async (args: object): Promise<EndpointRecord | undefined> => {
-    const { data } = await call(EndpointName.Provisioner, StateCommand.Record, {
+    const answer = await callBuiltin(call, STATE_CLUSTER, "record", {
       ...instance,
       kind: kind.name,
       ...args,
     });
-    return RecordAnswer.parse(data).record;
+    return answer.record;
   };
   const write = async (op: "spec" | "status", value: unknown, args: object): Promise<Typed> => {
     if (value === undefined) throw badRequest(`the ${op} of a record must be a JSON value`);

@@ -8,16 +8,16 @@
  * 4. A caller with a `generation` gets no view: its permissions are in an issuance, and that lookup is not implemented.
  */
 import { LRUCache } from "lru-cache";
-import type { Call } from "../../endpoints/client/caller.ts";
-import { ProvisionerCommand } from "../../core/contract/command-names.ts";
+import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 import { type CotalError, toCotalError } from "../../core/contract/errors.ts";
 import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
 import type { TrustedView } from "../../endpoints/contract/schema/descriptor.ts";
 import { type Capability, grantsCommand, parseCapability } from "../../endpoints/contract/wire/capabilities.ts";
-import { CallerViewAnswer, type CallerViewArgs } from "../../endpoints/contract/caller-view.ts";
-import { AuthzMode, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { type CallerViewAnswer, type CallerViewArgs } from "../../endpoints/contract/caller-view.ts";
+import { AuthzMode } from "../../endpoints/contract/wire/grammar.ts";
 import type { ServiceView } from "../../user-services/contract.ts";
+import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
 
 export type TrustedViewOptions = {
   /** Calls as the actor that hosts the endpoint, because the instance's own credential cannot send requests. */
@@ -49,11 +49,8 @@ export function trustedView(options: TrustedViewOptions): ViewOf {
   const cache = new LRUCache<string, CacheEntry>({ max: MAX_CACHED });
   const lookups = new Map<string, Promise<TrustedView | undefined>>();
 
-  const callerView = async (caller: CallerViewArgs["caller"]): Promise<CallerViewAnswer> => {
-    const args = { endpoint, caller };
-    const { data } = await call(EndpointName.Provisioner, ProvisionerCommand.CallerView, args, { deadlineMs });
-    return CallerViewAnswer.parse(data);
-  };
+  const callerView = (caller: CallerViewArgs["caller"]): Promise<CallerViewAnswer> =>
+    callBuiltin(call, PROVISIONER_CLUSTER, "caller-view", { endpoint, caller }, { deadlineMs });
   const { read = callerView } = options;
 
   const lookUp = async (

@@ -51,7 +51,7 @@ import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
 import { type Limits, resolveLimits } from "../../messaging/client/limits.ts";
 import { PermissionViolationError } from "@nats-io/transport-node";
-import { DeliveryCommand, ReadCommand } from "../../core/contract/command-names.ts";
+import type { DeliveryCommand, ReadCommand } from "../../endpoints/client/builtin-digests.ts";
 import { EndpointName, parseRequestSubject } from "../../endpoints/contract/wire/grammar.ts";
 
 /**
@@ -371,7 +371,7 @@ function emitStatus(events: Events, status: ConnectionStatus): void {
   }
 }
 
-const OPTIONAL_COMMANDS: readonly string[] = [ReadCommand.Recipients, DeliveryCommand.DurablePage];
+const OPTIONAL_COMMANDS: readonly string[] = ["recipients", "durable-page"] satisfies (ReadCommand | DeliveryCommand)[];
 
 /** The session can do without these requests, and a credential from an older version does not allow them. */
 function isOptionalDenial({ cause }: CotalError): boolean {

@@ -5,6 +5,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { EndpointName, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { CallerProfile, Discovery, ServiceName, count, hex } from "./http-shapes.ts";
 import { MAX_ACTIVE, MAX_WAIT_MS } from "../rows/records.ts";
+import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
 const caller = z.strictObject({ owner: token, actor: token });
@@ -78,3 +79,4 @@ export const SERVING_CLUSTER = defineBuiltinCluster({
     read("services", Empty, ServicesAnswer, { callers: ["operator"] }),
   ],
 });
+export type ServingCommand = CommandName<typeof SERVING_CLUSTER>;

@@ -5,14 +5,6 @@ import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { LifecycleRef } from "../../identity/rows/runs.ts";
 
-/** The operator calls `Limits`, and the workflow host the others. The auth service serves only `PruneIdentities`. */
-export const RetentionCommand = {
-  Limits: "work-limits",
-  PruneRuns: "run-data-prune",
-  ReleaseReserve: "reserve-release",
-  PruneIdentities: "run-identity-prune",
-} as const;
-
 /** The key of the row with the `WorkLimits`, in the records bucket. */
 export const WORK_LIMITS_KEY = "limits.work";
 

@@ -3,9 +3,10 @@ import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import { deliveryLane } from "../../../services/delivery/endpoint.ts";
 import { provisionerLane } from "../../../services/provisioner/endpoint.ts";
-import { DeliveryCommand, ProvisionerCommand, ReadCommand } from "../../../shared/core/contract/command-names.ts";
 import { type BuiltProfile, PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
 import { createConcurrencySlots } from "../../../shared/endpoints/server/concurrency-slots.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
 
 describe("concurrency slots", () => {
   const alone = { owner: "u_one", actor: "a" };
@@ -48,20 +49,21 @@ function lanesOf(profile: BuiltProfile, endpoint: string, names: readonly string
 }
 
 const UNTRUSTED = (Object.keys(EXAMPLE_HOLDERS) as BuiltProfile[]).filter((name) => !PROFILES[name].trusted);
-const DELIVERY = [...Object.values(DeliveryCommand), ...Object.values(ReadCommand)];
+const DELIVERY = [...builtinContract("delivery").commands.keys()];
+const PROVISIONER = PROVISIONER_CLUSTER.commands.map(({ name }) => name);
 
 describe("PF.04 clients cannot delay the commands that disconnect them:", () => {
   test.each(UNTRUSTED)("%s shares no slots with daemon requests", (profile) => {
-    const daemons = new Set([DeliveryCommand.EvictPrincipals, DeliveryCommand.AclSwept].map(deliveryLane));
+    const daemons = new Set(["evict-principals", "acl-swept"].map(deliveryLane));
     const lanes = lanesOf(profile, "delivery", DELIVERY, deliveryLane);
     expect(lanes.filter((lane) => daemons.has(lane))).toEqual([]);
-    const entering = new Set([provisionerLane(ProvisionerCommand.DaemonEnter)]);
-    const asked = lanesOf(profile, "provisioner", Object.values(ProvisionerCommand), provisionerLane);
+    const entering = new Set([provisionerLane("daemon-enter")]);
+    const asked = lanesOf(profile, "provisioner", PROVISIONER, provisionerLane);
     expect(asked.filter((lane) => entering.has(lane))).toEqual([]);
   });
 
   test("an agent shares no slots with the operator's provisioner requests", () => {
-    const agents = lanesOf("agent", "provisioner", Object.values(ProvisionerCommand), provisionerLane);
-    expect([agents.length > 0, agents.includes(provisionerLane(ProvisionerCommand.Mint))]).toEqual([true, false]);
+    const agents = lanesOf("agent", "provisioner", PROVISIONER, provisionerLane);
+    expect([agents.length > 0, agents.includes(provisionerLane("mint"))]).toEqual([true, false]);
   });
 });

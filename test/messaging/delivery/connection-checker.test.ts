@@ -4,12 +4,6 @@ import { connect, jwtAuthenticator, type NatsConnection } from "@nats-io/transpo
 import { type TestContext, afterAll, beforeAll, describe, expect, test } from "vitest";
 import { trackAuthenticator } from "../../../shared/core/broker/connection/authenticator.ts";
 import { allRows, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
-import {
-  EVICTION_COMMANDS,
-  DeliveryCommand,
-  ProvisionerCommand,
-  ReadCommand,
-} from "../../../shared/core/contract/command-names.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import {
@@ -29,6 +23,7 @@ import { failure } from "../../support/refusal.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
 import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 
 useProductionTimings();
 
@@ -168,7 +163,7 @@ describe.concurrent("PF.04 authorization", () => {
   test.each(["agent", "observer", "admin", "operator", "probe"] as const)("W9.14 %s is refused", async (profile) => {
     const as = profile === "operator" ? space.operator() : await space.mint({ actor: `asks_${profile}`, profile });
     const victim = { owner: as.view.principal.owner, actor: "victim" };
-    for (const command of EVICTION_COMMANDS) {
+    for (const command of ["evict-principals", "principal-liveness"]) {
       const asked = space.call(command, { principals: [victim] }, { as, endpoint: EndpointName.Delivery });
       expect((await failure(asked)).code).toBe("permission-denied");
     }
@@ -186,7 +181,7 @@ describe("the daemon", () => {
     await expect.poll(async () => (await listed())?.state, { timeout: 20_000 }).toBe("ready");
     const described = readDescriptor(await space.call("describe", undefined, { endpoint: EndpointName.Delivery }));
     expect(described.commands.map(({ name }) => name).toSorted()).toEqual(
-      [...Object.values(DeliveryCommand), ...Object.values(ReadCommand)].toSorted(),
+      [...builtinContract("delivery").commands.keys()].toSorted(),
     );
   });
 
@@ -215,7 +210,7 @@ describe("the daemon", () => {
       const key = newKey("user").publicKey;
       const expires = Math.floor(Date.now() / 1000) + 60;
       const args = { begin: true, credentials: [{ credentialId: key, expires }] };
-      const asked = space.call(ProvisionerCommand.DaemonEnter, args, { as: credential });
+      const asked = space.call("daemon-enter", args, { as: credential });
       expect((await failure(asked)).code).toBe("permission-denied");
       const store = await space.store();
       const gate = kvKey(bucket.auth, ledgerKey.gate(fresh.holder.uid));

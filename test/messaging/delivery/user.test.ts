@@ -5,7 +5,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { allRows } from "../../../shared/core/broker/storage/reads.ts";
-import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { ActorRevokeAnswer } from "../../../shared/identity/contract/shapes.ts";
@@ -64,7 +63,7 @@ describe.concurrent("W131.07 W131.10 PF.04 evicting signed-in users", () => {
   test("W10.08 W131.10 revocation disconnects, verifies and retires the lifecycle", async () => {
     const carol = await signedIn("carol");
     const asked = { endpoint: EndpointName.Auth, deadlineMs: 40_000 };
-    const revoked = ActorRevokeAnswer.parse(await space.call(AuthCommand.ActorRevoke, carol.who, asked));
+    const revoked = ActorRevokeAnswer.parse(await space.call("actor-revoke", carol.who, asked));
     expect(revoked.connections).toEqual({ state: "none" });
     expect(revoked).not.toHaveProperty("remains");
     await carol.connection.closed;

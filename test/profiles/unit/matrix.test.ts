@@ -3,12 +3,6 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import type { AgentScope } from "../../../shared/profiles/client-profiles.ts";
-import {
-  DEPLOYER_COMMANDS,
-  ReadCommand,
-  OPERATOR_COMMANDS,
-  ProvisionerCommand,
-} from "../../../shared/core/contract/command-names.ts";
 import { type BuiltProfile, PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
 import { permissionsOf } from "../../../shared/profiles/permissions.ts";
 import { Account, type Row } from "../../../shared/core/contract/permission-row.ts";
@@ -19,6 +13,8 @@ import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { channels, lifecycleUids, principals, roles, spaces } from "../../support/arbitraries.ts";
 import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
+import { READS_CLUSTER } from "../../../shared/spaces/contract/reads.ts";
+import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
 
 const BUILT = Object.keys(EXAMPLE_HOLDERS) as BuiltProfile[];
 const UNTRUSTED = BUILT.filter((name) => !PROFILES[name].trusted);
@@ -826,10 +822,9 @@ describe("A.04 W2.01 two spaces", () => {
 
 describe("commands", () => {
   test("a grant never names a reserved command but describe, and every command is a token", () => {
-    const all: string[] = [...Object.values(ProvisionerCommand), ...Object.values(ReadCommand)];
+    const all: string[] = [...PROVISIONER_CLUSTER.commands, ...READS_CLUSTER.commands].map(({ name }) => name);
     expect(all.filter((command) => !/^[a-z0-9-]{1,32}$/.test(command))).toEqual([]);
     expect(all.filter((command) => (RESERVED_COMMANDS as readonly string[]).includes(command))).toEqual([]);
-    expect([...OPERATOR_COMMANDS, ...DEPLOYER_COMMANDS].filter((command) => !all.includes(command))).toEqual([]);
     // Each read command is served by one daemon.
     expect(new Set(all).size).toBe(all.length);
   });

@@ -5,7 +5,6 @@
  * guarantee delivery.
  */
 import type { z } from "zod";
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import {
   type FeedAge,
@@ -16,6 +15,7 @@ import {
 } from "../../contract/delivery-shapes.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
+import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 /** The result of `readChannelMembers`. */
 export type ChannelMembers = {
@@ -69,7 +69,7 @@ async function readPages<Page extends { readonly unreadable: number; readonly cu
   let unreadable = 0;
   for (let cursor: number | undefined; ;) {
     const pageArgs = cursor === undefined ? args : { ...args, cursor };
-    const { data } = await call(EndpointName.Delivery, DeliveryCommand.Members, pageArgs, { deadlineMs });
+    const { data } = await call(EndpointName.Delivery, "members" satisfies DeliveryCommand, pageArgs, { deadlineMs });
     const page = schema.safeParse(data).data;
     if (page === undefined || (page.cursor ?? Infinity) <= (cursor ?? 0)) throw malformed();
     unreadable += page.unreadable;

@@ -1,13 +1,13 @@
 /** Calls the delivery service's durable join and leave commands, which are both idempotent (§7). */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { z } from "zod";
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { isConcrete, isFamily } from "../../../core/contract/channels.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../core/contract/errors.ts";
 import type { DeliveryClass } from "../../contract/channel-config.ts";
 import { DurableLeaveAnswer, Membership, WRITER_DETAIL } from "../../contract/delivery-shapes.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
+import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 export type Memberships = {
   /** `cursor` is the chat stream's sequence after which posts are stored for the member. */
@@ -42,8 +42,8 @@ export function createMemberships(call: Call, deadlineMs: number): Memberships {
     }
   };
   return {
-    join: (channel, cursor) => request(DeliveryCommand.DurableJoin, { channel, cursor }, Membership),
-    leave: (channel) => request(DeliveryCommand.DurableLeave, { channel }, DurableLeaveAnswer),
+    join: (channel, cursor) => request("durable-join", { channel, cursor }, Membership),
+    leave: (channel) => request("durable-leave", { channel }, DurableLeaveAnswer),
   };
 }
 

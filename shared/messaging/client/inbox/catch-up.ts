@@ -10,7 +10,6 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { waitAtMost } from "../../../core/async/wait.ts";
 import { isCode } from "../../../core/broker/errors.ts";
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import {
   type CopyCursor,
   DurablePageAnswer,
@@ -24,6 +23,7 @@ import { readDelivery } from "../../contract/message.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Backstop } from "./backstop.ts";
+import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 export type CatchUpOptions = {
   readonly call: Call;
@@ -98,7 +98,7 @@ async function readPages(options: CatchUpOptions, from: number, isStopped: () =>
   let handled: CopyCursor | undefined;
   const request = async (limit: number, after?: CopyCursor): Promise<readonly PagedCopy[]> => {
     const args: DurablePageArgs = { from, limit, ...(after && { after }), ...(handled && { handled }) };
-    const { data } = await options.call(EndpointName.Delivery, DeliveryCommand.DurablePage, args);
+    const { data } = await options.call(EndpointName.Delivery, "durable-page" satisfies DeliveryCommand, args);
     return DurablePageAnswer.parse(data).copies;
   };
   let page = await request(MAX_PAGE_COPIES);

@@ -1,10 +1,10 @@
 /** Reads the direct messages that an actor has sent and received. Nothing is taken from its inbox. */
-import { ReadCommand } from "../../../core/contract/command-names.ts";
 import { HistoryAnswer } from "../../contract/reads-shapes.ts";
 import { MessageKind, readDelivery } from "../../contract/message.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import { type InboxItem, makeItem } from "./item.ts";
+import type { ReadCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 /** The result of `readDirectMessages`. */
 export type DirectMessagePage = {
@@ -17,7 +17,9 @@ export type DirectMessagePage = {
 
 /** Returns one page of this actor's sent and received direct messages. Invalid messages are skipped. */
 export async function readDirectMessages({ call }: { readonly call: Call }, fromSeq = 1): Promise<DirectMessagePage> {
-  const page = HistoryAnswer.parse((await call(EndpointName.Delivery, ReadCommand.OwnDms, { fromSeq })).data);
+  const page = HistoryAnswer.parse(
+    (await call(EndpointName.Delivery, "own-dms" satisfies ReadCommand, { fromSeq })).data,
+  );
   const messages = page.messages.flatMap(({ subject, data, headers = [], seq }) => {
     const read = readDelivery(subject, Buffer.from(data), headers);
     if (!read.ok || read.delivery.kind !== MessageKind.Dm) return [];

@@ -14,12 +14,12 @@
 import { LRUCache } from "lru-cache";
 import { backoffDelay } from "../../../core/async/backoff.ts";
 import { isCode } from "../../../core/broker/errors.ts";
-import { ReadCommand } from "../../../core/contract/command-names.ts";
 import { Audience, AudienceReason, type Destination, RecipientsArgs } from "../../contract/recipients-shapes.ts";
 import { concreteChannel } from "../../../core/contract/channels.ts";
 import { ErrorCode, badRequest } from "../../../core/contract/errors.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
+import type { ReadCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 export type AudienceCache = {
   /** The audience to report for a send. */
@@ -59,7 +59,9 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
   const lookUp = async (destination: Destination): Promise<Audience> => {
     const startedAt = now();
     try {
-      const reply = await call(EndpointName.Delivery, ReadCommand.Recipients, destination, { deadlineMs: DEADLINE_MS });
+      const reply = await call(EndpointName.Delivery, "recipients" satisfies ReadCommand, destination, {
+        deadlineMs: DEADLINE_MS,
+      });
       const { cacheMs, ...audience } = Audience.parse(reply.data);
       const ttlMs = typeof cacheMs === "number" ? cacheMs : TTL_MS[audience.state];
       const expiresAt = now() + ttlMs;

@@ -3,7 +3,6 @@
  *
  * A trace fetches up to `MAX_PAGES` pages of recipients. `whole` is false if the list is incomplete.
  */
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import {
@@ -14,6 +13,7 @@ import {
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
 import type { Proofs } from "../../../sdk/session/types.ts";
+import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 /** Each page has up to 64 recipients. */
 const MAX_PAGES = 160;
@@ -26,7 +26,7 @@ export function createDeliveryStatus(call: Call, mode: Identity["mode"], deadlin
     args: DeliveryStatusArgs,
   ): Promise<About<A>> => {
     if (mode === "open") throw openSpaceError();
-    const { data } = await call(EndpointName.Delivery, DeliveryCommand.Proof, args, { deadlineMs });
+    const { data } = await call(EndpointName.Delivery, "proof" satisfies DeliveryCommand, args, { deadlineMs });
     const reply = DeliveryStatusAnswer.safeParse(data);
     if (reply.success && isAbout(reply.data, about)) return reply.data;
     throw new CotalError(ErrorCode.Internal, "the delivery status reply is malformed", {

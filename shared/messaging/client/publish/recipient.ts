@@ -5,7 +5,6 @@
  * Otherwise another owner could collect their messages by connecting under the same name.
  */
 import { isCode } from "../../../core/broker/errors.ts";
-import { ReadCommand } from "../../../core/contract/command-names.ts";
 import { AudienceReason, NamedActors } from "../../contract/recipients-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import { defaultAgentName } from "../../../core/contract/agent-names.ts";
@@ -14,6 +13,7 @@ import { type Principal, dotForm, isOwnerToken, parseDotForm } from "../../../co
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import { resolveFromRoster } from "../presence/roster.ts";
 import type { Session } from "../../../sdk/session/types.ts";
+import type { ReadCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 type ResolveDeps = Pick<Session, "call" | "roster"> & { readonly owner: string; readonly deadlineMs: number };
 
@@ -85,7 +85,12 @@ export function parseAddress(who: string): Principal | undefined {
 async function ownActorsNamed({ call, deadlineMs }: ResolveDeps, name: string): Promise<string[]> {
   if (name === "" || name.length > MAX_NAME_LENGTH) return [];
   try {
-    const reply = await call(EndpointName.Delivery, ReadCommand.Recipients, { kind: "name", name }, { deadlineMs });
+    const reply = await call(
+      EndpointName.Delivery,
+      "recipients" satisfies ReadCommand,
+      { kind: "name", name },
+      { deadlineMs },
+    );
     return NamedActors.parse(reply.data).actors;
   } catch (error) {
     // An older credential may not call this command, and an older delivery service does not serve it.

@@ -1,11 +1,11 @@
 /** Implements `session.asked`: status and cancellation of role requests (§8.1). */
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import { AnycastStatus } from "../../contract/anycast.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
 import type { Asked, AskedRequest } from "../../../sdk/session/types.ts";
+import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 export function createSentRequests(call: Call, mode: Identity["mode"], deadlineMs: number): Asked {
   const callCommand = async (command: DeliveryCommand, { seq, id }: AskedRequest): Promise<AnycastStatus> => {
@@ -20,8 +20,8 @@ export function createSentRequests(call: Call, mode: Identity["mode"], deadlineM
     });
   };
   return {
-    status: (request) => callCommand(DeliveryCommand.AnycastStatus, request),
-    cancel: (request) => callCommand(DeliveryCommand.AnycastCancel, request),
+    status: (request) => callCommand("anycast-status", request),
+    cancel: (request) => callCommand("anycast-cancel", request),
   };
 }
 

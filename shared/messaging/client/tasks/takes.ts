@@ -16,7 +16,6 @@
 import { backoffDelay } from "../../../core/async/backoff.ts";
 import { CotalError, toCotalError } from "../../../core/contract/errors.ts";
 import { AnycastTakesAnswer } from "../../contract/delivery-shapes.ts";
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { DESCRIBE, EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Events } from "../events.ts";
@@ -24,6 +23,7 @@ import type { Hold } from "../inbox/unacknowledged.ts";
 import type { EntryClaim, ClaimDecision } from "../inbox/mailbox.ts";
 import { TAKE_CAUSES, type TakeCause, causeOf } from "./take-causes.ts";
 import type { TakeRail } from "./take-rail.ts";
+import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
 
 export type TakerOptions = {
   readonly role: string;
@@ -91,7 +91,12 @@ export function createTaker(options: TakerOptions): Taker {
     (pendingEpochFetch ??= fetchEpoch().finally(() => (pendingEpochFetch = undefined)));
   const fetchEpoch = async (): Promise<TakeCause | undefined> => {
     try {
-      const { data } = await call(EndpointName.Delivery, DeliveryCommand.AnycastTakes, {}, { deadlineMs: timeoutMs });
+      const { data } = await call(
+        EndpointName.Delivery,
+        "anycast-takes" satisfies DeliveryCommand,
+        {},
+        { deadlineMs: timeoutMs },
+      );
       const reply = AnycastTakesAnswer.safeParse(data);
       if (!reply.success) return "old-daemon";
       ({ epoch } = reply.data);
