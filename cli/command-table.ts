@@ -1,354 +1,153 @@
 /** Lists the top-level commands. A command's module is loaded only when it runs, which keeps start-up fast. */
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 
-export type CommandEntry = {
+type Register = (program: Command) => void;
+
+type CommandEntry = {
   readonly name: string;
-  /** The line shown by `cotal --help`. */
+  /** The line shown by `cotal help --all`. */
   readonly summary: string;
   /** Imports the function that adds the command to the program. */
-  readonly load: () => Promise<(program: Command) => void>;
+  readonly load: () => Promise<Register>;
 };
+
+/** The module of a command such as `up` must export `registerUp`. */
+function command<Name extends string>(
+  name: Name,
+  summary: string,
+  importModule: () => Promise<Record<`register${Capitalize<NoInfer<Name>>}`, Register>>,
+): CommandEntry {
+  const exported = `register${name.charAt(0).toUpperCase()}${name.slice(1)}` as `register${Capitalize<Name>}`;
+  return { name, summary, load: async () => (await importModule())[exported] };
+}
+
+/** The commands that `cotal --help` lists. */
+const EVERYDAY = "up down status doctor do init team console ps logs mcp send dm tail history run".split(" ");
 
 /** Commands by help heading, in display order. */
 export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> = {
   "Run a space": [
-    {
-      name: "up",
-      summary: "Start a space on this machine",
-      load: async () => (await import("./spaces/commands/up.ts")).registerUp,
-    },
-    {
-      name: "down",
-      summary: "Stop the local space",
-      load: async () => (await import("./spaces/commands/down.ts")).registerDown,
-    },
-    {
-      name: "status",
-      summary: "Show the state of the broker and services",
-      load: async () => (await import("./spaces/commands/status.ts")).registerStatus,
-    },
-    {
-      name: "doctor",
-      summary: "Find problems and suggest fixes",
-      load: async () => (await import("./spaces/commands/doctor.ts")).registerDoctor,
-    },
+    command("up", "Start a space on this machine", () => import("./spaces/commands/up.ts")),
+    command("down", "Stop the local space", () => import("./spaces/commands/down.ts")),
+    command("status", "Show the state of the broker and services", () => import("./spaces/commands/status.ts")),
+    command("doctor", "Find problems and suggest fixes", () => import("./spaces/commands/doctor.ts")),
   ],
   "Run a team of agents": [
-    {
-      name: "do",
-      summary: "Have agents code, test, review and land a task",
-      load: async () => (await import("./workflows/commands/do.ts")).registerDo,
-    },
-    {
-      name: "init",
-      summary: "Write an example team and workflow",
-      load: async () => (await import("./agents/commands/init.ts")).registerInit,
-    },
-    {
-      name: "team",
-      summary: "Check, start or stop the team in cotal.yaml",
-      load: async () => (await import("./agents/commands/team.ts")).registerTeam,
-    },
-    {
-      name: "console",
-      summary: "Open the web console",
-      load: async () => (await import("./console/commands/console.ts")).registerConsole,
-    },
-    {
-      name: "spawn",
-      summary: "Start an agent from a persona",
-      load: async () => (await import("./agents/commands/spawn.ts")).registerSpawn,
-    },
-    {
-      name: "ps",
-      summary: "List your agents",
-      load: async () => (await import("./agents/commands/agent.ts")).registerPs,
-    },
-    {
-      name: "logs",
-      summary: "Print an agent's log",
-      load: async () => (await import("./agents/commands/agent.ts")).registerLogs,
-    },
-    {
-      name: "attach",
-      summary: "Watch an agent and type to it",
-      load: async () => (await import("./agents/commands/attach.ts")).registerAttach,
-    },
-    {
-      name: "agent",
-      summary: "Interrupt, pause, resume or restart an agent",
-      load: async () => (await import("./agents/commands/agent.ts")).registerAgent,
-    },
-    {
-      name: "despawn",
-      summary: "Stop an agent for good",
-      load: async () => (await import("./agents/commands/spawn.ts")).registerDespawn,
-    },
-    {
-      name: "persona",
-      summary: "List, add or remove personas",
-      load: async () => (await import("./agents/commands/persona.ts")).registerPersona,
-    },
-    {
-      name: "manager",
-      summary: "Run your agents on this machine, in a shared space",
-      load: async () => (await import("./agents/commands/manager.ts")).registerManager,
-    },
-    {
-      name: "environment",
-      summary: "Run an agent in its own Docker container",
-      load: async () => (await import("./agents/commands/environment.ts")).registerEnvironment,
-    },
+    command("do", "Have agents code, test, review and land a task", () => import("./workflows/commands/do.ts")),
+    command("init", "Write an example team and workflow", () => import("./agents/commands/init.ts")),
+    command("team", "Check, start or stop the team in cotal.yaml", () => import("./agents/commands/team.ts")),
+    command("console", "Open the web console", () => import("./console/commands/console.ts")),
+    command("spawn", "Start an agent from a persona", () => import("./agents/commands/spawn.ts")),
+    command("ps", "List your agents", () => import("./agents/commands/agent.ts")),
+    command("logs", "Print an agent's log", () => import("./agents/commands/agent.ts")),
+    command("attach", "Watch an agent and type to it", () => import("./agents/commands/attach.ts")),
+    command("agent", "Interrupt, pause, resume or restart an agent", () => import("./agents/commands/agent.ts")),
+    command("despawn", "Stop an agent for good", () => import("./agents/commands/spawn.ts")),
+    command("persona", "List, add or remove personas", () => import("./agents/commands/persona.ts")),
+    command("manager", "Run your agents here, in a shared space", () => import("./agents/commands/manager.ts")),
+    command("environment", "Run an agent in a Docker container", () => import("./agents/commands/environment.ts")),
   ],
   "Connect AI agents": [
-    {
-      name: "mcp",
-      summary: "Serve MCP tools to an agent, or print a client's configuration",
-      load: async () => (await import("./mcp/commands/mcp.ts")).registerMcp,
-    },
+    command("mcp", "Serve MCP tools, or print a client's configuration", () => import("./mcp/commands/mcp.ts")),
   ],
   "Send and read messages": [
-    {
-      name: "send",
-      summary: "Post to a channel",
-      load: async () => (await import("./messaging/commands/send.ts")).registerSend,
-    },
-    {
-      name: "dm",
-      summary: "Send a direct message",
-      load: async () => (await import("./messaging/commands/dm.ts")).registerDm,
-    },
-    {
-      name: "ask",
-      summary: "Send a request to one holder of a role",
-      load: async () => (await import("./messaging/commands/ask.ts")).registerAsk,
-    },
-    {
-      name: "task",
-      summary: "Check or cancel a request sent with ask",
-      load: async () => (await import("./messaging/commands/task.ts")).registerTask,
-    },
-    {
-      name: "tail",
-      summary: "Print messages as they arrive",
-      load: async () => (await import("./messaging/commands/tail.ts")).registerTail,
-    },
-    {
-      name: "history",
-      summary: "Print a channel's recent messages",
-      load: async () => (await import("./messaging/commands/history.ts")).registerHistory,
-    },
-    {
-      name: "pending",
-      summary: "Show messages awaiting delivery",
-      load: async () => (await import("./messaging/commands/pending.ts")).registerPending,
-    },
-    {
-      name: "trace",
-      summary: "Show a message's delivery status",
-      load: async () => (await import("./messaging/commands/trace.ts")).registerTrace,
-    },
+    command("send", "Post to a channel", () => import("./messaging/commands/send.ts")),
+    command("dm", "Send a direct message", () => import("./messaging/commands/dm.ts")),
+    command("ask", "Send a request to one holder of a role", () => import("./messaging/commands/ask.ts")),
+    command("task", "Check or cancel a request sent with ask", () => import("./messaging/commands/task.ts")),
+    command("tail", "Print messages as they arrive", () => import("./messaging/commands/tail.ts")),
+    command("history", "Print a channel's recent messages", () => import("./messaging/commands/history.ts")),
+    command("pending", "Show messages awaiting delivery", () => import("./messaging/commands/pending.ts")),
+    command("trace", "Show a message's delivery status", () => import("./messaging/commands/trace.ts")),
   ],
   "Find peers and channels": [
-    {
-      name: "who",
-      summary: "List who is online",
-      load: async () => (await import("./messaging/commands/who.ts")).registerWho,
-    },
-    {
-      name: "channels",
-      summary: "List channels",
-      load: async () => (await import("./messaging/commands/channels.ts")).registerChannels,
-    },
-    {
-      name: "channel",
-      summary: "Configure or purge a channel",
-      load: async () => (await import("./messaging/commands/channel-set.ts")).registerChannelSet,
-    },
-    {
-      name: "join",
-      summary: "Join a space and stay connected",
-      load: async () => (await import("./messaging/commands/join.ts")).registerJoin,
-    },
-    {
-      name: "leave",
-      summary: "End a durable channel membership",
-      load: async () => (await import("./messaging/commands/leave.ts")).registerLeave,
-    },
+    command("who", "List who is online", () => import("./messaging/commands/who.ts")),
+    command("channels", "List channels", () => import("./messaging/commands/channels.ts")),
+    command("channel", "Configure or purge a channel", () => import("./messaging/commands/channel-set.ts")),
+    command("join", "Join a space and stay connected", () => import("./messaging/commands/join.ts")),
+    command("leave", "End a durable channel membership", () => import("./messaging/commands/leave.ts")),
   ],
-  "Run workflows": [
-    {
-      name: "run",
-      summary: "Check, simulate and run workflows",
-      load: async () => (await import("./workflows/commands/run.ts")).registerRun,
-    },
-  ],
+  "Run workflows": [command("run", "Check, simulate and run workflows", () => import("./workflows/commands/run.ts"))],
   "Call endpoints": [
-    {
-      name: "endpoints",
-      summary: "List endpoints",
-      load: async () => (await import("./endpoints/commands/endpoints.ts")).registerEndpoints,
-    },
-    {
-      name: "describe",
-      summary: "Show an endpoint's commands",
-      load: async () => (await import("./endpoints/commands/endpoints.ts")).registerDescribe,
-    },
-    {
-      name: "call",
-      summary: "Run a command and print the reply",
-      load: async () => (await import("./endpoints/commands/call.ts")).registerCall,
-    },
-    {
-      name: "submit",
-      summary: "Start an action and follow its progress",
-      load: async () => (await import("./actions/commands/goal.ts")).registerSubmit,
-    },
-    {
-      name: "goal",
-      summary: "List, show, cancel or resume submitted work",
-      load: async () => (await import("./actions/commands/goal.ts")).registerGoal,
-    },
-    {
-      name: "pool",
-      summary: "Show the depth, age and leases of work pools",
-      load: async () => (await import("./pools/commands/pool.ts")).registerPool,
-    },
-    {
-      name: "receipt",
-      summary: "Print or verify a signed receipt",
-      load: async () => (await import("./delegation/commands/receipt.ts")).registerReceipt,
-    },
-    {
-      name: "cast",
-      summary: "Send a command without waiting for a reply",
-      load: async () => (await import("./endpoints/commands/call.ts")).registerCall,
-    },
-    {
-      name: "scatter",
-      summary: "Run a command on every instance",
-      load: async () => (await import("./endpoints/commands/call.ts")).registerScatter,
-    },
-    {
-      name: "watch",
-      summary: "Print an endpoint's events or records as they change",
-      load: async () => (await import("./endpoints/commands/watch.ts")).registerWatch,
-    },
-    {
-      name: "endpoint",
-      summary: "Assign endpoint names to owners",
-      load: async () => (await import("./endpoints/commands/endpoint.ts")).registerEndpoint,
-    },
-    {
-      name: "service",
-      summary: "Manage your own services and their callers",
-      load: async () => (await import("./user-services/commands/service.ts")).registerService,
-    },
-    {
-      name: "serving",
-      summary: "Accept and send durable commands over HTTP",
-      load: async () => (await import("./serving/commands/serving.ts")).registerServing,
-    },
+    command("endpoints", "List endpoints", () => import("./endpoints/commands/endpoints.ts")),
+    command("describe", "Show an endpoint's commands", () => import("./endpoints/commands/endpoints.ts")),
+    command("call", "Run a command and print the reply", () => import("./endpoints/commands/call.ts")),
+    command("submit", "Start an action and follow its progress", () => import("./actions/commands/goal.ts")),
+    command("goal", "List, show, cancel or resume submitted work", () => import("./actions/commands/goal.ts")),
+    command("pool", "Show the depth, age and leases of work pools", () => import("./pools/commands/pool.ts")),
+    command("receipt", "Print or verify a signed receipt", () => import("./delegation/commands/receipt.ts")),
+    command("cast", "Send a command without waiting for a reply", () => import("./endpoints/commands/call.ts")),
+    command("scatter", "Run a command on every instance", () => import("./endpoints/commands/call.ts")),
+    command("watch", "Follow an endpoint's events or records", () => import("./endpoints/commands/watch.ts")),
+    command("endpoint", "Assign endpoint names to owners", () => import("./endpoints/commands/endpoint.ts")),
+    command("service", "Manage your services and their callers", () => import("./user-services/commands/service.ts")),
+    command("serving", "Accept and send durable commands over HTTP", () => import("./serving/commands/serving.ts")),
   ],
   "Approve requests": [
-    {
-      name: "approvals",
-      summary: "List requests that wait for your answer",
-      load: async () => (await import("./checkpoints/commands/approvals.ts")).registerApprovals,
-    },
-    {
-      name: "approve",
-      summary: "Approve a request",
-      load: async () => (await import("./checkpoints/commands/approvals.ts")).registerApprove,
-    },
-    {
-      name: "deny",
-      summary: "Deny a request",
-      load: async () => (await import("./checkpoints/commands/approvals.ts")).registerDeny,
-    },
+    command("approvals", "List requests that need an answer", () => import("./checkpoints/commands/approvals.ts")),
+    command("approve", "Approve a request", () => import("./checkpoints/commands/approvals.ts")),
+    command("deny", "Deny a request", () => import("./checkpoints/commands/approvals.ts")),
   ],
   "Manage access": [
-    {
-      name: "login",
-      summary: "Sign in",
-      load: async () => (await import("./identity/commands/login.ts")).registerLogin,
-    },
-    {
-      name: "logout",
-      summary: "Sign out",
-      load: async () => (await import("./identity/commands/logout.ts")).registerLogout,
-    },
-    {
-      name: "whoami",
-      summary: "Show the current identity",
-      load: async () => (await import("./identity/commands/whoami.ts")).registerWhoami,
-    },
-    {
-      name: "actor",
-      summary: "Manage actors and their permissions",
-      load: async () => (await import("./identity/commands/actor.ts")).registerActor,
-    },
-    {
-      name: "handle",
-      summary: "Lend rights to another actor",
-      load: async () => (await import("./delegation/commands/handle.ts")).registerHandle,
-    },
-    {
-      name: "mint",
-      summary: "Create a credentials file",
-      load: async () => (await import("./identity/commands/mint.ts")).registerMint,
-    },
-    {
-      name: "deprovision",
-      summary: "Remove an agent permanently",
-      load: async () => (await import("./identity/commands/deprovision.ts")).registerDeprovision,
-    },
+    command("login", "Sign in", () => import("./identity/commands/login.ts")),
+    command("logout", "Sign out", () => import("./identity/commands/logout.ts")),
+    command("whoami", "Show the current identity", () => import("./identity/commands/whoami.ts")),
+    command("actor", "Manage actors and their permissions", () => import("./identity/commands/actor.ts")),
+    command("handle", "Lend rights to another actor", () => import("./delegation/commands/handle.ts")),
+    command("mint", "Create a credentials file", () => import("./identity/commands/mint.ts")),
+    command("deprovision", "Remove an agent permanently", () => import("./identity/commands/deprovision.ts")),
   ],
   Administer: [
-    {
-      name: "broker",
-      summary: "Install or locate nats-server",
-      load: async () => (await import("./spaces/commands/broker.ts")).registerBroker,
-    },
-    {
-      name: "space",
-      summary: "Add or inspect a space",
-      load: async () => (await import("./spaces/commands/space.ts")).registerSpace,
-    },
-    {
-      name: "limits",
-      summary: "Show or set history limits",
-      load: async () => (await import("./spaces/commands/limits.ts")).registerLimits,
-    },
-    {
-      name: "groups",
-      summary: "Show or set the number of member groups",
-      load: async () => (await import("./messaging/commands/groups.ts")).registerGroups,
-    },
-    {
-      name: "backup",
-      summary: "Back up a running space",
-      load: async () => (await import("./backup/commands/backup.ts")).registerBackup,
-    },
-    {
-      name: "restore",
-      summary: "Restore a space from a backup",
-      load: async () => (await import("./backup/commands/restore.ts")).registerRestore,
-    },
-    {
-      name: "anchor",
-      summary: "Manage the keys that may sign artifacts",
-      load: async () => (await import("./delegation/commands/anchor.ts")).registerAnchor,
-    },
-    {
-      name: "trait",
-      summary: "Sign the guards and prices of commands",
-      load: async () => (await import("./delegation/commands/trait.ts")).registerTrait,
-    },
-    {
-      name: "keys",
-      summary: "Rotate signing keys",
-      load: async () => (await import("./identity/commands/keys.ts")).registerKeys,
-    },
+    command("broker", "Install or locate nats-server", () => import("./spaces/commands/broker.ts")),
+    command("space", "Add or inspect a space", () => import("./spaces/commands/space.ts")),
+    command("limits", "Show or set history limits", () => import("./spaces/commands/limits.ts")),
+    command("groups", "Show or set the number of member groups", () => import("./messaging/commands/groups.ts")),
+    command("backup", "Back up a running space", () => import("./backup/commands/backup.ts")),
+    command("restore", "Restore a space from a backup", () => import("./backup/commands/restore.ts")),
+    command("anchor", "Manage the keys that may sign artifacts", () => import("./delegation/commands/anchor.ts")),
+    command("trait", "Sign the guards and prices of commands", () => import("./delegation/commands/trait.ts")),
+    command("keys", "Rotate signing keys", () => import("./identity/commands/keys.ts")),
+    command("completion", "Print a shell completion script", async () => {
+      const { registerCompletion } = await import("./completion.ts");
+      return { registerCompletion: (program: Command) => registerCompletion(program, addCommands) };
+    }),
   ],
 };
+
+/** Loads the command that `args` name. If there is none, adds only names and summaries, for help and typo suggestions. */
+export async function addCommands(
+  program: Command,
+  args: readonly string[],
+  listsAll = args.includes("--all"),
+): Promise<void> {
+  const requested = requestedName(program, args);
+  const all = Object.values(COMMAND_GROUPS).flat();
+  const entry = all.find(({ name }) => name === requested);
+  if (entry !== undefined) return (await entry.load())(program);
+  for (const [heading, entries] of Object.entries(COMMAND_GROUPS)) {
+    for (const { name, summary } of entries) {
+      // Commander suggests only visible commands, so none is hidden after a typo.
+      const hidden = !listsAll && requested === undefined && !EVERYDAY.includes(name);
+      program.command(name, { hidden }).summary(summary).helpGroup(`${heading}:`);
+    }
+  }
+  const help = program
+    .createCommand("help")
+    .summary("Show a command's options, or with --all list every command")
+    .addArgument(new Argument("[command]").choices(all.map(({ name }) => name)))
+    .option("--all");
+  program.commandsGroup("Get help:").addHelpCommand(help);
+}
+
+/** Returns the first argument that is not an option, an option's value or `help`. */
+function requestedName(program: Command, args: readonly string[]): string | undefined {
+  let isValue = false;
+  for (const arg of args) {
+    if (isValue) isValue = false;
+    else if (arg === "--help" || arg === "-h") return undefined;
+    // In Commander, `required` means that the option takes a value.
+    else if (arg.startsWith("-")) isValue = program.options.some(({ long, required }) => required && long === arg);
+    else if (arg !== "help") return arg;
+  }
+  return undefined;
+}

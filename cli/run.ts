@@ -1,7 +1,7 @@
 /** Parses a command line and runs the command. */
 import { type Command, CommanderError } from "commander";
 import manifest from "../package.json" with { type: "json" };
-import { COMMAND_GROUPS } from "./command-table.ts";
+import { addCommands } from "./command-table.ts";
 import { TextCommand } from "./core/text-command.ts";
 import { Exit, UsageError, exitCodeForError } from "./core/exit.ts";
 import { createOutput } from "./core/output/output.ts";
@@ -16,7 +16,7 @@ Examples:
   $ cotal dm bob "Please review" --as alice
   $ cotal tail --dm --as bob
 
-Run cotal COMMAND --help for a command's options.`;
+Run cotal help --all to list every command, and cotal COMMAND --help for a command's options.`;
 
 /**
  * Runs one command and returns its exit code. Errors are printed, not thrown; with `--json` an error is one object
@@ -27,7 +27,7 @@ export async function run(args: readonly string[]): Promise<Exit> {
   const json = args.slice(0, args.includes("--") ? args.indexOf("--") : undefined).includes("--json");
   const program = createProgram(json);
   try {
-    await addCommands(program, requestedName(program, args));
+    await addCommands(program, args);
     await program.parseAsync(args, { from: "user" });
     return exitCodeOf(program);
   } catch (thrown) {
@@ -63,34 +63,6 @@ export function createProgram(json: boolean): Command {
     })
     .showHelpAfterError(false)
     .exitOverride();
-}
-
-/** Loads the requested command. If there is none, adds only names and summaries, for help and typo suggestions. */
-async function addCommands(program: Command, requested: string | undefined): Promise<void> {
-  const entry = Object.values(COMMAND_GROUPS)
-    .flat()
-    .find(({ name }) => name === requested);
-  if (entry !== undefined) {
-    const register = await entry.load();
-    return register(program);
-  }
-  for (const [heading, entries] of Object.entries(COMMAND_GROUPS)) {
-    for (const { name, summary } of entries) program.command(name).summary(summary).helpGroup(`${heading}:`);
-  }
-  program.commandsGroup("Get help:").helpCommand("help [command]", "Show a command's options");
-}
-
-/** Returns the first argument that is not an option, an option's value or `help`. */
-function requestedName(program: Command, args: readonly string[]): string | undefined {
-  let isValue = false;
-  for (const arg of args) {
-    if (isValue) isValue = false;
-    else if (arg === "--help" || arg === "-h") return undefined;
-    // In Commander, `required` means that the option takes a value.
-    else if (arg.startsWith("-")) isValue = program.options.some(({ long, required }) => required && long === arg);
-    else if (arg !== "help") return arg;
-  }
-  return undefined;
 }
 
 /** Returns the most deeply nested command that the arguments name. */

@@ -17,13 +17,11 @@ export async function generateCli(): Promise<Generated[]> {
   ];
   for (const [heading, entries] of Object.entries(COMMAND_GROUPS)) {
     blocks.push(`## ${heading}`);
-    for (const { name, load } of entries) {
+    for (const { load } of entries) {
       const program = createProgram(false);
       const register = await load();
       register(program);
-      // A module may register several commands.
-      const commands = program.commands.filter((command) => command.name() === name);
-      blocks.push(...commands.flatMap((command) => sections(command, program.name())));
+      blocks.push(...program.commands.flatMap((command) => sections(command, program.name())));
     }
   }
   return [{ file: "docs/reference/cli.md", text: page(...blocks) }];

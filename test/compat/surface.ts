@@ -76,8 +76,7 @@ function commandLines(command: Command, parent: readonly string[] = []): string[
 async function cliCommands(): Promise<string[]> {
   const entries = Object.values(COMMAND_GROUPS).flat();
   const program = createProgram(false);
-  // One function may register several commands.
-  for (const register of new Set(await Promise.all(entries.map(({ load }) => load())))) register(program);
+  for (const register of await Promise.all(entries.map(({ load }) => load()))) register(program);
   return commandLines(program);
 }
 

@@ -35,6 +35,9 @@ export function registerCall(program: Command): void {
     .option("--instance <id>", "send to this instance (see cotal endpoints)")
     .option("--retry", "retry until the deadline; a write that may have run is never retried");
   handle<CallOptions>(call, runCall);
+}
+
+export function registerCast(program: Command): void {
   const cast = addCommand(program, "cast", "Send a command to an endpoint without waiting for a reply.").option(
     "--instance <id>",
     "send to this instance (see cotal endpoints)",

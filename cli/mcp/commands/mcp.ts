@@ -1,7 +1,7 @@
 /** `cotal mcp` serves a space's tools to an AI agent. `cotal mcp config` prints the set-up for an MCP client. */
 import { realpathSync } from "node:fs";
 import { resolve } from "node:path";
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 import { projectSpaces } from "../../../launcher/project-spaces.ts";
 import { stopSignals } from "../../../launcher/stop-signals.ts";
 import { roleDurable } from "../../../shared/core/contract/names.ts";
@@ -15,7 +15,7 @@ import { outputFailureSignal } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 
-const CLIENT_NAMES = [...MCP_CLIENTS.keys()].join(", ");
+const CLIENT_NAMES = [...MCP_CLIENTS.keys()];
 
 export function registerMcp(program: Command): void {
   const mcp = program
@@ -25,7 +25,7 @@ export function registerMcp(program: Command): void {
   handle<McpOptions>(mcp, serve);
   const config = mcp
     .command("config")
-    .argument("<client>", CLIENT_NAMES)
+    .addArgument(new Argument("<client>", "MCP client").choices(CLIENT_NAMES))
     .description("Print the configuration for an MCP client. --as defaults to the client's name.");
   handle<McpOptions>(config, printConfig);
 }
@@ -55,9 +55,7 @@ async function serve({ options, out, target }: Invocation<McpOptions>): Promise<
 
 async function printConfig({ options, out, target }: Invocation<McpOptions>, name = ""): Promise<void> {
   const client = MCP_CLIENTS.get(name);
-  if (client === undefined) {
-    throw new UsageError(`unknown MCP client ${JSON.stringify(name)}`, { next: `choose one of: ${CLIENT_NAMES}` });
-  }
+  if (client === undefined) throw new UsageError(`unknown MCP client ${JSON.stringify(name)}`);
   const named = options.creds === undefined ? { as: name, ...options } : options;
   validateOptions(named, target());
   const server = serverCommand(named, target());

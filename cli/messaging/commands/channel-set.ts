@@ -23,7 +23,7 @@ type SetOptions = {
 
 const NONE = "none";
 
-export function registerChannelSet(program: Command): void {
+export function registerChannel(program: Command): void {
   const channel = program.command("channel").description("Configure or purge a channel.");
   const set = channel
     .command("set [channel]")

@@ -34,14 +34,14 @@ const GROUPS: Readonly<Record<string, string>> = {
 const OTHERS =
   "attach console despawn logs ps spawn " +
   "approvals approve deny watch " +
-  "ask backup call cast channels deprovision describe dm do doctor down endpoints history init join leave login logout mint " +
-  "pending pool restore scatter send status submit tail trace up who whoami";
+  "ask backup call cast channels completion deprovision describe dm do doctor down endpoints help history init join leave " +
+  "login logout mint pending pool restore scatter send status submit tail trace up who whoami";
 
 const PAGES = globSync(["README.md", "docs/**/*.md", "{shared,services}/**/README.md"], { cwd: ROOT });
 
-async function listed(...path: string[]): Promise<string> {
-  const { code, out } = await cli([...path, "--help"]);
-  expect([path, code]).toEqual([path, 0]);
+async function listed(...args: string[]): Promise<string> {
+  const { code, out } = await cli(args);
+  expect([args, code]).toEqual([args, 0]);
   const commands = out
     .split("\n\n")
     .filter((section) => !/^(Arguments|Examples?):/.test(section))
@@ -54,11 +54,28 @@ async function listed(...path: string[]): Promise<string> {
 }
 
 test("A.12 the help lists every command and subcommand", async () => {
-  const all = [...OTHERS.split(" "), ...Object.keys(GROUPS)].toSorted().join(" ");
-  expect(await listed()).toBe(all);
-  const own = await Promise.all(Object.keys(GROUPS).map(async (name) => [name, await listed(name)]));
+  const all = [...OTHERS.split(" "), ...Object.keys(GROUPS)]
+    .filter((name) => name !== "help")
+    .toSorted()
+    .join(" ");
+  expect(await listed("help", "--all")).toBe(all);
+  const own = await Promise.all(Object.keys(GROUPS).map(async (name) => [name, await listed(name, "--help")]));
   expect(Object.fromEntries(own)).toEqual(GROUPS);
 }, 60_000);
+
+test("the short help lists the everyday commands and says how to see the others", async () => {
+  const everyday = "console dm do doctor down history init logs mcp ps run send status tail team up";
+  expect(await listed("--help")).toBe(everyday);
+  const { out } = await cli(["help"]);
+  expect(out).toContain("Run cotal help --all to list every command");
+  expect(out).toBe((await cli(["--help"])).out);
+  expect(await cli([])).toMatchObject({ code: 2, err: expect.stringContaining(out) });
+});
+
+test("a command that the short help omits has its own help, and is suggested after a typo", async () => {
+  expect((await cli(["help", "backup"])).out).toContain("Usage: cotal backup");
+  expect(await cli(["bakcup"])).toMatchObject({ code: 2, err: expect.stringContaining("Did you mean backup?") });
+});
 
 test("A.12 every command that users are told to run exists", () => {
   const wrong: string[] = [];
