@@ -3,6 +3,10 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmS
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { resolveTarget } from "../../cli/core/connection/target.ts";
+import { operatorCredentials, withClient } from "../../cli/core/connection/operator.ts";
+import { withDaemon } from "../../cli/spaces/doctor/silent-daemons.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 
@@ -50,6 +54,20 @@ test("a changed agent is replaced and a removed one is stopped", async () => {
   expect(await team("up")).toEqual({ coder: "replace", reviewer: "stop" });
   expect(await team("down")).toEqual({ coder: "stop" });
   expect(await plane.json("ps")).toEqual([]);
+});
+
+test("doctor repeats a check that is unavailable because a launched daemon has not registered yet", async () => {
+  const target = resolveTarget({ state: plane.state, server: plane.server, space: "main" });
+  let attempts = 0;
+  const check = async () => {
+    attempts += 1;
+    if (attempts === 1) throw notExecuted(ErrorCode.Unavailable, "the manager has not registered", "wait");
+    return "checked";
+  };
+  const result = await withClient(target, operatorCredentials(target), (client) =>
+    withDaemon(target, client, "manager", check),
+  );
+  expect([result, attempts]).toEqual(["checked", 2]);
 });
 
 test("doctor checks the personas although the manager has only just been started", async () => {

@@ -58,26 +58,16 @@ type DiagnoseOptions = {
 };
 
 type Results = readonly (Finding | Note)[];
-/** `run` returns undefined if the check does not apply. */
+/** A condition under which a check applies. `diagnose` defines each. */
+type Need = "launcher" | "compose" | "unlaunched" | "auth" | "sign-in" | "operator" | "user";
+/** `run` returns undefined if it finds that the check does not apply. */
 type Check = {
   readonly name: string;
+  readonly needs: readonly Need[];
   readonly run: (target: Target) => Promise<Results | undefined>;
   /** Set if the operator credential of an earlier version lacks the permission. */
   readonly mayBeDenied?: true;
 };
-
-const BINARY: Check = { name: "broker binary", run: checkBinary };
-const PROCESSES: Check = { name: "daemons", run: checkProcesses };
-const SERVERS: Check = { name: "broker limits", run: checkServers };
-const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
-const SERVING = daemonCheck("serving", "serving", servingFindings);
-const WORKFLOWS = daemonCheck("workflows", "workflow", workflowFindings);
-const LIFECYCLES: Check = {
-  name: "lifecycles",
-  run: (at) =>
-    withClient(at, operatorCredentials(at), (client) => withCoreDaemon(at, "auth", () => frozenGateFindings(client))),
-};
-const COMPOSE: Check = { name: "containers", run: checkComposeServices };
 
 /**
  * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
@@ -90,39 +80,45 @@ export async function diagnose(
   local: boolean,
   { credentials, out, everyService = false }: DiagnoseOptions = {},
 ): Promise<Diagnosis> {
-  const isOpen = target.auth === "open";
-  const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
-  const signIn: Check = {
-    name: "sign-in",
-    run: (at) => checkSignIn(at, credentials).catch((thrown) => Promise.reject(withEdgeAdvice(at, thrown))),
-  };
   let own: OwnAgents | undefined;
   const checkOwn =
     out &&
     (async (): Promise<OwnAgents> =>
       (own = await checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) })));
-  const agents: Check =
-    credentials === undefined
-      ? daemonCheck("agents", "manager", (client) => managerFindings(client, checkOwn))
-      : { name: "agents", run: async () => (await checkOwn?.())?.findings };
-  const delivery: Check = { name: "delivery", run: (at) => checkDelivery(at, credentials ?? operatorCredentials(at)) };
   const deployment = deploymentOf(target.state);
-  const checksProcesses = local && deployment === "local";
-  const checks = [
-    ...(checksProcesses ? [BINARY, PROCESSES] : []),
-    ...(everyService && deployment === "compose" ? [COMPOSE] : []),
-    ...(everyService && !checksProcesses && !isLaunched(target) ? [delivery] : []),
-    ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
-    ...(isUserSpace(target) ? [signIn] : []),
-    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS] : []),
-    ...(isUserSpace(target) && (credentials === undefined || credentials.kind === "user") ? [agents] : []),
-    space,
-    ...(!isOpen && credentials === undefined ? [SERVING] : []),
+  const hasLauncher = local && deployment === "local";
+  const has: Record<Need, boolean> = {
+    launcher: hasLauncher,
+    compose: everyService && deployment === "compose",
+    unlaunched: everyService && !hasLauncher && !isLaunched(target),
+    auth: target.auth !== "open",
+    "sign-in": isUserSpace(target),
+    operator: credentials === undefined,
+    user: credentials?.kind === "user",
+  };
+  const managers = (client: CommandClient): Promise<Results> => managerFindings(client, checkOwn);
+  const signIn: Check["run"] = (at) =>
+    checkSignIn(at, credentials).catch((thrown) => Promise.reject(withEdgeAdvice(at, thrown)));
+  const all: readonly Check[] = [
+    { name: "broker binary", needs: ["launcher"], run: checkBinary },
+    { name: "daemons", needs: ["launcher"], run: checkProcesses },
+    { name: "containers", needs: ["compose"], run: checkComposeServices },
+    { name: "delivery", needs: ["unlaunched"], run: (at) => checkDelivery(at, credentials ?? operatorCredentials(at)) },
+    { name: "broker limits", needs: ["auth"], run: checkServers },
+    { name: "operator credential", needs: ["auth"], run: checkOperatorCredential },
+    { name: "sign-in", needs: ["sign-in"], run: signIn },
+    { name: "lifecycles", needs: ["sign-in", "operator"], run: checkLifecycles },
+    { name: "workflows", needs: ["sign-in", "operator"], ...viaDaemon("workflow", workflowFindings) },
+    { name: "agents", needs: ["sign-in", "operator"], ...viaDaemon("manager", managers) },
+    { name: "agents", needs: ["sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
+    { name: "space", needs: [], run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) },
+    { name: "serving", needs: ["auth", "operator"], ...viaDaemon("serving", servingFindings) },
   ];
+  const checks = all.filter(({ needs }) => needs.every((need) => has[need]));
   const results = await Promise.all(checks.map((entry) => runCheck(entry, target)));
   const unique = deduplicate(results.flatMap(({ found }) => found));
   const sawOwn = own?.agents !== undefined;
-  const ran = checks.filter((check, index) => results[index]?.ran && (check !== agents || !credentials || sawOwn));
+  const ran = checks.filter(({ needs }, index) => results[index]?.ran && (!needs.includes("user") || sawOwn));
   return {
     findings: unique.filter((result) => result.level !== "note"),
     notes: unique.filter((result) => result.level === "note"),
@@ -130,10 +126,10 @@ export async function diagnose(
   };
 }
 
-function daemonCheck(name: string, daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>): Check {
+function viaDaemon(daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>) {
   const run: Check["run"] = (at) =>
     withClient(at, operatorCredentials(at), (client) => withDaemon(at, client, daemon, () => check(client)));
-  return { name, run, mayBeDenied: true };
+  return { run, mayBeDenied: true } as const;
 }
 
 async function runCheck({ name, run, mayBeDenied }: Check, target: Target): Promise<{ found: Results; ran: boolean }> {
@@ -162,6 +158,9 @@ function deduplicate(findings: Results): Results {
     return true;
   });
 }
+
+const checkLifecycles: Check["run"] = (at) =>
+  withClient(at, operatorCredentials(at), (client) => withCoreDaemon(at, "auth", () => frozenGateFindings(client)));
 
 async function checkBinary(): Promise<Results> {
   return versionNotes(await brokerVersion(findBroker(process.env)));
