@@ -1,6 +1,6 @@
 /**
  * A custom endpoint with two typed commands. To run it:
- *     npx cotal endpoint assign com.example.echo --owner OWNER      (cotal whoami shows the owner)
+ *     npx cotal endpoint assign com.example.echo --owner me
  *     npx cotal actor grant echo --capability serve
  *     npx node examples/echo-endpoint.ts
  *

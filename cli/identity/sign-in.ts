@@ -71,6 +71,18 @@ export async function exchangeOnce(
   return requestBearer(exchangeOf(location, login), { space, idToken, actor }, AbortSignal.timeout(REQUEST_TIMEOUT_MS));
 }
 
+export async function signedInOwner(location: LoginLocation): Promise<string> {
+  return (await exchangeOnce(location, OWN_ACTOR)).owner;
+}
+
+/** The value of `--owner` that means the signed-in user. */
+export const ME = "me";
+
+/** Resolves an `--owner` that may also be a label. In a space without sign-in, `me` is a label like any other. */
+export async function ownerOrLabel(location: LoginLocation, text: string): Promise<string> {
+  return text === ME && isUserSpace(location) ? signedInOwner(location) : text;
+}
+
 /** Returns the current sign-in. Defaults to the development issuer, so local use needs no login. */
 export function loginOf(location: LoginLocation): SignedIn {
   const login = readLogin(location) ?? { v: 1, kind: "dev" };

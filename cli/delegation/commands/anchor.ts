@@ -7,6 +7,7 @@ import { type Anchor, AnchorRole, AnchorSpec } from "../../../shared/delegation/
 import { keyIdOf } from "../../../shared/delegation/client/artifacts.ts";
 import { keyFromSeed, newKey } from "../../../shared/core/keys/keys.ts";
 import { adminCredentials } from "../../identity/identity.ts";
+import { ownerOrLabel } from "../../identity/sign-in.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { UsageError, collectList } from "../../core/exit.ts";
 import { lifetimeOption } from "../../core/json-argument.ts";
@@ -51,7 +52,7 @@ export function registerAnchor(program: Command): void {
       )
       .option("--key <file>", "private key file, created if missing; only its public key is sent")
       .addOption(new Option("--public-key <nkey>", "public NATS user nkey of someone else's key").conflicts("key"))
-      .option("--owner <name>", "who has the private key; OWNER.ACTOR for the role handles", "operator")
+      .option("--owner <name>", "who has the private key, such as me; OWNER.ACTOR for the role handles", "operator")
       .option("--uid <uid>", "lifecycle UID of that actor")
       .option("--ttl <time>", "how long the anchor is valid (default: 365d)", lifetimeOption("--ttl")),
     add,
@@ -86,8 +87,9 @@ async function list({ options, out, target }: Invocation<ListOptions>, keyId?: s
 }
 
 async function add({ options, out, target }: Invocation<AddOptions>): Promise<void> {
-  const { role: roles, scope, owner, uid: lifecycleUid, ttl = DEFAULT_TTL_MS } = options;
+  const { role: roles, scope, uid: lifecycleUid, ttl = DEFAULT_TTL_MS } = options;
   const credentials = operatorCredentials(target());
+  const owner = await ownerOrLabel(target(), options.owner);
   const publicKey = options.publicKey ?? readOrCreateKey(options.key);
   const validFrom = Math.floor(Date.now() / 1000);
   const { data: spec, error } = AnchorSpec.safeParse({

@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { EndpointAssignAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
+import { ownerOrLabel } from "../../identity/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "./endpoints.ts";
 import { examples } from "../../core/output/help.ts";
@@ -14,20 +15,23 @@ export function registerEndpoint(program: Command): void {
     endpoint
       .command("assign")
       .description("Permanently assign an endpoint name to an owner, whose actors may then serve it.")
-      .addHelpText("after", examples("endpoint assign com.acme.deploy --owner acme"))
+      .addHelpText("after", examples("endpoint assign com.acme.deploy --owner me"))
       .argument("<name>", "reverse-DNS name, such as com.acme.deploy")
-      .requiredOption("--owner <owner>", "owner token, or the owner label used with cotal mint"),
+      .requiredOption(
+        "--owner <owner>",
+        "an owner token; with sign-in also me, and without it the label used with cotal mint",
+      ),
     assign,
   );
 }
 
 async function assign({ options, out, target: getTarget }: Invocation<AssignOptions>, name = ""): Promise<void> {
   const target = getTarget();
-  const args = { endpoint: endpointName(name), owner: options.owner };
+  const args = { endpoint: endpointName(name), owner: await ownerOrLabel(target, options.owner) };
   const assigned = await withClient(target, operatorCredentials(target), (client) =>
     client.ask("endpoint-assign", args, EndpointAssignAnswer),
   );
-  out.item({ kind: "assigned", ...assigned }, `Assigned ${assigned.endpoint} to ${options.owner}.`);
+  out.item({ kind: "assigned", ...assigned }, `Assigned ${assigned.endpoint} to ${args.owner}.`);
   out.note("To let an actor serve it, pass --capability serve to cotal mint or cotal actor grant.");
   out.note("With sign-in, its owner can instead approve it as a service: see cotal service --help.");
 }

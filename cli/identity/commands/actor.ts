@@ -30,8 +30,7 @@ import { adminCredentials } from "../identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import type { Item, Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { OWN_ACTOR, assertUsesSignIn, exchangeOnce } from "../sign-in.ts";
-import type { Target } from "../../core/connection/target.ts";
+import { ME, assertUsesSignIn, signedInOwner } from "../sign-in.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type PeerLabels, peerLabels } from "../../messaging/format-peers.ts";
 import { examples } from "../../core/output/help.ts";
@@ -89,7 +88,7 @@ export function registerActor(program: Command): void {
   const list = actor
     .command("list")
     .description("List actors and their permissions.")
-    .option("--owner <token>", "list only this owner's actors");
+    .option("--owner <token>", "list only this owner's actors: an owner token, or me");
   handle<ListOptions>(list, listActors);
 }
 
@@ -274,10 +273,6 @@ function parseWho(text: string): Principal | string {
   return principal("local", text).actor;
 }
 
-async function signedInOwner(target: Target): Promise<string> {
-  return (await exchangeOnce(target, OWN_ACTOR)).owner;
-}
-
 function parsePermissions(out: Output, { subscribe, publish, role, capability }: PermissionOptions) {
   const patterns = (list: readonly string[]): string[] => list.map((name) => patternArgument(out, name));
   // Building the consumer's name validates the role. An empty `--role` removes the role, and is returned as `null`.
@@ -292,13 +287,13 @@ function parsePermissions(out: Output, { subscribe, publish, role, capability }:
 
 async function listActors({ options, out, target: getTarget }: Invocation<ListOptions>): Promise<void> {
   const target = getTarget();
-  const { owner } = options;
-  if (owner !== undefined && !DERIVED_OWNER_TOKEN.test(owner)) {
-    throw new UsageError("--owner must be an owner token", {
+  if (options.owner !== undefined && options.owner !== ME && !DERIVED_OWNER_TOKEN.test(options.owner)) {
+    throw new UsageError("--owner must be an owner token, or me", {
       next: "use the token that cotal whoami prints: u_ followed by 26 characters",
     });
   }
   assertUsesSignIn(target);
+  const owner = options.owner === ME ? await signedInOwner(target) : options.owner;
   const credentials = await adminCredentials(target, options, out);
   await withClient(target, credentials, async (client) => {
     let cursor: number | undefined;

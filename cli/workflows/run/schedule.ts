@@ -11,6 +11,7 @@ import { examples } from "../../core/output/help.ts";
 import type { Item } from "../../core/output/output.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
+import { ME, signedInOwner } from "../../identity/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, inProject, withProjectRuns, withRuns } from "./connect.ts";
 import { languageOption, loadProgram } from "./program-file.ts";
@@ -47,7 +48,7 @@ export function registerSchedule(run: Command): void {
   const deleteCommand = schedule
     .command("delete <name>")
     .description("Delete a schedule. Its runs continue.")
-    .option("--owner <owner>", "whose schedule to delete, as an admin (default: yours)");
+    .option("--owner <owner>", "whose schedule to delete, as an admin (default: me)");
   handle(deleteCommand, remove);
 }
 
@@ -91,6 +92,8 @@ async function list(invocation: Invocation<OperatorFlag>): Promise<void> {
 
 async function remove(invocation: Invocation<{ owner?: string }>, name = ""): Promise<void> {
   const { owner } = invocation.options;
-  const deleted = await withRuns(invocation, (runs) => runs.deleteSchedule(name, { owner }));
+  const deleted = await withRuns(invocation, async (runs) =>
+    runs.deleteSchedule(name, { owner: owner === ME ? await signedInOwner(invocation.target()) : owner }),
+  );
   invocation.out.item({ ...itemOf(deleted), deleted: true }, `Deleted the schedule ${name}.`);
 }
