@@ -22,7 +22,10 @@ export type SignedInOptions = {
   readonly state?: string;
 };
 
-/** Returns credentials for `connect`. The stored login is read on each use, so a later `cotal login` takes effect. */
+/**
+ * Returns credentials for `connect`. The stored login is read on each use, so a later `cotal login` takes effect.
+ * @see docs/guides/sdk.md#receive-and-reply
+ */
 export function signedIn({ actor, space, state = defaultState(process.env) }: SignedInOptions): UserCredentials {
   if (space !== undefined) return userCredentials({ state, space }, actor);
   const main = { state, space: DEFAULT_SPACE };

@@ -3,8 +3,8 @@
  * With `--js-only` it builds just the programs, which is enough for tests that start them.
  */
 import { execFileSync } from "node:child_process";
-import { cpSync, rmSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { BUNDLED_BROKER, brokerFromNpm } from "../launcher/broker-binary.ts";
 import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
@@ -33,4 +33,9 @@ function emitDeclarations(): void {
   const tsc = join(ROOT, "node_modules", "typescript", "bin", "tsc");
   const config = join(ROOT, "tsconfig.declarations.json");
   execFileSync(process.execPath, [tsc, "-p", config, "--outDir", join(dir, "types")], { stdio: "inherit" });
+  // A doc comment names a manual page by its path in the package. An editor needs a link relative to the file.
+  for (const file of globSync(join(dir, "types", "**", "*.d.ts"))) {
+    const root = relative(dirname(file), dirname(dir));
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll(/@see (docs\/\S+)/g, `@see [$1](${root}/$1)`));
+  }
 }

@@ -106,10 +106,12 @@ function render(file: string, signatures: readonly string[]): string {
   });
 }
 
-/** Converts a doc comment to Markdown. The path of a manual page becomes a link. */
+/** Converts a doc comment to Markdown. The path of a manual page becomes a link. A tag must come last. */
 function prose(comment: string): string {
   return comment
     .slice("/**".length, -"*/".length)
     .replaceAll(/^ \* ?/gm, "")
+    .replace(/^@see (\S+)/m, "\nExample: $1")
+    .replace(/^@example\s([^]*)/m, (_, example: string) => `\nExample:\n\n${codeBlock("js", example.trim())}`)
     .replaceAll(/docs\/([\w/-]+\.md)(#[\w-]+)?/g, "[$1](../$1$2)");
 }

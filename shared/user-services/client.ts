@@ -26,7 +26,10 @@ export async function callService(call: Call, args: object, deadlineMs = DEADLIN
   return callBuiltin(call, SERVICE_CLUSTER, "service", args, { deadlineMs });
 }
 
-/** Returns the API for user-owned services. */
+/**
+ * Returns the API for user-owned services.
+ * @example await servicesOf(session).allow("com.example.notes", `${session.me.principal.owner}.cli`, ["search"]);
+ */
 export function servicesOf({ call }: { readonly call: Call }): Services {
   const allow: Services["allow"] = async (endpoint, id, commands) => {
     const actor = parseDotForm(id);

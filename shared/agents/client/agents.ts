@@ -25,7 +25,10 @@ const POLL_MS = pollInterval(500);
 const LOG_PAGE = 1000;
 const NEVER = new AbortController().signal;
 
-/** Returns the API for managed agents, acting as the session's actor. */
+/**
+ * Returns the API for managed agents, acting as the session's actor.
+ * @see docs/guides/teams.md#use-the-sdk
+ */
 export function agentsOf(session: Transport): Agents {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, workspace.WORKSPACE_CLUSTER);
   const request: Request = async (command, args, answer) =>
@@ -94,13 +97,20 @@ export function agentsOf(session: Transport): Agents {
   };
 }
 
-/** Returns why a `spawn`, `turn` or `ask` failed, if the manager gave one of the reasons that programs act on. */
+/**
+ * Returns why a `spawn`, `turn` or `ask` failed, if the manager gave one of the reasons that programs act on.
+ * @example
+ * await agentsOf(session).turn({ agent, prompt: "Go on." }).catch((error) => console.log(agentFailure(error)));
+ */
 export function agentFailure(error: unknown): shape.AgentFailure | undefined {
   const detail = toCotalError(error).details.find(({ kind }) => kind === shape.AGENT_FAILURE);
   return shape.AgentFailure.safeParse(detail?.["reason"]).data;
 }
 
-/** Returns the `personaVersion` of an agent that is spawned from a persona file with this text. */
+/**
+ * Returns the `personaVersion` of an agent that is spawned from a persona file with this text.
+ * @example const isOutdated = agent.personaVersion !== personaVersion(readFileSync(".cotal/agents/coder.md", "utf8"));
+ */
 export const personaVersion = (text: string): string => digestOf(text);
 
 /** Validates arguments, and drops the undefined fields that canonical JSON would reject. */

@@ -39,7 +39,10 @@ const FIRST_ATTEMPTS_MS = 5000;
 const RECONNECT_MS = 60_000;
 const INTERRUPTIONS: readonly DetachReason[] = ["disconnected", "expired", "manager-restart"];
 
-/** Opens a terminal agent's screen, or another agent's transcript. Requires the capability `approve` or `admin`. */
+/**
+ * Opens a terminal agent's screen, or another agent's transcript. Requires the capability `approve` or `admin`.
+ * @see docs/guides/attach.md#from-a-program
+ */
 export async function attach(session: Viewer, agent: AgentAddress, options: AttachOptions = {}): Promise<Attachment> {
   const { signal, reconnectMs = RECONNECT_MS } = options;
   addBuiltinEndpoint(EndpointName.Manager, ATTACH_CLUSTER);

@@ -47,6 +47,9 @@ const RETRIED: readonly ErrorCode[] = [ErrorCode.Conflict, ErrorCode.Unavailable
 /**
  * Uploads a transcript to the manager `options.to`, and returns the value to pass as `resume` when spawning an agent
  * there. Requires the capability `admin`.
+ * @example
+ * const resume = await transferTranscript(session, { servers, credentials, to, entries });
+ * await agentsOf(session).spawn({ persona: "coder", on: to, resume });
  */
 export async function transferTranscript(
   session: Pick<Session, "call" | "me">,

@@ -32,12 +32,18 @@ export type Approvals = {
 
 const ID_LENGTH = 12;
 
-/** The id that `cotal approve` takes. */
+/**
+ * The id that `cotal approve` takes.
+ * @example console.log(`Run: cotal approve ${approvalId({ endpoint: "com.example.deploy", token })}`);
+ */
 export function approvalId({ endpoint, token }: CheckpointRef): string {
   return digestHex(canonicalDigest([endpoint, token])).slice(0, ID_LENGTH);
 }
 
-/** The approvals of a session, whose actor needs the `approve` capability. */
+/**
+ * The approvals of a session, whose actor needs the `approve` capability.
+ * @example for (const approval of await approvalsOf(session).list()) await approvalsOf(session).approve(approval);
+ */
 export function approvalsOf({ call }: { readonly call: Call }): Approvals {
   const send = (args: ApprovalsArgs): Promise<ApprovalsAnswer> => callBuiltin(call, STATE_CLUSTER, "approvals", args);
 

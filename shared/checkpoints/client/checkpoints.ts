@@ -58,7 +58,10 @@ const CONCURRENCY = 16;
 /** How long an idempotent request is retried. */
 const RETRY_MS = 60_000;
 
-/** Derives a token from the values that identify a step, so that a restarted process finds the same checkpoint. */
+/**
+ * Derives a token from the values that identify a step, so that a restarted process finds the same checkpoint.
+ * @example await host.checkpoints.sleepUntil(checkpointToken("reminder", orderId), Date.now() + 60_000);
+ */
 export const checkpointToken = (...parts: readonly (string | number)[]): string => derivedId(parts);
 
 export function createCheckpoints({

@@ -33,7 +33,10 @@ export function newKey(kind: KeyKind): SigningKey {
   return wrap(CREATE[kind]());
 }
 
-/** Parses a seed. Throws `bad-request` without quoting it. */
+/**
+ * Parses a seed. Throws `bad-request` without quoting it.
+ * @see docs/guides/receipts.md#try-it
+ */
 export function keyFromSeed(seed: string): SigningKey {
   let pair: KeyPair;
   try {

@@ -17,7 +17,10 @@ export type Anchors = {
   readonly revoke: (keyId: string) => Promise<Anchor>;
 };
 
-/** Returns the API for trust anchors. */
+/**
+ * Returns the API for trust anchors.
+ * @example for (const { keyId, roles } of await anchorsOf(session).list()) console.log(keyId, roles);
+ */
 export function anchorsOf({ call }: { readonly call: Call }): Anchors {
   addBuiltinEndpoint(EndpointName.Provisioner, ANCHOR_CLUSTER);
   const request = async (command: string, args: object): Promise<unknown> =>

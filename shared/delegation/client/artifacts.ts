@@ -25,10 +25,16 @@ export type ArtifactCheck = {
 /** A private key, such as one from `keyFromSeed`. */
 export type ArtifactKey = Pick<SigningKey, "publicKey" | "sign">;
 
-/** The default id of a key's anchor. */
+/**
+ * The default id of a key's anchor.
+ * @example const anchor = await anchorsOf(session).get(keyIdOf(key.publicKey));
+ */
 export const keyIdOf = (publicKey: string): string => digestHex(digestOf(publicKey)).slice(0, 20);
 
-/** Adds a signature. Fields that are `undefined` are dropped, as they would be on the wire. */
+/**
+ * Adds a signature. Fields that are `undefined` are dropped, as they would be on the wire.
+ * @example const artifact = signArtifact({ space: "main", keyId: keyIdOf(key.publicKey), order: 7 }, key);
+ */
 export function signArtifact<T extends { readonly space: string }>(
   body: T,
   key: Pick<SigningKey, "sign">,
@@ -37,7 +43,13 @@ export function signArtifact<T extends { readonly space: string }>(
   return { ...json, sig: base64url(key.sign(Buffer.from(canonicalJson(json)))) };
 }
 
-/** Returns the anchor if it vouches for the artifact, and throws otherwise. The caller checks expiry and replay. */
+/**
+ * Returns the anchor if it vouches for the artifact, and throws otherwise. The caller checks expiry and replay.
+ * @example
+ * const { keyId } = artifact;
+ * const check = { what: "the order", space: "main", keyId, names: ["com.example.shop"] };
+ * verifyArtifact(artifact, await anchorsOf(session).get(keyId), { ...check, role: "receipts" });
+ */
 export function verifyArtifact(
   artifact: { readonly space: string; readonly sig: string },
   anchor: Anchor | undefined,

@@ -55,7 +55,12 @@ async function request(call: Call, command: string, args: object): Promise<unkno
   return (await call(EndpointName.Auth, command, args, { deadlineMs: DEADLINE_MS })).data;
 }
 
-/** Returns the API for capability handles. Needs a space with sign-in. */
+/**
+ * Returns the API for capability handles. Needs a space with sign-in.
+ * @example
+ * const grants = [{ endpoint: "com.example.echo", commands: ["say"] }];
+ * const lent = await handlesOf(bob).redeem(await handlesOf(alice).issue({ to: "bob", grants }));
+ */
 export function handlesOf(session: Session): Handles {
   const { call } = session;
   const lend = async ({ to, grants, ttlMs, live }: LendOptions, parent?: string): Promise<string> => {
@@ -91,7 +96,10 @@ export async function revokeHandle(call: Call, handleOrId: string): Promise<void
   await request(call, "handle-revoke", { id, live });
 }
 
-/** Returns what a handle claims, without verifying it. `depth` counts it and its ancestors. */
+/**
+ * Returns what a handle claims, without verifying it. `depth` counts it and its ancestors.
+ * @example const { holder, expiresAt } = inspectHandle(handle);
+ */
 export function inspectHandle(handle: string): {
   id: string;
   space: string;

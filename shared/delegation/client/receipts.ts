@@ -21,10 +21,16 @@ function parseArtifact<T>(schema: z.ZodType<T>, text: string, what: string): T {
   throw artifactRefused("malformed", `${what} is malformed at ${issue?.path.join(".") || "its top level"}`);
 }
 
-/** Parses a receipt without verifying it. `signer.keyId` names the anchor that `verifyReceipt` needs. */
+/**
+ * Parses a receipt without verifying it. `signer.keyId` names the anchor that `verifyReceipt` needs.
+ * @example const anchor = await anchorsOf(session).get(inspectReceipt(receipt).signer.keyId);
+ */
 export const inspectReceipt = (text: string): Receipt => parseArtifact(Receipt, text, "the receipt");
 
-/** Returns the receipt if it is genuine, and throws otherwise. It stays valid after its key expires. */
+/**
+ * Returns the receipt if it is genuine, and throws otherwise. It stays valid after its key expires.
+ * @example verifyReceipt(receipt, anchor, { space: "main", args: "hello", result: "HELLO" });
+ */
 export function verifyReceipt(text: string, anchor: Anchor | undefined, expected: ReceiptExpectation): Receipt {
   const receipt = inspectReceipt(text);
   const { space, args, result } = expected;
@@ -40,7 +46,12 @@ export function verifyReceipt(text: string, anchor: Anchor | undefined, expected
   return receipt;
 }
 
-/** Confirms a payment. The caller passes the result as `auth`, and must submit within `ttlMs` (default: an hour). */
+/**
+ * Confirms a payment. The caller passes the result as `auth`, and must submit within `ttlMs` (default: an hour).
+ * @example
+ * const request = { space: "main", endpoint: "com.example.shop", command: "shout", requestId: "order1" };
+ * const auth = signPayment({ ...request, caller: { id, lifecycleUid }, price: { credits: 5 } }, key);
+ */
 export function signPayment(payment: Payment, key: ArtifactKey, ttlMs: number = DEFAULT_PROOF_TTL_MS): string {
   const exp = Math.ceil((Date.now() + ttlMs) / 1000);
   return canonicalJson(signArtifact({ ...Payment.parse(payment), exp, keyId: keyIdOf(key.publicKey) }, key));

@@ -15,7 +15,10 @@ export type Traits = {
   readonly check: (trait: DeclaredTrait) => Promise<void>;
 };
 
-/** Returns the API for governed traits. */
+/**
+ * Returns the API for governed traits.
+ * @example const traits = await traitsOf(operator).list("com.example.shop");
+ */
 export function traitsOf({ call, me }: { readonly call: Call; readonly me: { readonly space: string } }): Traits {
   const add = async ({ endpoint, command, traitUrn, value }: DeclaredTrait, terms: object, key: ArtifactKey) => {
     const body = { space: me.space, endpoint, command, traitUrn, value, ...terms, keyId: keyIdOf(key.publicKey) };

@@ -34,7 +34,10 @@ export function artifactRefused(reason: RefusalReason, message: string): CotalEr
   });
 }
 
-/** Returns why a signed artifact was refused, or `undefined` for any other error. */
+/**
+ * Returns why a signed artifact was refused, or `undefined` for any other error.
+ * @example const lentOrReason = await handlesOf(session).redeem(handle).catch(refusalReason);
+ */
 export function refusalReason(error: unknown): RefusalReason | undefined {
   const reason = toCotalError(error).details.find(({ kind }) => kind === DETAIL_KIND)?.["reason"];
   return typeof reason === "string" && Object.hasOwn(REASONS, reason) ? (reason as RefusalReason) : undefined;

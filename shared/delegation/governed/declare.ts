@@ -9,15 +9,25 @@ import { type CallContext, type HandlerTable, handlersOf } from "../../endpoints
 import { compileUserContract } from "../../endpoints/server/user-schema/contract.ts";
 import { type ArtifactKey, keyIdOf, signArtifact } from "../client/artifacts.ts";
 
-/** The trait of a command that runs only if this guard allows it within `timeoutMs` (default: 5,000). */
+/**
+ * The trait of a command that runs only if this guard allows it within `timeoutMs` (default: 5,000).
+ * @see docs/guides/guards.md#try-it
+ */
 export function guardedBy(endpoint: string, { timeoutMs }: { readonly timeoutMs?: number } = {}): TraitAttachment {
   return { urn: GovernedTrait.Guarded, value: timeoutMs === undefined ? { endpoint } : { endpoint, timeoutMs } };
 }
 
-/** The trait of an action that runs only once it is paid for. Cotal does not interpret the price. */
+/**
+ * The trait of an action that runs only once it is paid for. Cotal does not interpret the price.
+ * @see docs/guides/receipts.md#try-it
+ */
 export const priced = (price: Json): TraitAttachment => ({ urn: GovernedTrait.Priced, value: price });
 
-/** Lists the guards and prices in a contract, so that they can be signed before it is deployed. */
+/**
+ * Lists the guards and prices in a contract, so that they can be signed before it is deployed.
+ * @example
+ * for (const trait of governedTraits("com.example.shop", [cluster])) await traitsOf(operator).sign(trait, key);
+ */
 export const governedTraits = (endpoint: string, clusters: readonly ClusterDeclaration[]): DeclaredTrait[] =>
   [...compileUserContract(clusters).commands.values()].flatMap((command) => declaredTraits(endpoint, command));
 
@@ -28,6 +38,7 @@ export type GuardDecision = Omit<GuardAnswer, "obligations"> & { readonly limits
  * Returns the `clusters` and `handlers` of a guard, for `hostEndpoint`. If `decide` throws, the command is denied.
  * `call.from` is the actor that hosts the guarded command. `key` signs limits, and must be a trust anchor with the
  * role `obligations`.
+ * @see docs/guides/guards.md#try-it
  */
 export function defineGuard(
   decide: (request: GuardRequest, call: CallContext) => GuardDecision | Promise<GuardDecision>,

@@ -28,6 +28,7 @@ const START_MS = 10_000;
 /**
  * Yields each current record of a kind, then each change. A reader that falls behind gets a record's latest value and
  * skips the ones between. The kind `svc` lists the endpoint's instances.
+ * @example for await (const { record } of watchRecords(session, "com.example.deploy", "release")) console.log(record);
  */
 export async function* watchRecords(
   session: Watcher,
@@ -53,6 +54,7 @@ export async function* watchRecords(
 /**
  * Yields an endpoint's events in order: new ones, or those `after` a sequence (0 for all that are stored). `gap` is true
  * if events before this one may have been removed before they were read.
+ * @example for await (const { event, data } of watchEvents(session, "com.example.deploy")) console.log(event, data);
  */
 export async function* watchEvents(
   session: Watcher,

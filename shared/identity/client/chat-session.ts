@@ -2,12 +2,6 @@
  * Chat sessions (§10). A chat session is a temporary actor of a signed-in user that lasts some hours and has at most
  * that user's channel permissions. It is bound to a secret that is generated here and sent only to the auth service.
  *
- * ```ts
- * const chat = await openChatSession({ exchange, space: "main", idToken });
- * const session = await connect({ servers, credentials: chat.credentials });
- * await chat.retire();
- * ```
- *
  * Invariants
  * 1. The secret stays in a closure. It never appears in a property, message or error.
  * 2. An unanswered open request is retried with the same hash of the secret, which yields the same session.
@@ -62,7 +56,14 @@ export type ChatSession = {
 const ATTEMPTS = 3;
 const WAIT_MS = 500;
 
-/** Creates a temporary actor for a signed-in user. Pass its `credentials` to `connect`. */
+/**
+ * Creates a temporary actor for a signed-in user. Pass its `credentials` to `connect`.
+ * @example
+ * const chat = await openChatSession({ exchange, space: "main", idToken });
+ * const guest = await connect({ servers, credentials: chat.credentials });
+ * await guest.drain();
+ * await chat.retire();
+ */
 export async function openChatSession(options: ChatSessionOptions): Promise<ChatSession> {
   const { space, name, allowSubscribe, allowPublish, lifeSeconds, random = randomBytes } = options;
   const holderSecret = Buffer.from(random(32)).toString("base64url");

@@ -19,7 +19,10 @@ export type AgentAccess = Pick<SessionOptions, "role" | "card" | "tls"> & {
     | (Omit<AgentCredentials, "exchange"> & AgentSecret & { readonly exchange: string });
 };
 
-/** Returns the options for `connect` in a program that `cotal spawn` started: `await connect(managedAgent())`. */
+/**
+ * Returns the options for `connect` in a program that `cotal spawn` started: `await connect(managedAgent())`.
+ * @see docs/guides/pools.md#try-it
+ */
 export function managedAgent(file: string | undefined = process.env[ACCESS_VARIABLE]): SessionOptions {
   if (file === undefined || file === "") {
     throw notExecuted(

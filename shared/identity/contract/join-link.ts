@@ -30,7 +30,10 @@ export type JoinLink = {
 const LINK =
   /^(?<scheme>cotals?):\/\/(?:(?<userinfo>[^/?#\s\\]*)@)?(?<host>\[[0-9A-Fa-f:.]{2,45}\]|[A-Za-z0-9][A-Za-z0-9._-]{0,252})(?::(?<port>\d{1,5}))?\/(?<space>[^/?#\s\\@]+)(?:\?(?<query>[^#\s\\]*))?$/;
 
-/** Parses a join link; throws `bad-request`. */
+/**
+ * Parses a join link; throws `bad-request`.
+ * @example const { server, space } = parseJoinLink("cotal://localhost:4222/main");
+ */
 export function parseJoinLink(text: string): JoinLink {
   const groups = LINK.exec(text.trim())?.groups;
   const { scheme, userinfo, host, port, space, query } = groups ?? {};
@@ -85,7 +88,10 @@ function decode(text: string, field: string): string {
   }
 }
 
-/** Formats a link for sharing. It never includes a secret. */
+/**
+ * Formats a link for sharing. It never includes a secret.
+ * @example const link = formatJoinLink({ server: "localhost:4222", space: "main", tls: false, channels: ["general"] });
+ */
 export function formatJoinLink(link: Pick<JoinLink, "server" | "space" | "tls" | "channels">): string {
   const query = link.channels.length === 0 ? "" : `?channel=${link.channels.join(",")}`;
   return `${link.tls ? "cotals" : "cotal"}://${link.server}/${link.space}${query}`;

@@ -36,7 +36,10 @@ export type Part = TextPart | DataPart | ArtifactPart | ExtensionPart;
 /** Marks a reply that was sent on a managed agent's behalf, not by its model. Do not answer it automatically. */
 export const AUTOMATIC_PART = "ai.cotal.automatic";
 
-/** Creates a text part. */
+/**
+ * Creates a text part.
+ * @example await session.send("general", [text("Build finished"), { kind: "data", data: { passed: 12 } }]);
+ */
 export function text(value: string): TextPart {
   return { kind: "text", text: value };
 }
@@ -109,6 +112,7 @@ function checkPart(part: unknown, path: string): void {
 /**
  * Verifies fetched bytes against an artifact's digest (§5) and throws `contract-mismatch` if they differ. The sender's
  * `size` field is not trusted or used.
+ * @example if (part.kind === "artifact") verifyArtifact(part, await download(part));
  */
 export function verifyArtifact(part: { readonly digest: string }, bytes: Uint8Array): void {
   if (digestOf(bytes) !== part.digest) {

@@ -104,6 +104,7 @@ const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
 /**
  * Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability, unless
  * `hosted.service` is set.
+ * @see docs/guides/endpoints.md#serve-it
  */
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);

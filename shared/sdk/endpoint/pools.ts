@@ -11,6 +11,7 @@ type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capabi
  * Declares a command whose submissions wait in a queue until a worker takes them. See `startWorker`.
  *
  * By default, `capacity` is 10,000, `leaseMs` is 15 seconds, `expiryMs` is one day and `maxAttempts` is 5.
+ * @see docs/guides/pools.md#try-it
  */
 export function definePool<const P extends PoolFields & Partial<PoolSettings>>(declaration: P) {
   const { capacity = 10_000, leaseMs = 15_000, expiryMs = 86_400_000, maxAttempts = 5 } = declaration;
@@ -19,7 +20,10 @@ export function definePool<const P extends PoolFields & Partial<PoolSettings>>(d
   return { admissionCeiling: DEFAULT_CEILING, ...declaration, pool, class: "journal", effect: "write" } as const;
 }
 
-/** Registers an endpoint that needs no running instance, because all its commands are pools. Needs `serve`. */
+/**
+ * Registers an endpoint that needs no running instance, because all its commands are pools. Needs `serve`.
+ * @see docs/guides/pools.md#try-it
+ */
 export async function registerVirtualEndpoint(
   options: SessionOptions,
   endpoint: Pick<HostedEndpoint, "endpoint" | "clusters" | "onTrouble">,

@@ -16,7 +16,10 @@ export type RecordDeclaration<Spec = unknown, Status = unknown> = {
   readonly schema: z.ZodType;
 };
 
-/** Declares a kind of record, with schemas for its desired state (`spec`) and its observed state (`status`). */
+/**
+ * Declares a kind of record, with schemas for its desired state (`spec`) and its observed state (`status`).
+ * @see docs/guides/records.md#declare-and-write-them
+ */
 export function defineRecord<Spec, Status>(
   kind: Omit<RecordDeclaration<Spec, Status>, "schema">,
 ): RecordDeclaration<Spec, Status> {

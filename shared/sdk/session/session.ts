@@ -59,6 +59,7 @@ import { EndpointName, parseRequestSubject } from "../../endpoints/contract/wire
  *
  * By default it keeps retrying while the broker is unreachable; use `signal` or `reconnect` to limit the wait. Call
  * `drain` or `close` when you are done.
+ * @see docs/guides/sdk.md#receive-and-reply
  */
 export async function connect(options: SessionOptions): Promise<Session> {
   const random = pooledRandom();

@@ -59,7 +59,10 @@ export type SendOptions = WaitOptions & {
 /** One result of `ServingClient.recover`: the receipt or refusal of a request that was saved before a crash. */
 export type Recovered = { readonly operation: number; readonly receipt?: Receipt; readonly refusal?: Refusal };
 
-/** Sends durable commands over HTTP. Its methods throw a `Refusal` if the service refuses a request. */
+/**
+ * Sends durable commands over HTTP. Its methods throw a `Refusal` if the service refuses a request.
+ * @see docs/guides/serving.md#send-a-command
+ */
 export class ServingClient {
   readonly #profile: CallerProfile;
   readonly #key: KeyObject;

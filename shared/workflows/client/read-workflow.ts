@@ -31,6 +31,8 @@ function isFile(path: string): boolean {
  * Returns the `source` and `name` for `Runs.start`, `setSchedule`, `migrate` or `fork`. The source includes the files
  * that the workflow imports by relative paths, so later changes to them do not affect a run. An import that cannot be
  * found is reported when the source is used.
+ * @example
+ * const { runId } = await runsOf(session).start({ ...readWorkflow("review.js"), input: { task: "Add a test" } });
  */
 export function readWorkflow(path: string): { readonly source: string; readonly name: string } {
   const main = readTextFile(path);

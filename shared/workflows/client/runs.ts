@@ -18,7 +18,10 @@ const WAIT_MS = 3000;
 const FOLLOW_MS = 250;
 const RETRY_MS = 500;
 
-/** Returns the workflow API of a session. */
+/**
+ * Returns the workflow API of a session.
+ * @see docs/guides/workflows.md#from-a-program-or-an-agent
+ */
 export function runsOf(session: { readonly call: Call }): Runs {
   addBuiltinEndpoint(EndpointName.Workflow, WORKFLOW_CLUSTER);
   const call = async <S extends z.ZodType>(

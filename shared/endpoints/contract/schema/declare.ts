@@ -69,7 +69,10 @@ export type ArgsIn<C extends ClusterDeclaration, N extends CommandName<C>> =
 export type Result<C extends ClusterDeclaration, N extends CommandName<C>> =
   Command<C, N> extends { readonly output: infer O extends z.ZodType } ? z.input<O> : undefined;
 
-/** Validates a cluster declaration and returns it with its exact type. Throws `contract-invalid`. */
+/**
+ * Validates a cluster declaration and returns it with its exact type. Throws `contract-invalid`.
+ * @see docs/guides/endpoints.md#serve-it
+ */
 export function defineCluster<const C extends ClusterDeclaration>(cluster: C): C {
   assertValidCluster(cluster);
   return cluster;
@@ -78,7 +81,10 @@ export function defineCluster<const C extends ClusterDeclaration>(cluster: C): C
 /** The default `admissionCeiling` of an action. It applies to the whole submission, including its envelope. */
 export const DEFAULT_CEILING: AdmissionCeiling = { maxBytes: 240 * 1024, maxDepth: 64, maxItems: 50_000 };
 
-/** Declares an action: a command whose requests are stored, and whose work survives a crash. */
+/**
+ * Declares an action: a command whose requests are stored, and whose work survives a crash.
+ * @see docs/guides/actions.md#try-it
+ */
 export function defineAction<const A extends Omit<CommandDeclaration, "class" | "effect">>(action: A) {
   return { action: {}, admissionCeiling: DEFAULT_CEILING, ...action, class: "journal", effect: "write" } as const;
 }

@@ -36,7 +36,8 @@ export type ChannelReached = {
 
 /**
  * Lists a channel's subscribers and durable members, from a periodic snapshot (the membership feed). If `channel` is a
- * pattern, lists those of any matching channel. Pass `session.call` as `call`.
+ * pattern, lists those of any matching channel. Needs the observer, admin or deployer profile.
+ * @example const { members } = await readChannelMembers(observer.call, "general", 5000);
  */
 export async function readChannelMembers(call: Call, channel: string, deadlineMs: number): Promise<ChannelMembers> {
   let view: FeedAge = { state: "none" };
@@ -48,7 +49,10 @@ export async function readChannelMembers(call: Call, channel: string, deadlineMs
   return { view, members: byId(members), unreadable };
 }
 
-/** Lists actors whose read list covers the channel, whether or not they have joined it. */
+/**
+ * Lists actors whose read list covers the channel, whether or not they have joined it.
+ * @example const { reached } = await readChannelReached(observer.call, "general", 5000);
+ */
 export async function readChannelReached(call: Call, channel: string, deadlineMs: number): Promise<ChannelReached> {
   const reached: ReachedMember[] = [];
   const args = { of: "reaches", channel };

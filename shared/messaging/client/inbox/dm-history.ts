@@ -15,7 +15,10 @@ export type DirectMessagePage = {
   readonly hasMore: boolean;
 };
 
-/** Returns one page of this actor's sent and received direct messages. Invalid messages are skipped. */
+/**
+ * Returns one page of this actor's sent and received direct messages. Invalid messages are skipped.
+ * @example const { messages, nextSeq, hasMore } = await readDirectMessages(session);
+ */
 export async function readDirectMessages({ call }: { readonly call: Call }, fromSeq = 1): Promise<DirectMessagePage> {
   const page = HistoryAnswer.parse(
     (await call(EndpointName.Delivery, "own-dms" satisfies ReadCommand, { fromSeq })).data,

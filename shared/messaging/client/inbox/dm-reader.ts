@@ -2,12 +2,6 @@
  * Reads one actor's direct messages with a token that allows nothing else (§9 `dm-reader`). It is meant for bridges
  * that forward messages to another system.
  *
- * ```ts
- * const reader = await openDmReader({ servers, exchange, space: "main", actor: "cli", idToken });
- * for await (const item of reader.inbox()) await forward(item);
- * await reader.closed;
- * ```
- *
  * Invariants
  * 1. The ID token is single-use, so the bearer is never renewed. When it expires, reading fails with `expired`.
  * 2. The reader publishes only pulls, acks and NAKs.
@@ -78,6 +72,9 @@ const MARGIN_MS = 4000;
  * system. The token works once: when the reader ends with `expired`, get a new token and open a new reader.
  *
  * Throws a `CotalError` if the exchange rejects the token or the broker is unreachable.
+ * @example
+ * const reader = await openDmReader({ servers, exchange, space: "main", actor: "cli", idToken });
+ * for await (const item of reader.inbox()) await forward(item);
  */
 export async function openDmReader(options: DmReaderOptions): Promise<DmReader> {
   const space = spaceToken(options.space);

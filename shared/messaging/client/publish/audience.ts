@@ -155,7 +155,10 @@ const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   [AudienceReason.NotPermitted, "this credential may not look them up"],
 ]);
 
-/** Describes the audience of a sent message in one sentence, for a person or a model. */
+/**
+ * Describes the audience of a sent message in one sentence, for a person or a model.
+ * @see docs/guides/sdk.md#send-and-wait-for-an-answer
+ */
 export function describeAudience(sent: { readonly kind: Destination["kind"]; readonly audience: Audience }): string {
   const { state, reason } = sent.audience;
   if (state !== "unknown") return DESCRIPTIONS[sent.kind][state];

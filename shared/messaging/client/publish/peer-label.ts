@@ -10,6 +10,7 @@ const PLAIN_NAME = /^[\w-]+$/;
  * Returns `carol` only for the actor `carol` of the viewer's own owner. Any other display name is followed by the
  * verified address: `Carol (c2)` for the viewer's own actor `c2`, and `carol (u_….x)` for another owner's actor.
  * A name that is not one plain word is quoted, so that it cannot imitate an address or the text around it.
+ * @example console.log(`${peerLabel(item.from, session.me.principal.owner)}: ${item.text}`);
  */
 export function peerLabel(
   { id, name }: { readonly id: string; readonly name?: string | undefined },
@@ -23,6 +24,7 @@ export function peerLabel(
 
 /**
  * Describes who took a role request. Use it instead of the notice's own text, which has only unverified display names.
+ * @example if (item.kind === "dm" && item.notice) console.log(describeNotice(item.notice, session.me.principal.owner));
  */
 export function describeNotice({ seq, role, taker, previous }: Notice, viewerOwner: string | undefined): string {
   const before = previous === undefined ? "" : `, previously taken by ${peerLabel(previous, viewerOwner)}`;

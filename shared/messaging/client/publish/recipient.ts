@@ -20,6 +20,7 @@ type ResolveDeps = Pick<Session, "call" | "roster"> & { readonly owner: string; 
 /**
  * Resolves a name or `owner.actor` like `session.resolve`, and throws `not-found` if that actor could never receive a
  * message sent now. If the delivery service cannot tell, the recipient is accepted.
+ * @example const { owner, actor } = await resolveRecipient(session, "bob");
  */
 export async function resolveRecipient(
   session: Pick<Session, "me" | "resolve" | "audience">,
