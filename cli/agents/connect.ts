@@ -1,6 +1,5 @@
 /** Opens a session for a command that works with managed agents. */
-import { agentsOf } from "../../shared/agents/client/agents.ts";
-import type { Agents } from "../../shared/agents/client/types.ts";
+import { type Agents, agentsOf } from "../../shared/agents/client/agents.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { memberCredentials } from "../identity/identity.ts";
 import { type CliSessionOptions, withSession } from "../core/connection/session.ts";

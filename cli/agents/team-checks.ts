@@ -6,7 +6,7 @@ import { type ActorPermissions, excessDelegation } from "../../services/auth/pla
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../services/manager/personas/defined.ts";
 import { type LaunchFinding, groupFindings } from "../../services/manager/personas/launch-check.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
-import type { Agents } from "../../shared/agents/client/types.ts";
+import type { Agents } from "../../shared/agents/client/agents.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import type { ManagerInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";

@@ -12,6 +12,7 @@ import { SpawnGoal } from "../../shared/agents/rows.ts";
 import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
 import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
 import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/agents/contract/transfer.ts";
+import { AGENT_COMMANDS, type AgentCommand } from "../../shared/agents/contract/manager.ts";
 
 export const WAIT_MS = 5000;
 
@@ -48,6 +49,19 @@ export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
   return worktree === undefined ? undefined : { worktree, run };
 }
 
+/** Marks an operation that may wait for up to `WAIT_MS` before it returns. */
+const WAITS = "waits";
+
+/** The operations of the commands that the contract marks `onAgent`. They take `agentId` in place of `agent`. */
+const AGENT_OPERATIONS = Object.fromEntries(
+  AGENT_COMMANDS.map(({ name, input, output, effect }) => {
+    const { agent: _, ...fields } = input.shape;
+    return [name, [Agent.extend(fields), output, effect === "write" ? WAITS : undefined]];
+  }),
+) as unknown as {
+  [C in AgentCommand as C["name"]]: [z.ZodType<Omit<z.infer<C["input"]>, "agent"> & { agentId: string }>, C["output"]];
+};
+
 /** The argument and result schemas of each operation. `by` says who asked for it. */
 const OPERATIONS = {
   /**
@@ -56,14 +70,12 @@ const OPERATIONS = {
    */
   offer: [SpawnGoal, z.object({ freeSlots: z.number(), hasRun: z.boolean() })],
   /** `declined` means that this manager is full, or that another one has claimed the goal. */
-  launch: [SpawnGoal, z.union([z.enum(["declined", "starting"]), shape.AgentInfo])],
+  launch: [SpawnGoal, z.union([z.enum(["declined", "starting"]), shape.AgentInfo]), WAITS],
   /** Finds an agent by `uid` if it is given, and otherwise by `agentId`. */
   find: [Agent.extend({ uid: text.optional() }), Found.nullable()],
   list: [shape.PsArgs.omit({ allOwners: true }).extend({ owner: text.optional() }), z.array(shape.AgentInfo)],
-  logs: [Agent.extend(shape.LogsArgs.omit({ agent: true }).shape), shape.LogsAnswer],
-  control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo],
-  membership: [Agent.extend(shape.MembershipArgs.omit({ agent: true }).shape), shape.AgentInfo],
-  despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo],
+  control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo, WAITS],
+  despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo, WAITS],
   /** Returns `null` if the turn has not ended after `waitMs`. */
   turn: [
     Turn.extend({
@@ -73,8 +85,9 @@ const OPERATIONS = {
       waitMs: z.number().max(WAIT_MS),
     }),
     z.union([shape.TurnResult, shape.AskResult]).nullable(),
+    WAITS,
   ],
-  attach: [Agent.extend({ holder: HandleHolder, userKey: text }), AttachAnswer],
+  attach: [Agent.extend({ holder: HandleHolder, userKey: text }), AttachAnswer, WAITS],
   /** Stores a piece of a transferred transcript, if one is given. Returns whether the transcript is complete. */
   stage: [
     z.object({
@@ -91,15 +104,16 @@ const OPERATIONS = {
   /** Throws if this manager cannot perform the step. `has-run` means that it has agents of the step's run. */
   offerJob: [JobRequest, z.enum(["has-worktree", "has-run", "able"])],
   /** Both return `null` if the job has not ended yet. */
-  job: [JobRequest.extend(Job.shape), JobOutcome.nullable()],
-  cancelJob: [Job, JobOutcome.nullable()],
+  job: [JobRequest.extend(Job.shape), JobOutcome.nullable(), WAITS],
+  cancelJob: [Job, JobOutcome.nullable(), WAITS],
   /** Returns `null` if this manager does not have the worktree. */
-  patch: [workspace.PatchArgs.extend({ owner: text }), workspace.PatchPart.nullable()],
+  patch: [workspace.PatchArgs.extend({ owner: text }), workspace.PatchPart.nullable(), WAITS],
   worktrees: [z.object({ owner: text }), z.array(workspace.WorktreeInfo)],
-  removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree],
+  removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree, WAITS],
   /** Returns whether this manager has the worktree. */
   adoptWorktree: [workspace.AdoptArgs.extend({ owner: text }), z.boolean()],
   status: [z.null(), shape.ManagerInfo],
+  ...AGENT_OPERATIONS,
 } as const;
 
 export type Operation = keyof typeof OPERATIONS;
@@ -108,6 +122,8 @@ export type HostResult<N extends Operation> = z.infer<(typeof OPERATIONS)[N][1]>
 export type HostApi = { readonly [N in Operation]: (args: HostArgs<N>) => Promise<HostResult<N>> | HostResult<N> };
 
 export const OPERATION_NAMES = Object.keys(OPERATIONS) as Operation[];
+
+export const mayWait = (name: Operation): boolean => (OPERATIONS[name] as readonly unknown[]).includes(WAITS);
 
 /** Validates a request from another manager (the `peer` command) and passes it to `run`. */
 export async function runHostOperation(

@@ -1,12 +1,23 @@
 /** The handlers of the `manager` endpoint. They authorise the caller, then ask the managers that have the agents. */
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
+import {
+  CUSTOM_SPAWN_CLUSTER,
+  MANAGER_CLUSTER,
+  AGENT_COMMANDS,
+  type AgentCommand,
+} from "../../../shared/agents/contract/manager.ts";
 import * as shape from "../../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
-import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import {
+  type ActionContext,
+  type HandlerTable,
+  handlersOf,
+  type CallContext,
+  type Handlers,
+} from "../../../shared/endpoints/server/handlers.ts";
 import { isTransient, noAgentError } from "../errors.ts";
-import { type Found, runHostOperation } from "../host-api.ts";
+import { type Found, runHostOperation, type HostArgs } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
 import { refuseExecution } from "../no-execution.ts";
@@ -25,15 +36,12 @@ export const managerHandlers = (context: RoutingContext): HandlerTable => ({
 function agentHandlers(context: RoutingContext): HandlerTable {
   const { fleet } = context;
   return handlersOf(MANAGER_CLUSTER, {
+    ...forwardingHandlers(context),
     spawn: (args, action) => spawn(context, args, action),
     turn: async (args, action) => shape.TurnResult.parse(await turn(context, args, action)),
     ask: async (args, action) => shape.AskResult.parse(await turn(context, args, action)),
     ps: (args, { caller }) => listAgents(context, caller, args),
     inspect: async ({ agent }, { caller }) => (await locate(context, caller, agent)).info,
-    logs: async ({ agent, ...range }, { caller }) => {
-      const { agentId, info } = await locate(context, caller, agent);
-      return fleet.call(info.manager, "logs", { agentId, ...range });
-    },
     control: async ({ agent, action }, { caller, from }) => {
       const { agentId, info } = await locateForChange(context, caller, agent);
       // Only an environment's manager has an `agent` in its authority record.
@@ -45,10 +53,6 @@ function agentHandlers(context: RoutingContext): HandlerTable {
         );
       }
       return fleet.call(info.manager, "control", { agentId, action, by: from });
-    },
-    membership: async ({ agent, ...change }, { caller }) => {
-      const { agentId, info } = await locateForChange(context, caller, agent);
-      return fleet.call(info.manager, "membership", { agentId, ...change });
     },
     despawn: (args, { caller }) => despawn(context, caller, args),
     personas: ({ name }, { caller }) => listPersonas(context, caller, name),
@@ -66,6 +70,21 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     // Another manager forwards an operation for this one to run.
     peer: (request) => runHostOperation((name, args) => fleet.call(context.executor.instanceId, name, args), request),
   });
+}
+
+/** Handles the commands that the contract marks `onAgent`. */
+function forwardingHandlers(context: RoutingContext) {
+  const handlers = AGENT_COMMANDS.map(({ name, effect }) => {
+    const handler = async (
+      { agent, ...args }: { agent: shape.AgentRef },
+      { caller }: CallContext,
+    ): Promise<unknown> => {
+      const { agentId, info } = await (effect === "write" ? locateForChange : locate)(context, caller, agent);
+      return context.fleet.call(info.manager, name, { agentId, ...args } as HostArgs<typeof name>);
+    };
+    return [name, handler];
+  });
+  return Object.fromEntries(handlers) as Pick<Handlers<typeof MANAGER_CLUSTER>, AgentCommand["name"]>;
 }
 
 function unreachable({ log }: RoutingContext, { failures }: Gathered<unknown>): string[] {

@@ -9,7 +9,15 @@ import type { RequestTransport } from "../../../shared/endpoints/client/transpor
 import { PeerAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { type HostApi, type HostArgs, type HostResult, type Operation, WAIT_MS, parseHostResult } from "../host-api.ts";
+import {
+  type HostApi,
+  type HostArgs,
+  type HostResult,
+  type Operation,
+  WAIT_MS,
+  mayWait,
+  parseHostResult,
+} from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
@@ -36,19 +44,6 @@ export type Fleet = {
 };
 
 const REPLY_MS = 4000;
-/** Operations in which the other manager may wait for up to `WAIT_MS` before it replies. */
-const WAITING_OPERATIONS: readonly Operation[] = [
-  "launch",
-  "control",
-  "membership",
-  "despawn",
-  "turn",
-  "attach",
-  "job",
-  "cancelJob",
-  "patch",
-  "removeWorktree",
-];
 
 export function createFleet(
   { executor, state, closing }: Pick<HostContext, "executor" | "closing"> & { readonly state: SharedState },
@@ -67,7 +62,7 @@ export function createFleet(
       command: "peer",
     } as const;
     const digests = builtinDigests(address.endpoint, address.command);
-    const deadlineMs = REPLY_MS + (WAITING_OPERATIONS.includes(operation) ? WAIT_MS : 0);
+    const deadlineMs = REPLY_MS + (mayWait(operation) ? WAIT_MS : 0);
     const response = await transport
       .ask({ address, args: { operation, args }, ...(digests && { digests }) }, deadlineMs)
       .catch((thrown: unknown) => {

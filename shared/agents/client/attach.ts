@@ -19,9 +19,8 @@ import { retryTransient } from "../../endpoints/client/transient.ts";
 import { brokerOf, delegatedLogin } from "../../delegation/client/broker-address.ts";
 import type { Session } from "../../sdk/session/types.ts";
 import { FrameStream } from "../../delegation/client/frame-stream.ts";
-import { agentFailure, refOf } from "./agents.ts";
+import { type AgentAddress, agentFailure, refOf } from "./agents.ts";
 import type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";
-import type { AgentAddress } from "./types.ts";
 
 type Viewer = Pick<Session, "call" | "me" | "closed">;
 type Opened = { readonly agent: AgentInfo; readonly stream: FrameStream<AgentFrame, ViewerFrame> };

@@ -9,7 +9,7 @@
  * ```
  */
 export { agentFailure, agentsOf, personaVersion } from "./agents.ts";
-export type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "./types.ts";
+export type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "./agents.ts";
 export type {
   AgentEnd,
   AgentFailure,

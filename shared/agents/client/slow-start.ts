@@ -3,7 +3,7 @@ import { pause } from "../../core/async/wait.ts";
 import { GOAL_DETAIL } from "../../actions/contract/goal-shapes.ts";
 import type { AgentInfo, SpawnArgs } from "../contract/manager-shapes.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../core/contract/errors.ts";
-import type { Agents } from "./types.ts";
+import type { Agents } from "./agents.ts";
 
 export const SLOW_START = { limitMs: 300_000, pollMs: 1000 } as const;
 

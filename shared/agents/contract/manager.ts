@@ -15,6 +15,11 @@ const journal = {
   callers: ["cap:spawn"],
 } as const;
 const untilReady = { readinessDeadlineMs: shape.SPAWN_READINESS_MS };
+/**
+ * Marks a command that needs no handler. The manager finds the input's `agent`, checks that the caller may see it (or
+ * change it, for a `write`), and passes the other arguments to the operation of the same name on the agent's manager.
+ */
+const onAgent = true;
 
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
@@ -33,9 +38,9 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     { name: "ask", ...journal, action: {}, input: shape.AskArgs, output: shape.AskResult },
     read("ps", shape.PsArgs, shape.PsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
     read("inspect", shape.InspectArgs, shape.AgentInfo, { callers: ["cap:spawn", "cap:approve"] }),
-    read("logs", shape.LogsArgs, shape.LogsAnswer, { callers: ["cap:approve"] }),
+    read("logs", shape.LogsArgs, shape.LogsAnswer, { callers: ["cap:approve"], onAgent }),
     write("control", shape.ControlArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
-    write("membership", shape.MembershipArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
+    write("membership", shape.MembershipArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
     write("despawn", shape.DespawnArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
     read("personas", shape.PersonasArgs, shape.PersonasAnswer, { callers: ["cap:spawn"] }),
     write("persona-set", shape.PersonaSetArgs, shape.PersonaSetAnswer, { callers: ["cap:spawn"] }),
@@ -45,6 +50,9 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     write("peer", shape.PeerArgs, shape.PeerAnswer, { callers: ["supervisor"], byInstance: true }),
   ],
 });
+
+export type AgentCommand = Extract<(typeof MANAGER_CLUSTER.commands)[number], { readonly onAgent: true }>;
+export const AGENT_COMMANDS = MANAGER_CLUSTER.commands.filter((command) => "onAgent" in command);
 
 export const CUSTOM_SPAWN_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
