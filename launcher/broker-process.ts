@@ -6,7 +6,7 @@
  */
 import { spawn } from "node:child_process";
 import { connect, createServer } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
+import { retry } from "../shared/core/async/retry.ts";
 import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
 import { type Child, trackChild, describeChildExit } from "./child.ts";
 import { lastLines } from "./log-file.ts";
@@ -42,10 +42,7 @@ export function launchBroker(options: BrokerProcessOptions): Promise<Child> {
 
 /** Waits for the INFO greeting, because an open port could belong to any program. */
 async function waitForGreeting(host: string, port: number, ended: AbortSignal): Promise<void> {
-  while (!ended.aborted) {
-    if (await sendsNatsGreeting(host, port)) return;
-    await sleep(15);
-  }
+  if (!ended.aborted) await retry({ until: Boolean, delay: 15, signal: ended }, () => sendsNatsGreeting(host, port));
 }
 
 export function sendsNatsGreeting(host: string, port: number, timeoutMs = 1000): Promise<boolean> {

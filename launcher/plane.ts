@@ -11,6 +11,7 @@
  * 4. Only the trust program reads keys; the launcher never does.
  */
 import { join } from "node:path";
+import { unlessAborted } from "../shared/core/async/wait.ts";
 import { DAEMONS, type DaemonName, daemonsFor } from "../shared/identity/keys/daemons.ts";
 import { compareVersions } from "../shared/core/broker/connection/minimum-version.ts";
 import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
@@ -83,7 +84,8 @@ export async function startPlane(options: PlaneOptions): Promise<Plane> {
   try {
     await stopOrphans(state, options.report);
     sweepState(state);
-    const facts = await untilAborted(bringUp({ ...options, signal }, children, recorder), signal);
+    const facts = await unlessAborted(bringUp({ ...options, signal }, children, recorder), signal);
+    if (facts === undefined) throw cancelled();
     return { facts, stop };
   } catch (thrown) {
     // Cancel the steps that are running concurrently with the failed one.
@@ -147,7 +149,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   const startChild = async (name: string, launch: () => Promise<Child>): Promise<void> => {
     const supervised = supervise({
       name,
-      launch: () => unlessAborted(signal, launch),
+      launch: () => launchUnlessCancelled(signal, launch),
       report,
       changed: recorder.write,
     });
@@ -223,8 +225,10 @@ function belongsToOtherSpace(check: string, space: string): boolean {
   return checkedSpace !== undefined && checkedSpace !== space;
 }
 
-function unlessAborted<T>(signal: AbortSignal, run: () => Promise<T>): Promise<T> {
-  if (signal.aborted) return Promise.reject(new CotalError(ErrorCode.Cancelled, "start-up was cancelled"));
+const cancelled = (): CotalError => new CotalError(ErrorCode.Cancelled, "start-up was cancelled");
+
+function launchUnlessCancelled<T>(signal: AbortSignal, run: () => Promise<T>): Promise<T> {
+  if (signal.aborted) return Promise.reject(cancelled());
   return run();
 }
 
@@ -279,15 +283,4 @@ function createStop(
     await lock.release();
   };
   return () => (stopping ??= stop());
-}
-
-/** Settles like `start`, but rejects as soon as `signal` aborts. */
-function untilAborted<T>(start: Promise<T>, signal: AbortSignal): Promise<T> {
-  start.catch(() => undefined);
-  return new Promise((resolve, reject) => {
-    const cancel = (): void => reject(new CotalError(ErrorCode.Cancelled, "start-up was cancelled"));
-    if (signal.aborted) cancel();
-    signal.addEventListener("abort", cancel, { once: true });
-    start.then(resolve, reject);
-  });
 }

@@ -1,4 +1,5 @@
 /** Runs the local broker and daemons until a signal stops them. Used by `cotal up`, with or without `--detach`. */
+import { whenAborted } from "../shared/core/async/wait.ts";
 import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
 import type { PlaneInfo } from "./events.ts";
 import { type PlaneOptions, startPlane } from "./plane.ts";
@@ -17,7 +18,7 @@ export async function runPlane(options: RunOptions): Promise<void> {
   try {
     const plane = await startPlane({ ...options, signal: stop, killSignal: signals.force });
     options.ready(plane.facts);
-    await aborted(stop);
+    await whenAborted(stop);
     await plane.stop();
     if (signals.force.aborted) throw forcedStopError();
   } catch (thrown) {
@@ -30,12 +31,5 @@ export async function runPlane(options: RunOptions): Promise<void> {
 function forcedStopError(): CotalError {
   return new CotalError(ErrorCode.Cancelled, "stopped immediately, without draining", {
     next: "stored messages are kept; run cotal up to start again",
-  });
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    signal.addEventListener("abort", () => resolve(), { once: true });
   });
 }

@@ -13,7 +13,7 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { retry } from "../../shared/core/async/retry.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
@@ -30,18 +30,13 @@ const LOCK_FILE = /^login\.lock\.[0-9a-f]{16}$/;
 /** Calls `run` while holding the lock. Other calls in this process are excluded too. */
 export async function withLoginLock<T>(location: LoginLocation, run: () => Promise<T>, waitMs = WAIT_MS): Promise<T> {
   const folder = dirname(loginPath(location));
-  const deadline = performance.now() + waitMs;
-  for (;;) {
-    const lockFile = tryLock(location, folder);
-    if (lockFile !== undefined) {
-      try {
-        return await run();
-      } finally {
-        rmSync(lockFile, { force: true });
-      }
-    }
-    if (performance.now() > deadline) throw lockTimeoutError(location);
-    await sleep(POLL_MS + Math.random() * POLL_JITTER_MS);
+  const delay = (): number => POLL_MS + Math.random() * POLL_JITTER_MS;
+  const lockFile = await retry({ until: Boolean, delay, timeoutMs: waitMs }, () => tryLock(location, folder));
+  if (lockFile === undefined) throw lockTimeoutError(location);
+  try {
+    return await run();
+  } finally {
+    rmSync(lockFile, { force: true });
   }
 }
 

@@ -5,8 +5,9 @@
  * address, the actor's lifecycle or its permissions have changed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { waitSettled } from "../../shared/core/async/wait.ts";
+import { retry } from "../../shared/core/async/retry.ts";
 import { backoffDelay } from "../../shared/core/async/backoff.ts";
-import { within } from "../../shared/messaging/client/shutdown.ts";
 import type { AgentSource } from "../../shared/mcp/server.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
@@ -72,17 +73,19 @@ export function superviseAgent(
       await sleep(backoffDelay(RETRY, retries), undefined, { ref: false });
     }
   };
-  const started = within(refresh(), STARTUP_WAIT_MS);
+  const started = waitSettled(refresh(), STARTUP_WAIT_MS);
   void supervise();
 
   return {
     agent: async (request) => {
-      // `within` ignores a failed or slow refresh, so a working session stays usable while the auth service is down.
-      if (request.refresh && online() !== undefined) await within(refresh(), RECONNECT_WAIT_MS);
+      // `waitSettled` ignores a failed or slow refresh, so a working session stays usable while the auth service is down.
+      if (request.refresh && online() !== undefined) await waitSettled(refresh(), RECONNECT_WAIT_MS);
       const connection = online() ?? (await refresh());
-      const deadline = performance.now() + RECONNECT_WAIT_MS;
-      while (connection.state() === "reconnecting" && performance.now() < deadline) await sleep(50);
-      if (connection.state() === "reconnecting") throw disconnected(connection.access);
+      const isUp = await retry(
+        { until: Boolean, delay: 50, timeoutMs: RECONNECT_WAIT_MS },
+        () => connection.state() !== "reconnecting",
+      );
+      if (!isUp) throw disconnected(connection.access);
       return online() ?? refresh();
     },
     watchPermissions: async (next) => {

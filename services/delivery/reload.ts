@@ -6,7 +6,7 @@
  * 2. A connection is left alone if its file still holds the credential last sent to the broker (`isPresented`).
  * 3. In the reply, `taken` means that the broker has accepted a new credential.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { retry } from "../../shared/core/async/retry.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { ReloadCredsAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
@@ -62,10 +62,8 @@ async function reconnect(
   { nc, isUp }: Reconnectable,
 ): Promise<void> {
   await nc.reconnect();
-  for (const startedAt = performance.now(); performance.now() - startedAt < RECONNECT_TIMEOUT_MS;) {
-    if (user.isPresented() && isUp()) return;
-    await sleep(POLL_MS);
-  }
+  const isBack = (): boolean => user.isPresented() && isUp();
+  if (await retry({ until: Boolean, delay: POLL_MS, timeoutMs: RECONNECT_TIMEOUT_MS }, isBack)) return;
   throw new CotalError(ErrorCode.Unavailable, `${profile} has not reconnected to the broker yet`, {
     outcome: Outcome.Unknown,
     next: "retry; if it persists, read the logs of the delivery service and the broker",

@@ -3,12 +3,12 @@
  * still go through this service, so that clients read the same way in every space.
  */
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
 import { joinOpenSpace, summarise } from "../../shared/daemon/join.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { findSettings, notSetUp } from "../../shared/daemon/space-settings.ts";
-import { isUnreachable, waitFor } from "../../shared/daemon/wait.ts";
+import { waitFor } from "../../shared/daemon/wait.ts";
 import { serveDelivery } from "./endpoint.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { openAcl } from "./mediator/read-list.ts";

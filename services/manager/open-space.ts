@@ -25,7 +25,7 @@ import type { HostApi } from "./host-api.ts";
 import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
 import { hostContext } from "./host/context.ts";
-import { REPAIR_MS, SAMPLE_MS, repeat } from "./host/maintenance.ts";
+import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
 import { hostOperations } from "./host/operations.ts";
 import { type JoinedSpace, joinSpace } from "./join-space.ts";
 import { operationsWithoutExecution } from "./no-execution.ts";
@@ -66,9 +66,9 @@ export async function openSpace(
   const local = runsAgents
     ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
     : operationsWithoutExecution(services.executor.instanceId);
-  void repeat(routing, REPAIR_MS, () => retireStrandedAgents(routing));
+  void repeatMaintenance(routing, REPAIR_MS, () => retireStrandedAgents(routing));
   const buckets = bucketAccess(scope, instance);
-  void repeat(routing, REPAIR_MS, () => removeIdleUploads(buckets));
+  void repeatMaintenance(routing, REPAIR_MS, () => removeIdleUploads(buckets));
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Manager,
     handlers: {
@@ -119,9 +119,9 @@ function startHosting(
   scope.onStop(() => agents.close(shutdown.aborted ? "stop" : "keep"));
   scope.onClose(closed);
   void activateOnDemand(context, agents, () => readPools(callOn(transport)));
-  void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing));
-  void repeat(context, REPAIR_MS, async () => context.transcripts.removeIdle());
-  void repeat(context, SAMPLE_MS, () => {
+  void repeatMaintenance(context, REPAIR_MS, orphanRepair(context, agents, routing));
+  void repeatMaintenance(context, REPAIR_MS, async () => context.transcripts.removeIdle());
+  void repeatMaintenance(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),
       settings.capacity,

@@ -27,8 +27,9 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { retry } from "../../shared/core/async/retry.ts";
 import { publishKeyFolders } from "./daemon-trust.ts";
-import { CotalError, ErrorCode, badRequest, toCotalError } from "../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, badRequest, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";
 import { USER_NKEY } from "../../shared/core/contract/grammar.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
@@ -255,12 +256,9 @@ async function revoke(options: Options): Promise<object> {
   const connection = await connectSystem(required(options, "server"), await systemCredential(trust, now));
   try {
     await pushSpace(stateDir, name, connection);
-    const deadline = Date.now() + EVICTION_WAIT_MS;
-    let stillConnected = await connectedUsers(connection, users);
-    while (stillConnected > 0 && Date.now() < deadline) {
-      await new Promise((resolve) => setTimeout(resolve, 250));
-      stillConnected = await connectedUsers(connection, users);
-    }
+    const stillConnected = await retry({ until: (count) => count === 0, delay: 250, timeoutMs: EVICTION_WAIT_MS }, () =>
+      connectedUsers(connection, users),
+    );
     if (stillConnected > 0) {
       throw new CotalError(ErrorCode.FailedPrecondition, `${stillConnected} revoked connections are still open`, {
         next: "run the command again; if they stay open, restart the broker",
@@ -370,7 +368,7 @@ async function main(): Promise<number> {
     process.stdout.write(
       `${JSON.stringify({ kind: "error", code: error.code, message: error.message, next: error.next })}\n`,
     );
-    return error.code === ErrorCode.Unavailable || error.code === ErrorCode.DeadlineExceeded ? 3 : 1;
+    return isUnreachable(error) ? 3 : 1;
   }
 }
 

@@ -7,8 +7,8 @@
  * 2. Every server must meet the required limits.
  * 3. A missing or truncated reply never proves that a user is disconnected.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { retry } from "../../shared/core/async/retry.ts";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
@@ -145,13 +145,8 @@ function storeOf({ data: { jetstream } }: z.infer<typeof Varz>): Pick<ServerFact
 }
 
 /** Polls until the result is acceptable or the cluster wait is over. Returns the last result. */
-async function pollUntil<T>(read: () => Promise<T>, accept: (result: T) => boolean): Promise<T> {
-  const deadline = performance.now() + CLUSTER_WAIT_MS;
-  for (;;) {
-    const result = await read();
-    if (accept(result) || performance.now() >= deadline) return result;
-    await sleep(POLL_MS);
-  }
+function pollUntil<T>(read: () => Promise<T>, accept: (result: T) => boolean): Promise<T> {
+  return retry({ until: accept, delay: POLL_MS, timeoutMs: CLUSTER_WAIT_MS }, read);
 }
 
 /** Throws unless every server accepts our largest credential and message, and has a short enough login timeout. */

@@ -1,5 +1,6 @@
 /** Connects the workflow host to one space, then starts its scheduler, background tasks and endpoint. */
 import { setMaxListeners } from "node:events";
+import { isUnreachable } from "../../shared/core/contract/errors.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
@@ -13,7 +14,7 @@ import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
 import { joinWithoutKeys, summarise } from "../../shared/daemon/join.ts";
 import { runIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
-import { isUnreachable, waitFor } from "../../shared/daemon/wait.ts";
+import { waitFor } from "../../shared/daemon/wait.ts";
 import { workflowHandlers } from "./commands/handlers.ts";
 import { pruneRuns } from "./commands/prune.ts";
 import { createTicker } from "./commands/schedules.ts";

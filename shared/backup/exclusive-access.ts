@@ -1,7 +1,7 @@
 /** Checks that no other connection to the store account could write during a restore. */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
+import { retry } from "../core/async/retry.ts";
 import { sys } from "../core/contract/broker-subjects.ts";
 import { ErrorCode, notExecuted } from "../core/contract/errors.ts";
 
@@ -13,12 +13,9 @@ const QUIET_MS = 500;
 const SETTLE_MS = 5000;
 
 export async function assertExclusiveAccess(nc: NatsConnection): Promise<void> {
-  const deadline = performance.now() + SETTLE_MS;
-  let others = await countOtherConnections(nc);
-  while (others !== 0 && performance.now() < deadline) {
-    await sleep(QUIET_MS);
-    others = await countOtherConnections(nc);
-  }
+  const others = await retry({ until: (count) => count === 0, delay: QUIET_MS, timeoutMs: SETTLE_MS }, () =>
+    countOtherConnections(nc),
+  );
   if (others === 0) return;
   throw notExecuted(
     ErrorCode.FailedPrecondition,

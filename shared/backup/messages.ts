@@ -8,10 +8,10 @@
  * 1. At most `WINDOW` messages are in memory.
  * 2. A leader election delays the read but skips no message.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
 import { Match } from "@nats-io/transport-node";
-import { CotalError, ErrorCode } from "../core/contract/errors.ts";
+import { retry } from "../core/async/retry.ts";
+import { isUnreachable } from "../core/contract/errors.ts";
 import { type StoredEntry, leaderGet, leaderNext } from "../core/broker/storage/reads.ts";
 import type { Line } from "./format.ts";
 
@@ -59,19 +59,8 @@ export async function* storedMessages(
   }
 }
 
-export async function retryWhileLeaderless<T>(read: () => Promise<T>): Promise<T> {
-  const deadline = performance.now() + RETRY_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await read();
-    } catch (thrown) {
-      const transient =
-        thrown instanceof CotalError &&
-        (thrown.code === ErrorCode.Unavailable || thrown.code === ErrorCode.DeadlineExceeded);
-      if (!transient || performance.now() > deadline) throw thrown;
-      await sleep(RETRY_DELAY_MS);
-    }
-  }
+export function retryWhileLeaderless<T>(read: () => Promise<T>): Promise<T> {
+  return retry({ retryIf: isUnreachable, delay: RETRY_DELAY_MS, timeoutMs: RETRY_TIMEOUT_MS }, read);
 }
 
 /** These headers are instructions to the broker and must not be published again. */

@@ -6,9 +6,8 @@
  *    instance is registered, `describe` returns `unavailable` and all other commands work.
  * 2. Registration is retried until it succeeds. A stop is reported once, on a best-effort basis.
  */
-import { setTimeout as sleep } from "node:timers/promises";
-import { backoffDelay } from "../core/async/backoff.ts";
-import { pause } from "../core/async/wait.ts";
+import { waitAtMost } from "../core/async/wait.ts";
+import { repeat } from "../core/async/retry.ts";
 import { createCheckpoints } from "../checkpoints/client/checkpoints.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 import { builtinContract } from "../profiles/builtin-contracts.ts";
@@ -76,13 +75,11 @@ export async function serveAndRegister(
   };
   const stopping = new AbortController();
   let revision: number | undefined;
-  const register = async (): Promise<void> => {
-    for (let retries = 0; !stopping.signal.aborted; retries += 1) {
+  const register = (): Promise<void> =>
+    repeat({ delay: BACKOFF, signal: stopping.signal }, async () => {
       revision = await report("ready", REGISTER_DEADLINE_MS).catch(() => undefined);
-      if (revision !== undefined) return;
-      await pause(backoffDelay(BACKOFF, retries), stopping.signal);
-    }
-  };
+      return revision === undefined ? undefined : "done";
+    });
   const served = await serveBuiltin(scope, instance, { ...options, registrationRevision: () => revision });
   const stopActions = serveActions(scope, instance, options, call, register());
   return {
@@ -120,5 +117,8 @@ function serveActions(
 
 /** Waits briefly and ignores failure: a stale "ready" record is harmless, but a blocked shutdown is not. */
 export async function awaitStopReport(report: Promise<unknown>): Promise<void> {
-  await Promise.race([report.catch(() => undefined), sleep(STOP_DEADLINE_MS, undefined, { ref: false })]);
+  await waitAtMost(
+    report.catch(() => undefined),
+    STOP_DEADLINE_MS,
+  );
 }

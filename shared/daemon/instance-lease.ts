@@ -9,10 +9,9 @@
  * 2. A process that loses its lease starts serving the space again from a free slot.
  * 3. A broker outage does not end the lease. The row is checked again after reconnecting.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { deferred } from "../core/async/deferred.ts";
-import { pause } from "../core/async/wait.ts";
+import { pause, waitAtMost } from "../core/async/wait.ts";
 import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, countHeld, takeLease } from "../core/broker/leases/lease.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
 import { MAX_DAEMON_INSTANCES, daemonInstance } from "../endpoints/contract/wire/instances.ts";
@@ -71,7 +70,7 @@ function maintainInstance(id: string, lease: HeldLease): Omit<Instance, "peers">
     lost,
     stop: async () => {
       stopping.abort();
-      await Promise.race([release(), sleep(STOP_MS, undefined, { ref: false })]);
+      await waitAtMost(release(), STOP_MS);
     },
   };
 }

@@ -11,7 +11,7 @@ import { type Holder, activateSelf } from "../identity/server/lifecycle/daemon-l
 import { beginNextEpoch } from "../identity/server/lifecycle/epoch.ts";
 import type { LedgerStore } from "../identity/server/store.ts";
 import { DaemonEnterAnswer } from "../identity/contract/shapes.ts";
-import { CotalError, ErrorCode } from "../core/contract/errors.ts";
+import { CotalError, ErrorCode, isUnreachable } from "../core/contract/errors.ts";
 import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { keyFolder } from "../identity/keys/daemon-folder.ts";
 import { DAEMONS } from "../identity/keys/daemons.ts";
@@ -20,7 +20,7 @@ import { type SigningKey, newKey } from "../core/keys/keys.ts";
 import type { OneShotCall } from "./calls.ts";
 import { type DaemonLedger, type Identity, type LedgerEntry, type ProfileArgs, nowSeconds } from "./identity.ts";
 import type { Reconnect, SpaceScope } from "./scope.ts";
-import { type Wait, isUnreachable, waitFor } from "./wait.ts";
+import { type Wait, waitFor } from "./wait.ts";
 import { CredentialLifetime } from "../core/keys/lifetimes.ts";
 import type { AuthCommand, ProvisionerCommand } from "../endpoints/client/builtin-digests.ts";
 

@@ -3,8 +3,8 @@
  * Requests are retried for a while if the service is busy or unreachable.
  */
 import { createHash, randomBytes } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import pLimit from "p-limit";
+import { SYSTEM_CLOCK } from "../core/async/retry.ts";
 import { pause } from "../core/async/wait.ts";
 import type { Connection } from "../core/broker/connection/connect.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
@@ -28,13 +28,12 @@ import type { CommandName } from "../endpoints/contract/schema/declare.ts";
 const DEADLINE_MS = 30_000;
 /** The auth service's default limit per caller and command. */
 const CONCURRENCY = 16;
-const CLOCK = { now: () => performance.now(), sleep: (ms: number) => sleep(ms), jitter: Math.random };
 
 function client<C extends BuiltinCluster, N extends CommandName<C>>(call: Call, cluster: C, command: N) {
   const limit = pLimit(CONCURRENCY);
   return (args: object): Promise<Answer<C, N>> =>
     limit(() =>
-      withRetries(CLOCK, {
+      withRetries(SYSTEM_CLOCK, {
         deadlineMs: DEADLINE_MS,
         // These commands are as safe to repeat as a read.
         shouldRetry: (error) => mayRetryCall(error, "read") && !isOverQuota(error) && !isStoreFull(error),

@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
 import { bucketOf } from "../core/broker/storage/bucket.ts";
 import { pollInterval } from "../core/async/timings.ts";
-import { pause } from "../core/async/wait.ts";
+import { repeat } from "../core/async/retry.ts";
 import { createKeyedTaskQueue } from "../identity/server/keyed-queue.ts";
 import { NO_WORK_LIMITS, WORK_LIMITS_KEY, WorkLimits } from "../spaces/contract/retention.ts";
 import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
@@ -25,19 +25,13 @@ export type Sweeper = {
 /** Sweeps ten times per retention period, at least hourly, and soon after the period changes or a sweep fails. */
 export async function sweepUntilStopped(sweeper: Sweeper, stopping: AbortSignal): Promise<void> {
   let last = { retentionMs: 0, at: 0 };
-  while (!stopping.aborted) {
-    try {
-      const retentionMs = ((await sweeper.retentionSeconds()) ?? 0) * 1000;
-      const isDue = performance.now() - last.at >= Math.min(retentionMs / 10, LONGEST_INTERVAL_MS);
-      if (isDue || retentionMs !== last.retentionMs) {
-        if (retentionMs > 0) await sweeper.sweep(retentionMs);
-        last = { retentionMs, at: performance.now() };
-      }
-    } catch (error) {
-      if (!stopping.aborted) sweeper.onFault(error);
-    }
-    await pause(POLL_MS, stopping);
-  }
+  await repeat({ delay: POLL_MS, signal: stopping, onError: sweeper.onFault }, async () => {
+    const retentionMs = ((await sweeper.retentionSeconds()) ?? 0) * 1000;
+    const isDue = performance.now() - last.at >= Math.min(retentionMs / 10, LONGEST_INTERVAL_MS);
+    if (!isDue && retentionMs === last.retentionMs) return;
+    if (retentionMs > 0) await sweeper.sweep(retentionMs);
+    last = { retentionMs, at: performance.now() };
+  });
 }
 
 const QUOTA_DETAIL = "ai.cotal.quota";

@@ -5,7 +5,7 @@
 import { pollInterval } from "../core/async/timings.ts";
 import { pause } from "../core/async/wait.ts";
 import type { ConnectionStatus } from "../core/broker/connection/connect.ts";
-import { CotalError, ErrorCode, toCotalError } from "../core/contract/errors.ts";
+import { CotalError, ErrorCode, isUnreachable, toCotalError } from "../core/contract/errors.ts";
 import type { Check, Health } from "./process/health.ts";
 import type { Loop, LoopEnd } from "./process/supervise.ts";
 import type { Context } from "./process/lifecycle.ts";
@@ -160,9 +160,6 @@ async function renewUntilClosed(
   }
 }
 
-/** The advice attached to these errors is meant for clients, so it is replaced. */
-const NO_REPLY_CODES: ReadonlySet<ErrorCode> = new Set([ErrorCode.DeadlineExceeded, ErrorCode.Unavailable]);
-
 /** Returns the error instead of closing the space: half of a credential's lifetime remains for retries. */
 async function renew(served: ServedSpace, loop: Loop): Promise<CotalError | undefined> {
   try {
@@ -171,9 +168,9 @@ async function renew(served: ServedSpace, loop: Loop): Promise<CotalError | unde
     return undefined;
   } catch (thrown) {
     const error = toCotalError(thrown);
-    const { code, message, next } = error;
-    const advice =
-      next === undefined || NO_REPLY_CODES.has(code) ? "read the logs of this process and the broker" : next;
+    const { message, next } = error;
+    // The advice for an unreachable service is meant for clients, so it is replaced.
+    const advice = next === undefined || isUnreachable(error) ? "read the logs of this process and the broker" : next;
     loop.failing(`a renewal failed: ${message}`, `this is retried automatically; if it persists, ${advice}`);
     return error;
   }

@@ -1,6 +1,6 @@
 /** Waits for something that another daemon provides, since all daemons start at the same time. */
-import { pause } from "../core/async/wait.ts";
-import { CotalError, ErrorCode, toCotalError } from "../core/contract/errors.ts";
+import { retry } from "../core/async/retry.ts";
+import { CotalError, ErrorCode } from "../core/contract/errors.ts";
 import type { SpaceHooks } from "./spaces.ts";
 
 const TIMEOUT_MS = 60_000;
@@ -16,26 +16,15 @@ export type Wait = {
   readonly retryIf?: (error: CotalError) => boolean;
 };
 
-export const isUnreachable = ({ code }: CotalError): boolean =>
-  code === ErrorCode.Unavailable || code === ErrorCode.DeadlineExceeded;
-
 /** Calls `attempt` until it returns a value, for up to a minute. */
 export async function waitFor<T>(
   { signal, waiting }: Pick<SpaceHooks, "signal" | "waiting">,
-  { problem, next, retryIf }: Wait,
+  { problem, next, retryIf = () => false }: Wait,
   attempt: () => Promise<T | undefined>,
 ): Promise<T> {
   const startedAt = Date.now();
   let reported = false;
-  for (;;) {
-    let cause: CotalError | undefined;
-    try {
-      const result = await attempt();
-      if (result !== undefined) return result;
-    } catch (thrown) {
-      cause = toCotalError(thrown);
-      if (retryIf?.(cause) !== true) throw cause;
-    }
+  const delay = (_: number, cause?: CotalError): number => {
     const elapsedMs = Date.now() - startedAt;
     if (signal.aborted || elapsedMs > TIMEOUT_MS) {
       throw new CotalError(cause?.code ?? ErrorCode.Unavailable, problem, { next, cause });
@@ -44,6 +33,10 @@ export async function waitFor<T>(
       reported = true;
       waiting(problem, next);
     }
-    await pause(POLL_MS, signal);
-  }
+    return POLL_MS;
+  };
+  return (await retry(
+    { retryIf, until: (result) => result !== undefined, delay, wakeSignal: signal, wrapsErrors: true },
+    attempt,
+  )) as T;
 }

@@ -1,6 +1,6 @@
 /** The client for managing user-owned services. */
-import { pause } from "../core/async/wait.ts";
-import { RETRY_AFTER, badRequest, toCotalError } from "../core/contract/errors.ts";
+import { badRequest, retryAfterOf } from "../core/contract/errors.ts";
+import { type RetryPolicy, retry } from "../core/async/retry.ts";
 import { parseDotForm } from "../core/contract/principals.ts";
 import { SERVICE_CLUSTER, type ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
@@ -52,15 +52,12 @@ export function servicesOf({ call }: { readonly call: Call }): Services {
       return [...found.values()];
     },
     revoke: async (endpoint, name) => {
-      for (let attempt = 1; ; attempt += 1) {
-        try {
-          return (await callService(call, { op: "revoke", endpoint, name })).services ?? [];
-        } catch (thrown) {
-          const waitMs = toCotalError(thrown).details.find(({ kind }) => kind === RETRY_AFTER)?.["ms"];
-          if (typeof waitMs !== "number" || attempt === REVOKE_ATTEMPTS) throw thrown;
-          await pause(waitMs, undefined);
-        }
-      }
+      const policy: RetryPolicy = {
+        retryIf: (error) => retryAfterOf(error) !== undefined,
+        delay: (_, error) => retryAfterOf(error) ?? 0,
+        attempts: REVOKE_ATTEMPTS,
+      };
+      return (await retry(policy, () => callService(call, { op: "revoke", endpoint, name }))).services ?? [];
     },
   };
 }

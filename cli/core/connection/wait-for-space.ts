@@ -1,5 +1,5 @@
 /** Waits for the services to start serving a newly added space. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { type RetryPolicy, retry } from "../../../shared/core/async/retry.ts";
 import { runningPlane } from "../../../launcher/plane-record.ts";
 import { servesSpace } from "../../../launcher/readyz.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -10,18 +10,24 @@ import { notRunningError } from "./connect.ts";
 import type { Target } from "./target.ts";
 
 /** Services normally pick up a new space within this time. */
-const USUAL_WAIT_MS = 10_000;
+const USUAL_WAIT: RetryPolicy = {
+  retryIf: ({ code }) => code === ErrorCode.Unavailable,
+  delay: 200,
+  timeoutMs: 10_000,
+};
 /** Allows for a busy machine. */
-const READY_TIMEOUT_MS = 60_000;
+const UNTIL_READY: RetryPolicy = { ...USUAL_WAIT, timeoutMs: 60_000 };
 
 /** Returns the space's settings once it is ready for use. Each daemon finds a new space on its own schedule. */
 export async function waitForSpace(target: Target): ReturnType<CommandClient["reads"]["space"]> {
-  const reply = await retry(() => withClient(target, operatorCredentials(target), ({ reads }) => reads.space()));
+  const reply = await retry(UNTIL_READY, () =>
+    withClient(target, operatorCredentials(target), ({ reads }) => reads.space()),
+  );
   const { auth } = reply.settings;
   // A space with sign-in is not usable until its token exchange responds too.
-  if (auth === "user") await retry(() => checkLocalExchange(target), { isRetryable: () => true });
+  if (auth === "user") await retry({ ...UNTIL_READY, retryIf: () => true }, () => checkLocalExchange(target));
   if (runningPlane(target.state)?.server === target.server) {
-    await retry(() => assertLocalDaemonsServe(target, daemonsFor(auth)));
+    await retry(UNTIL_READY, () => assertLocalDaemonsServe(target, daemonsFor(auth)));
   } else {
     await waitBrieflyForDelivery(target);
   }
@@ -31,14 +37,14 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
 /** `cotal up` is ready a moment before its optional daemons are. Does nothing if the launcher does not run this one. */
 export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Promise<void> {
   if (runningPlane(target.state)?.server !== target.server) return;
-  await retry(() => assertLocalDaemonsServe(target, [daemon]), { timeoutMs: USUAL_WAIT_MS });
+  await retry(USUAL_WAIT, () => assertLocalDaemonsServe(target, [daemon]));
 }
 
 /** A daemon serves a space a moment before it has registered there. Until then, `describe` is unavailable. */
 export function retryWhileRegistering<T>(target: Target, daemon: DaemonName, read: () => Promise<T>): Promise<T> {
   const plane = runningPlane(target.state);
   const isLaunched = plane?.server === target.server && plane.daemons?.includes(daemon) === true;
-  return isLaunched ? retry(read, { timeoutMs: USUAL_WAIT_MS }) : read();
+  return isLaunched ? retry(USUAL_WAIT, read) : read();
 }
 
 async function assertLocalDaemonsServe(
@@ -64,24 +70,6 @@ async function assertLocalDaemonsServe(
  */
 async function waitBrieflyForDelivery(target: Target): Promise<void> {
   await withClient(target, operatorCredentials(target), ({ reads }) =>
-    retry(() => reads.channels(), { timeoutMs: USUAL_WAIT_MS }).catch(() => undefined),
+    retry(USUAL_WAIT, () => reads.channels()).catch(() => undefined),
   );
-}
-
-const isUnavailable = (thrown: unknown): boolean =>
-  thrown instanceof CotalError && thrown.code === ErrorCode.Unavailable;
-
-async function retry<T>(
-  attempt: () => Promise<T>,
-  { isRetryable = isUnavailable, timeoutMs = READY_TIMEOUT_MS } = {},
-): Promise<T> {
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (thrown) {
-      if (!isRetryable(thrown) || performance.now() > deadline) throw thrown;
-      await sleep(200);
-    }
-  }
 }

@@ -4,8 +4,8 @@
  * The device code is never displayed, and text from the provider is untrusted. Polling continues through provider
  * outages until the code expires.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import * as oidc from "openid-client";
+import { retry } from "../../../shared/core/async/retry.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { safeAddress } from "./address.ts";
 import { providerResponseError } from "./errors.ts";
@@ -35,8 +35,8 @@ export async function signInByDevice(provider: Provider, { show, waitMs }: Devic
   return tokens;
 }
 
-async function poll({ config, host }: Provider, device: DeviceCode, deadline: number) {
-  for (;;) {
+function poll({ config, host }: Provider, device: DeviceCode, deadline: number) {
+  return retry({ retryIf: ({ code }) => code === ErrorCode.Unavailable, delay: RETRY_DELAY_MS }, async () => {
     const leftMs = deadline - performance.now();
     if (leftMs <= 0) throw timeoutError();
     const signal = AbortSignal.timeout(Math.ceil(leftMs));
@@ -46,11 +46,9 @@ async function poll({ config, host }: Provider, device: DeviceCode, deadline: nu
         device.device_code,
       ]);
     } catch (thrown) {
-      if (signal.aborted) throw timeoutError();
-      if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.Unavailable) throw thrown;
-      await sleep(RETRY_DELAY_MS);
+      throw signal.aborted ? timeoutError() : thrown;
     }
-  }
+  });
 }
 
 function unsupportedError(host: string): CotalError {

@@ -3,8 +3,7 @@
  * lists one that was killed, and not yet one that has just started.
  */
 import { runningPlane } from "../../../launcher/plane-record.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type CotalError, ErrorCode, isUnreachable, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { DAEMONS, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { containerAdvice, deploymentOf, deploysDaemon } from "../../../shared/core/keys/deployment.ts";
 import type { CommandClient } from "../../core/connection/operator.ts";
@@ -16,9 +15,6 @@ import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
 export type OptionalDaemon = "manager" | "workflow" | "serving";
 
 export const isLaunched = ({ state, server }: Target): boolean => runningPlane(state)?.server === server;
-
-const isSilence = (thrown: unknown): boolean =>
-  isCode(thrown, ErrorCode.Unavailable) || isCode(thrown, ErrorCode.DeadlineExceeded);
 
 function silentError(target: Target, daemon: DaemonName): CotalError {
   const [title, service] = daemon === "auth" ? ["authority plane", "auth-plane"] : [DAEMONS[daemon].title, daemon];
@@ -33,7 +29,7 @@ export async function withCoreDaemon<T>(target: Target, daemon: DaemonName, chec
   try {
     return await check();
   } catch (thrown) {
-    throw isSilence(thrown) && !isLaunched(target) ? silentError(target, daemon) : thrown;
+    throw isUnreachable(thrown) && !isLaunched(target) ? silentError(target, daemon) : thrown;
   }
 }
 
@@ -48,7 +44,7 @@ export async function withDaemon<T>(
   try {
     return await retryWhileRegistering(target, daemon, check);
   } catch (thrown) {
-    if (!isSilence(thrown)) throw thrown;
+    if (!isUnreachable(thrown)) throw thrown;
     if (await isUsed(target, client, daemon)) throw silentError(target, daemon);
     return undefined;
   }

@@ -2,8 +2,8 @@
  * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. The commands
  * and the sweep work only while this process is the authority plane.
  */
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -92,10 +92,9 @@ function rateLimiter(deps: DelegationDeps): (caller: Pick<Caller, "uid">, action
 }
 
 async function sweepUntilStopped(deps: DelegationDeps, log: Log, stopping: AbortSignal): Promise<void> {
-  while (!stopping.aborted) {
-    const errors = deps.holdsPlane() ? await sweepSessions(deps).catch((thrown: unknown) => [thrown]) : [];
-    if (errors.length > 0 && !stopping.aborted)
-      log.warn("Could not close ended sessions; retrying later", { err: errors[0] });
-    await pause(SWEEP_MS, stopping);
-  }
+  const onError = (err: unknown): void => log.warn("Could not close ended sessions; retrying later", { err });
+  await repeat({ delay: SWEEP_MS, signal: stopping, onError }, async () => {
+    const errors = deps.holdsPlane() ? await sweepSessions(deps) : [];
+    if (errors.length > 0) throw errors[0];
+  });
 }

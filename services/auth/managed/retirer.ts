@@ -5,8 +5,7 @@
  * that gate and finishes the retirement (`../plane/operations.ts`).
  */
 import pLimit from "p-limit";
-import { backoffDelay } from "../../../shared/core/async/backoff.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
@@ -25,14 +24,11 @@ export function createRetirer(deps: PlaneDeps, onEvent: (event: ResumeEvent) => 
   const inProgress = new Set<string>();
   const finish = async (gate: UnfinishedOperation): Promise<void> => {
     const { owner, actor, lifecycleUid } = gate;
-    for (let retries = 0; deps.holdsPlane() && !stopping.aborted; retries += 1) {
-      try {
-        return await limit(() => finishActorRetirement(deps, { owner, actor }, lifecycleUid));
-      } catch (error) {
-        if (!stopping.aborted) onEvent({ kind: "waiting", gate, why: toCotalError(error).message });
-        await pause(backoffDelay(BACKOFF, retries), stopping);
-      }
-    }
+    const onError = (error: unknown): void => onEvent({ kind: "waiting", gate, why: toCotalError(error).message });
+    await repeat({ delay: BACKOFF, signal: stopping, onError }, async () => {
+      if (deps.holdsPlane()) await limit(() => finishActorRetirement(deps, { owner, actor }, lifecycleUid));
+      return "done";
+    });
   };
   return async ({ owner, actor, uid }) => {
     if (inProgress.has(uid)) return;

@@ -2,8 +2,8 @@
  * Serves the commands for instance authorities. In the background, it revokes authorities that have expired, and
  * finishes revocations that were interrupted.
  */
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
 import { revokeAuthority } from "./operations.ts";
 import { readLogin } from "../../../shared/identity/server/instances/login.ts";
 import { instanceReplacedError } from "../../../shared/identity/server/instances/keys.ts";
@@ -115,13 +115,7 @@ export function authoritySweep(deps: PlaneDeps, onSample?: AuthoritySample): () 
 
 async function sweepUntilStopped(scope: SpaceScope, deps: PlaneDeps, onSample: AuthoritySample): Promise<void> {
   const [stopping, sweep] = [stopSignal(scope), authoritySweep(deps, onSample)];
-  while (!stopping.aborted) {
-    try {
-      if (deps.holdsPlane()) await sweep();
-      else onSample([]);
-    } catch (err) {
-      if (!stopping.aborted) scope.log.warn("Could not finish revoking an instance authority; retrying later", { err });
-    }
-    await pause(SWEEP_MS, stopping);
-  }
+  const onError = (err: unknown): void =>
+    scope.log.warn("Could not finish revoking an instance authority; retrying later", { err });
+  await repeat({ delay: SWEEP_MS, signal: stopping, onError }, () => (deps.holdsPlane() ? sweep() : onSample([])));
 }

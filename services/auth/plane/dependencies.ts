@@ -1,5 +1,5 @@
 /** Dependencies and helpers shared by the operations of the authority plane. */
-import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { SYSTEM_CLOCK, retry } from "../../../shared/core/async/retry.ts";
 import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
@@ -91,19 +91,9 @@ const MAX_ATTEMPTS = 10;
 const BACKOFF = { baseMs: 2, capMs: 40, jitter: 1 };
 
 /** Retries `run` with backoff when it loses a compare-and-set. `run` must be idempotent. */
-export async function retryLedgerConflicts<T>(
-  { random }: Pick<PlaneDeps, "random">,
-  run: () => Promise<T>,
-): Promise<T> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await run();
-    } catch (error) {
-      if (!isConflict(error) || attempt === MAX_ATTEMPTS) throw error;
-      const delay = backoffDelay(BACKOFF, attempt - 1, () => (random(1)[0] ?? 0) / 256);
-      await new Promise((resolve) => setTimeout(resolve, delay));
-    }
-  }
+export function retryLedgerConflicts<T>({ random }: Pick<PlaneDeps, "random">, run: () => Promise<T>): Promise<T> {
+  const clock = { ...SYSTEM_CLOCK, jitter: () => (random(1)[0] ?? 0) / 256 };
+  return retry({ retryIf: isConflict, attempts: MAX_ATTEMPTS, delay: BACKOFF, clock }, () => run());
 }
 
 /** Throws unless a leader read confirms that this process holds the plane. */

@@ -11,6 +11,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
+import { retry } from "../../../shared/core/async/retry.ts";
 import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -35,15 +36,11 @@ const MAX_WAITING = 32;
 /** Retries calls while no process holds the plane. Create one per space, because it counts the waiting calls. */
 function withFailoverRetry(call: Call): Call {
   let waiting = 0;
-  const retry = async (args: Parameters<Call>): ReturnType<Call> => {
-    for (const until = performance.now() + FAILOVER_WAIT_MS; ;) {
-      await sleep(RETRY_MS);
-      try {
-        return await call(...args);
-      } catch (error) {
-        if (!isPlaneVacant(error) || performance.now() > until) throw error;
-      }
-    }
+  const retryLater = async (args: Parameters<Call>): ReturnType<Call> => {
+    await sleep(RETRY_MS);
+    return retry({ retryIf: isPlaneVacant, delay: RETRY_MS, timeoutMs: FAILOVER_WAIT_MS - RETRY_MS }, () =>
+      call(...args),
+    );
   };
   return async (...args) => {
     try {
@@ -51,7 +48,7 @@ function withFailoverRetry(call: Call): Call {
     } catch (error) {
       if (!isPlaneVacant(error) || waiting >= MAX_WAITING) throw error;
       waiting += 1;
-      return await retry(args).finally(() => (waiting -= 1));
+      return await retryLater(args).finally(() => (waiting -= 1));
     }
   };
 }

@@ -8,7 +8,7 @@
  *    left alone.
  * 3. A retirement that cannot finish yet is reported and retried for as long as this process is the authority plane.
  */
-import { pause } from "../../../shared/core/async/wait.ts";
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
 import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
 import { CotalError, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -127,17 +127,12 @@ export function startResumingRetirements(
   retryMs = RETRY_MS,
 ): { readonly stop: () => Promise<void> } {
   const stopping = new AbortController();
-  const run = async (): Promise<void> => {
-    while (!stopping.signal.aborted) {
-      const workRemains = await resumeRetirements(deps, onEvent, stopping.signal).catch((cause: unknown) => {
-        onEvent({ kind: "failed", cause });
-        return true;
-      });
-      if (!workRemains) return;
-      await pause(retryMs, stopping.signal);
-    }
-  };
-  const ended = run();
+  const ended = repeat({ delay: retryMs, signal: stopping.signal }, () =>
+    resumeRetirements(deps, onEvent, stopping.signal).then(
+      (workRemains) => workRemains || "done",
+      (cause: unknown) => onEvent({ kind: "failed", cause }),
+    ),
+  );
   return {
     stop: async () => {
       stopping.abort();

@@ -1,6 +1,6 @@
 /** Tracks a space's role requests (§8.1): records who takes each, notifies its sender, and serves status and cancel. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { within } from "../../../shared/messaging/client/shutdown.ts";
+import { waitSettled } from "../../../shared/core/async/wait.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import type { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delivery.ts";
@@ -91,7 +91,7 @@ export function createAnycast(options: AnycastOptions): Anycast {
     // Each request's KV row records its unfinished work, so the next process finishes whatever this interrupts.
     stop: async () => {
       const stopFunctions = [...stops.splice(0), notices.stop];
-      await within(Promise.all(stopFunctions.map((stop) => stop())), STOP_MS);
+      await waitSettled(Promise.all(stopFunctions.map((stop) => stop())), STOP_MS);
     },
   };
 }

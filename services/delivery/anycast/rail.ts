@@ -11,6 +11,7 @@
  * 4. An invalid body or a storage failure gets a reply and never crashes the process.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { waitSettled } from "../../../shared/core/async/wait.ts";
 import { isBounded } from "../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { reasonToDropRequest } from "../../../shared/daemon/forged-requests.ts";
@@ -23,7 +24,6 @@ import {
   spaceSubjects,
 } from "../../../shared/core/contract/subjects.ts";
 import { type TakeReply, TakeRequest } from "../../../shared/messaging/contract/anycast.ts";
-import { within } from "../../../shared/messaging/client/shutdown.ts";
 import { createConcurrencySlots } from "../../../shared/endpoints/server/concurrency-slots.ts";
 import { type Requests, rejectedTake } from "./requests.ts";
 
@@ -97,7 +97,7 @@ export async function serveTakes(options: RailOptions): Promise<TakeRail> {
   return {
     stop: async () => {
       // A drain does not complete while disconnected.
-      await within(subscription.drain(), DRAIN_MS);
+      await waitSettled(subscription.drain(), DRAIN_MS);
       await Promise.all(running);
     },
   };

@@ -8,7 +8,7 @@
  * 2. A row is never removed while it lists notices (`owed`) that have yet to be sent to the request's sender.
  * 3. Updates and removals are conditional on the row's revision, so several processes can sweep at once.
  */
-import { pause } from "../../../shared/core/async/wait.ts";
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { epochToken, parseAnycastKey } from "../../../shared/messaging/contract/anycast.ts";
@@ -114,13 +114,7 @@ export function startAnycastSweep(
   everyMs = SWEEP_EVERY_MS,
 ): { readonly stop: () => Promise<void> } {
   const stopping = new AbortController();
-  const run = async (): Promise<void> => {
-    while (!stopping.signal.aborted) {
-      await sweep();
-      await pause(everyMs, stopping.signal);
-    }
-  };
-  const loop = run();
+  const loop = repeat({ delay: everyMs, signal: stopping.signal }, sweep);
   return {
     stop: async () => {
       stopping.abort();

@@ -8,6 +8,7 @@
  * 2. An incomplete scan still returns what it found.
  */
 import pLimit from "p-limit";
+import { retry } from "../../../shared/core/async/retry.ts";
 import {
   type PageSizes,
   followPages,
@@ -41,12 +42,11 @@ const SIZES: PageSizes = { page: 512, overlap: 64 };
 const TOO_MUCH_CHURN = "too many connections changed during the scan";
 const MAX_ATTEMPTS = 3;
 
-export async function scanConnections(deps: ConnectionScanDeps, wanted: ReadonlySet<string>): Promise<ConnectionScan> {
-  for (let attempt = 1; ; attempt += 1) {
-    const scan = await scanOnce(deps, wanted);
-    // Of the reasons for an incomplete scan, an immediate retry is likely to fix only connection churn.
-    if (scan.gap !== TOO_MUCH_CHURN || attempt === MAX_ATTEMPTS) return scan;
-  }
+export function scanConnections(deps: ConnectionScanDeps, wanted: ReadonlySet<string>): Promise<ConnectionScan> {
+  // Of the reasons for an incomplete scan, an immediate retry is likely to fix only connection churn.
+  return retry<ConnectionScan>({ until: ({ gap }) => gap !== TOO_MUCH_CHURN, attempts: MAX_ATTEMPTS }, () =>
+    scanOnce(deps, wanted),
+  );
 }
 
 async function scanOnce(deps: ConnectionScanDeps, wanted: ReadonlySet<string>): Promise<ConnectionScan> {

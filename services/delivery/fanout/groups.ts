@@ -8,10 +8,9 @@
  *    compare-and-set on the markers.
  * 3. A join or leave goes to its group's fan-out writer. If another process runs that writer, the error names it.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
+import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import {
   type LeaseHolder,
   type LeaseId,
@@ -100,7 +99,7 @@ export function superviseGroups(options: GroupsOptions): Groups {
     stop: async () => {
       stopping.abort();
       // Do not wait for an unreachable broker. Leases expire, and the next claim fences any unconfirmed batch.
-      await Promise.race([running, sleep(STOP_MS, undefined, { ref: false })]);
+      await waitAtMost(running, STOP_MS);
       wakeSignal.stop();
     },
   };

@@ -3,8 +3,8 @@
  * `revision` is the new list's sequence in the ACL bucket. Once the `acl` field of the member group's marker reaches
  * it, those copies are gone, and no batch of copies authorised by an older list can be stored.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
+import { retry } from "../../../shared/core/async/retry.ts";
 import {
   type GroupCountSetting,
   currentGroupCount,
@@ -24,18 +24,16 @@ export type SweepStatusDeps = {
 };
 
 /** Waits a limited time for the sweep. False is not a failure: the next writer sweeps before it copies anything. */
-export async function isSwept(
+export function isSwept(
   { nc, space, setting }: SweepStatusDeps,
   { owner, actor, uid, revision }: AclSweptArgs,
   signal: AbortSignal,
 ): Promise<boolean> {
   const lifecycle = ledgerKey.acl({ owner, actor }, uid);
-  for (const deadline = performance.now() + ACL_SWEEP_WAIT_MS; ;) {
+  return retry({ until: Boolean, delay: POLL_MS, timeoutMs: ACL_SWEEP_WAIT_MS, signal }, async () => {
     // If the group count changes between these reads, the next iteration sees the new one.
     const groups = await currentGroupCount(nc, space, setting);
     const { row } = await readMarker(nc, { space, group: groupOf(lifecycle, groups) });
-    if (row !== undefined && matchesGroupCount(row, groups) && row.acl >= revision) return true;
-    if (signal.aborted || performance.now() > deadline) return false;
-    await sleep(POLL_MS);
-  }
+    return row !== undefined && matchesGroupCount(row, groups) && row.acl >= revision;
+  });
 }

@@ -7,10 +7,9 @@
  * 2. Only the lease holder scans. Two scans at once are harmless, because both write the same data by compare-and-set.
  * 3. Scanning takes at most 5% of the time. A large space is scanned less often, and readers see the feed's age.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
+import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { type LeaseHolder, type LeaseId, takeLease } from "../../../shared/core/broker/leases/lease.ts";
 import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
@@ -64,7 +63,7 @@ export function startFeed(options: FeedOptions): Feed {
   return {
     stop: async () => {
       stopping.abort();
-      await Promise.race([running, sleep(STOP_MS, undefined, { ref: false })]);
+      await waitAtMost(running, STOP_MS);
     },
   };
 }

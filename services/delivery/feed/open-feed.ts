@@ -4,9 +4,9 @@
  *
  * A failure of these connections or of the observer's credential file makes the feed stale but never affects messaging.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { waitAtMost, whenAborted } from "../../../shared/core/async/wait.ts";
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import type { LeaseHolder } from "../../../shared/core/broker/leases/lease.ts";
 import type { OwnCredential } from "../../../shared/profiles/self-minted-credential.ts";
@@ -46,9 +46,7 @@ const STOP_MS = 3000;
 export function openFeed(options: OpenFeedOptions): OpenFeed {
   const stopping = new AbortController();
   let observer: readonly [SystemUser, Connection] | undefined;
-  const stopped = new Promise<void>((resolve) => {
-    stopping.signal.addEventListener("abort", () => resolve(), { once: true });
-  });
+  const stopped = whenAborted(stopping.signal);
 
   const runUntilClosed = async (): Promise<void> => {
     const opened: Connection[] = [];
@@ -71,22 +69,14 @@ export function openFeed(options: OpenFeedOptions): OpenFeed {
       await Promise.all(opened.map((connection) => connection.drain(CLOSE_MS)));
     }
   };
-  const running = (async () => {
-    while (!stopping.signal.aborted) {
-      try {
-        await runUntilClosed();
-      } catch (thrown) {
-        if (!stopping.signal.aborted) options.onEvent({ kind: "failed", error: toCotalError(thrown) });
-      }
-      await pause(RETRY_MS, stopping.signal);
-    }
-  })();
+  const onError = (thrown: unknown): void => options.onEvent({ kind: "failed", error: toCotalError(thrown) });
+  const running = repeat({ delay: RETRY_MS, signal: stopping.signal, onError }, runUntilClosed);
   return {
     observer: () => observer,
     stop: async () => {
       stopping.abort();
       // Do not wait for a pending connection attempt. It is cancelled when the space closes.
-      await Promise.race([running, sleep(STOP_MS, undefined, { ref: false })]);
+      await waitAtMost(running, STOP_MS);
     },
   };
 }

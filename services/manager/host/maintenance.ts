@@ -1,22 +1,16 @@
 /** Runs a manager's periodic tasks. */
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
 import type { HostContext } from "./context.ts";
 
 export const SAMPLE_MS = pollInterval(5000);
 export const REPAIR_MS = pollInterval(40_000);
 
-export async function repeat(
+export function repeatMaintenance(
   { closing, log }: Pick<HostContext, "closing" | "log">,
   intervalMs: number,
   task: () => Promise<void>,
 ): Promise<void> {
-  while (!closing.aborted) {
-    try {
-      await task();
-    } catch (err) {
-      if (!closing.aborted) log.warn("Periodic maintenance failed; retrying later", { err });
-    }
-    await pause(intervalMs, closing);
-  }
+  const onError = (err: unknown): void => log.warn("Periodic maintenance failed; retrying later", { err });
+  return repeat({ delay: intervalMs, signal: closing, onError }, task);
 }

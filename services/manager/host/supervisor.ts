@@ -9,9 +9,14 @@
  */
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { CotalError, ErrorCode, RETRY_AFTER, toCotalError } from "../../../shared/core/contract/errors.ts";
+import {
+  CotalError,
+  ErrorCode,
+  RETRY_AFTER,
+  isUnreachable,
+  toCotalError,
+} from "../../../shared/core/contract/errors.ts";
 import { dashForm } from "../../../shared/core/contract/principals.ts";
-import { isUnreachable } from "../../../shared/daemon/wait.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { Failure } from "../runner/control/protocol.ts";
 import { readTranscript, shorten } from "../runner/transcript.ts";

@@ -23,7 +23,7 @@ import type { HostApi } from "../host-api.ts";
 import { type HostedAgents, hostAgents } from "../host/agents.ts";
 import { retireAndReleaseName, agentIdOf } from "../host/claims.ts";
 import { type HostContext, type HostSettings, hostContext } from "../host/context.ts";
-import { REPAIR_MS, repeat } from "../host/maintenance.ts";
+import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hostOperations } from "../host/operations.ts";
 import { RELAY_OPERATIONS, type Relay, type RelayOperation, type RelayResult } from "../relay/api.ts";
 import { relayedServices, relayedSessions } from "../relay/client.ts";
@@ -117,7 +117,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
     relayedSessions(relay),
   );
   void activateOnDemand(context, agents, () => relay("pools", null));
-  void repeat(context, REPAIR_MS, async () => {
+  void repeatMaintenance(context, REPAIR_MS, async () => {
     context.transcripts.removeIdle();
     if (problem() === undefined) await tidyUp(context, agents, relay);
   });

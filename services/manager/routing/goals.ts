@@ -2,7 +2,7 @@
  * The actions `spawn`, `turn` and `ask`. Any manager may get a goal, and another one gets it again after a crash, so
  * these handlers keep no state: they repeat an idempotent request to the agent's manager until it has a result.
  */
-import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import { pause, unlessAborted, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
   type AgentInfo,
@@ -58,14 +58,6 @@ export async function poll<T>(
   } while (Date.now() < deadline);
   signal.throwIfAborted();
   return undefined;
-}
-
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason as Error);
-    signal.addEventListener("abort", abort);
-    void work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
-  });
 }
 
 export async function spawn(context: RoutingContext, args: CustomSpawnArgs, action: ActionContext): Promise<AgentInfo> {

@@ -7,7 +7,7 @@ import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { noWorktreeError } from "../errors.ts";
 import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
-import { REPAIR_MS, repeat } from "../host/maintenance.ts";
+import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { commandDirectory } from "./checkouts.ts";
 import { diff, readPatch } from "./diff.ts";
 import type { Job } from "./jobs.ts";
@@ -27,7 +27,7 @@ type Operations = Pick<
 export function workspaceOperations(context: Context, hasRun: (run: string) => boolean): Operations {
   const { worktrees, jobs, executor } = context;
   void worktrees.recover();
-  void repeat(context, REPAIR_MS, async () => jobs.removeOld());
+  void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
   return {
     offerJob: async (request) => {
       const { step, owner } = request;

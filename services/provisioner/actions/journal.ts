@@ -3,8 +3,9 @@
  *
  * An instance asks one provisioner to create its endpoint's consumers. Other provisioners find them when they sweep.
  */
+import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { type Draining, drain } from "../../../shared/core/broker/consumers/drain.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
@@ -71,13 +72,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
     hooks.onBacklog(undecided);
     if (canonicalizers.size > 0) await sweepPools(journal);
   };
-  const sweepUntilStopped = async (): Promise<void> => {
-    while (!stopping.signal.aborted) {
-      await sweep().catch((thrown: unknown) => stopping.signal.aborted || hooks.onFault(thrown));
-      await pause(SWEEP_MS, stopping.signal);
-    }
-  };
-  void sweepUntilStopped();
+  void repeat({ delay: SWEEP_MS, signal: stopping.signal, onError: hooks.onFault }, sweep);
 
   const stopRequests = serveRequests(journal, {
     open: async (endpoint) => {

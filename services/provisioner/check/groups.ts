@@ -1,5 +1,5 @@
 /** Checks that every member group has a fan-out writer. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { retry } from "../../../shared/core/async/retry.ts";
 import { LEASE_TTL_MS, groupLease, readLease } from "../../../shared/core/broker/leases/lease.ts";
 import { type Finding, GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
@@ -16,13 +16,11 @@ export async function groups(context: SpaceContext, brokerNow: () => Promise<num
   if (context.settings.auth === "open") return [];
   const { groups: wanted } = await readCurrentSettings(context);
   let unserved = Array.from({ length: wanted }, (_, n) => n);
-  for (let attempt = 1; unserved.length > 0; attempt += 1) {
+  await retry({ until: () => unserved.length === 0, attempts: ATTEMPTS, delay: RETRY_MS }, async () => {
     const now = await brokerNow();
     const active = await Promise.all(unserved.map((n) => hasWriter(context, n, now)));
     unserved = unserved.filter((_, at) => active[at] !== true);
-    if (attempt === ATTEMPTS) break;
-    if (unserved.length > 0) await sleep(RETRY_MS);
-  }
+  });
   const findings = unserved.map((n) =>
     error(
       GROUP_CHECK,

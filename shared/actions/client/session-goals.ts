@@ -2,8 +2,7 @@
  * Implements `session.goals`. It looks up an action's contract before submitting: from a running instance, or from the
  * endpoint's stored registration if none answers.
  */
-import { isCode } from "../../core/broker/errors.ts";
-import { ErrorCode, Outcome, toCotalError } from "../../core/contract/errors.ts";
+import { ErrorCode, Outcome, isUnreachable, toCotalError } from "../../core/contract/errors.ts";
 import { type FetchArtifact, documentClosure } from "../../endpoints/contract/schema/closure.ts";
 import { contractDocument } from "../../endpoints/contract/schema/contract.ts";
 import { fetchCluster } from "../../endpoints/contract/schema/resolve.ts";
@@ -56,8 +55,7 @@ function createActionResolver(call: Call) {
         const { data, ...by } = await call(endpoint, DESCRIBE, undefined, { deadlineMs: DESCRIBE_TIMEOUT_MS });
         return { data, by };
       } catch (thrown) {
-        const isDown = isCode(thrown, ErrorCode.Unavailable) || isCode(thrown, ErrorCode.DeadlineExceeded);
-        const registered = isDown ? await describeFromRegistry(call, fetch, endpoint) : undefined;
+        const registered = isUnreachable(thrown) ? await describeFromRegistry(call, fetch, endpoint) : undefined;
         if (registered === undefined) throw thrown;
         return registered;
       }

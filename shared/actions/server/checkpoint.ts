@@ -1,8 +1,7 @@
 /** Pauses an action at a durable checkpoint (§13.6). A later attempt finds the checkpoint and any answer by name. */
-import { pause } from "../../core/async/wait.ts";
-import { isCode } from "../../core/broker/errors.ts";
+import { retry } from "../../core/async/retry.ts";
 import { type Checkpoint, type CheckpointTerms, MAX_PROMPT_LENGTH } from "../../checkpoints/contract/shapes.ts";
-import { CotalError, ErrorCode, badRequest } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, badRequest, isUnreachable } from "../../core/contract/errors.ts";
 import { formatPath } from "../../core/contract/exact-json.ts";
 import { derivedId } from "../../checkpoints/rows.ts";
 import { permissiveSchema } from "../../endpoints/server/user-schema/publish.ts";
@@ -59,14 +58,12 @@ export async function waitAtCheckpoint(
 ): Promise<Checkpoint> {
   const { token } = request;
   // The client retries for a limited time, but an outage of any length must not fail the goal.
-  const create = (): Promise<Checkpoint> =>
-    client.create(request).catch(async (thrown: unknown) => {
-      if (!isCode(thrown, ErrorCode.Unavailable) && !isCode(thrown, ErrorCode.DeadlineExceeded)) throw thrown;
-      await pause(RETRY_MS, goal.signal);
-      goal.signal.throwIfAborted();
-      return create();
-    });
-  let checkpoint = await create();
+  let checkpoint = await retry({ retryIf: isUnreachable, delay: RETRY_MS, signal: goal.signal }, () =>
+    client.create(request),
+  ).catch((thrown: unknown) => {
+    if (isUnreachable(thrown)) goal.signal.throwIfAborted();
+    throw thrown;
+  });
   try {
     goal.signal.throwIfAborted();
     if (checkpoint.state === "waiting") {

@@ -1,5 +1,5 @@
 /** Follows an agent whose spawn ended as `uncertain`, which happens when it needs more than 30 seconds to start. */
-import { pause } from "../../core/async/wait.ts";
+import { retry } from "../../core/async/retry.ts";
 import { GOAL_DETAIL } from "../../actions/contract/goal-shapes.ts";
 import type { AgentInfo, SpawnArgs } from "../contract/manager-shapes.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../core/contract/errors.ts";
@@ -32,12 +32,15 @@ export async function spawnAndWait(
     const goal = toCotalError(thrown).details.find(({ kind }) => kind === GOAL_DETAIL);
     if (goal?.["state"] !== "uncertain") throw thrown;
     onSlow();
-    const deadline = performance.now() + SLOW_START.limitMs;
-    for (;;) {
-      const agent = await checkStart(agents.get({ name: args.name }));
-      if (typeof agent === "object") return agent;
-      if (agent === "absent" || performance.now() >= deadline) throw thrown;
-      await pause(SLOW_START.pollMs, undefined);
-    }
+    const agent = await retry(
+      {
+        until: (found) => typeof found === "object" || found === "absent",
+        delay: SLOW_START.pollMs,
+        timeoutMs: SLOW_START.limitMs,
+      },
+      () => checkStart(agents.get({ name: args.name })),
+    );
+    if (typeof agent === "object") return agent;
+    throw thrown;
   }
 }

@@ -5,14 +5,13 @@
  * record of progress, so any process can continue an upload, and concurrent uploads write each chunk once.
  */
 import { randomBytes } from "node:crypto";
-import { backoffDelay } from "../../core/async/backoff.ts";
-import { pause } from "../../core/async/wait.ts";
+import { retry } from "../../core/async/retry.ts";
 import { type Connection, openConnection } from "../../core/broker/connection/connect.ts";
 import { type Writer, createWriter, putMessage } from "../../core/broker/storage/write.ts";
 import type { LogEntry } from "../contract/manager-shapes.ts";
 import { objectChunks, objectMeta } from "../../core/contract/broker-subjects.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../core/contract/errors.ts";
 import { Header } from "../../core/contract/headers.ts";
 import { encodeJson } from "../../core/contract/json.ts";
 import { objectStream, transferBucket, transferObject } from "../../core/contract/names.ts";
@@ -99,18 +98,16 @@ export async function completeTransfer(
   upload: Upload,
   receive: () => Promise<shape.ReceiveAnswer>,
 ): Promise<void> {
-  for (let retries = 0; ; retries += 1) {
-    try {
+  await retry(
+    { retryIf: ({ code }) => RETRIED.includes(code), attempts: 1 + MAX_RETRIES, delay: BACKOFF },
+    async () => {
       const answer = await receive();
       if (answer.state === "staged") return;
       await uploadFrom(writer, upload, answer);
       if ((await receive()).state === "staged") return;
       throw notExecuted(ErrorCode.Conflict, "the upload was removed before it was received", "transfer it again");
-    } catch (thrown) {
-      if (retries === MAX_RETRIES || !RETRIED.includes(toCotalError(thrown).code)) throw thrown;
-      await pause(backoffDelay(BACKOFF, retries), undefined);
-    }
-  }
+    },
+  );
 }
 
 /** Writes the remaining chunks, and commits them with the metadata that any object store client expects. */

@@ -24,29 +24,35 @@ export function pause(ms: number, signal: AbortSignal | undefined): Promise<unde
 }
 
 /** Rejects with `timeoutError()` if `promise` has not settled in time. The work itself is not cancelled. */
-export async function withTimeout<T>(promise: Promise<T>, ms: number, timeoutError: () => Error): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(timeoutError()), timerDelay(ms));
-  });
-  try {
-    return await Promise.race([promise, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
+export function withTimeout<T>(promise: Promise<T>, ms: number, timeoutError: () => Error): Promise<T> {
+  return raceTimer(promise, ms, (_, reject) => reject(timeoutError()));
 }
 
 /** Resolves with `undefined` if `promise` has not settled in time. The work itself is not cancelled. */
-export async function waitAtMost<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), timerDelay(ms));
+export function waitAtMost<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
+  return raceTimer<T | undefined>(promise, ms, (resolve) => resolve(undefined));
+}
+
+/** Like `waitAtMost`, but ignores the result and any failure. */
+export async function waitSettled(work: Promise<unknown>, ms: number): Promise<void> {
+  await waitAtMost(work, ms).catch(() => undefined);
+}
+
+function raceTimer<T>(
+  promise: Promise<T>,
+  ms: number,
+  onTimeout: (resolve: (value: T) => void, reject: (error: Error) => void) => void,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(onTimeout, timerDelay(ms), resolve, reject);
+    void promise.then(resolve, reject).finally(() => clearTimeout(timer));
   });
-  try {
-    return await Promise.race([promise, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
+}
+
+/** Resolves once the signal has aborted. */
+export function whenAborted(signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
 /** Resolves to `undefined` on abort. `Promise.race` with a shared abort promise would keep every result in memory. */

@@ -23,6 +23,7 @@ import {
   TimeoutError,
   UserAuthenticationExpiredError,
 } from "@nats-io/transport-node";
+import { retry } from "../async/retry.ts";
 import { CotalError, ErrorCode, Outcome } from "../contract/errors.ts";
 
 /** Error detail: the JetStream error number. */
@@ -130,14 +131,8 @@ export function isCode(error: unknown, code: ErrorCode): error is CotalError {
 export const isConflict = (error: unknown): boolean => isCode(error, ErrorCode.Conflict);
 
 /** Calls `run` again immediately after each conflict, up to `maxAttempts` calls in total. */
-export async function retryOnConflict<T>(maxAttempts: number, run: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await run();
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxAttempts) throw error;
-    }
-  }
+export function retryOnConflict<T>(maxAttempts: number, run: () => Promise<T>): Promise<T> {
+  return retry({ retryIf: isConflict, attempts: maxAttempts }, run);
 }
 
 /** Whether the operation may or may not have taken effect. */

@@ -94,6 +94,16 @@ export function badRequest(message: string, next?: string): CotalError {
   return notExecuted(ErrorCode.BadRequest, message, next);
 }
 
+/** Whether the other side is down or did not answer in time. */
+export const isUnreachable = (error: unknown): boolean =>
+  error instanceof CotalError && (error.code === ErrorCode.Unavailable || error.code === ErrorCode.DeadlineExceeded);
+
+/** The milliseconds that an error says to wait before retrying. */
+export function retryAfterOf(error: CotalError | undefined): number | undefined {
+  const ms = error?.details.find(({ kind }) => kind === RETRY_AFTER)?.["ms"];
+  return typeof ms === "number" ? ms : undefined;
+}
+
 export function withOutcome(error: CotalError, outcome: Outcome): CotalError {
   const { code, message, next, details, extension, cause } = error;
   return new CotalError(code, message, {

@@ -12,7 +12,7 @@
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { retry } from "../async/retry.ts";
 import { CotalError, ErrorCode, Outcome } from "../contract/errors.ts";
 
 const SQLITE_BUSY = 5;
@@ -31,12 +31,8 @@ type Database = { exec(sql: string): void; close(): void };
 
 /** Calls `run` while holding the lock. */
 export async function withFileLock<T>({ path, waitMs, held }: LockOptions, run: () => Promise<T> | T): Promise<T> {
-  const deadline = performance.now() + waitMs;
-  let release: Release | undefined;
-  while ((release = tryLock(path)) === undefined) {
-    if (performance.now() >= deadline) throw held();
-    await sleep(POLL_MS);
-  }
+  const release = await retry({ until: Boolean, delay: POLL_MS, timeoutMs: waitMs }, () => tryLock(path));
+  if (release === undefined) throw held();
   try {
     return await run();
   } finally {

@@ -8,9 +8,9 @@
  */
 import { execFile, execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { z } from "zod";
+import { retry } from "../../core/async/retry.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 
 export const ProcessIdentity = z.strictObject({
@@ -100,13 +100,8 @@ export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals)
 
 /** Waits for the process to exit. Returns false on timeout. */
 export async function waitForProcessExit(identity: ProcessIdentity, timeoutMs: number): Promise<boolean> {
-  const deadline = performance.now() + timeoutMs;
   const isRunning = watchProcess(identity);
-  while (isRunning()) {
-    if (performance.now() >= deadline) return false;
-    await sleep(POLL_MS);
-  }
-  return true;
+  return retry({ until: Boolean, delay: POLL_MS, timeoutMs }, () => !isRunning());
 }
 
 /** Sends SIGTERM, then SIGKILL after `graceMs`. Returns whether the process exited. */

@@ -7,6 +7,7 @@
  * 2. One that fails or hangs does not block the next.
  * 3. `releaseAll` runs once. Later calls return the same report.
  */
+import { withTimeout } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 
 export type ReleaseFailure = { readonly name: string; readonly cause: unknown };
@@ -67,20 +68,9 @@ export async function within<T>(
   run: (giveUp: AbortSignal) => T | PromiseLike<T>,
 ): Promise<Awaited<T>> {
   const giveUp = new AbortController();
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(
-      () => {
-        const error = new CotalError(ErrorCode.DeadlineExceeded, `${what} did not finish within ${Math.ceil(ms)} ms`);
-        reject(error);
-        giveUp.abort(error);
-      },
-      Math.max(0, ms),
-    );
+  return await withTimeout(Promise.resolve(giveUp.signal).then(run), Math.max(0, ms), () => {
+    const error = new CotalError(ErrorCode.DeadlineExceeded, `${what} did not finish within ${Math.ceil(ms)} ms`);
+    giveUp.abort(error);
+    return error;
   });
-  try {
-    return await Promise.race([Promise.resolve(giveUp.signal).then(run), timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
 }

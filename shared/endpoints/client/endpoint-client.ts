@@ -10,7 +10,7 @@
  *    resolves the command again and retries once.
  * 4. A peer that advertises no protocol version cannot be targeted (§6).
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { type RetryClock, SYSTEM_CLOCK } from "../../core/async/retry.ts";
 import { timerDelay } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../core/contract/errors.ts";
 import { type Principal, dotForm, isLifecycleUid } from "../../core/contract/principals.ts";
@@ -28,7 +28,7 @@ import type { RequestTransport } from "./transport.ts";
 import { type TransportRequest, checkDeadline } from "./request.ts";
 import { readEndpoints, assertSameProtocol } from "./registry.ts";
 import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, createResolver } from "./resolve.ts";
-import { type RetryClock, mayRetryCall, withRetries } from "./retry.ts";
+import { mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
 import type { ListedEndpoint } from "../contract/registry.ts";
 
@@ -110,12 +110,7 @@ const READ_TIMEOUT_MS = 10_000;
 
 export function createEndpointClient(options: EndpointClientOptions): EndpointClient {
   const { transport, reads = callOn(transport), validators = createValidators() } = options;
-  const clock: RetryClock = {
-    now: () => performance.now(),
-    sleep: (ms) => sleep(ms),
-    jitter: Math.random,
-    ...options.clock,
-  };
+  const clock: RetryClock = { ...SYSTEM_CLOCK, ...options.clock };
   const resolver = createResolver({
     fetch: createArtifacts({ call: reads, deadlineMs: READ_TIMEOUT_MS }),
     describe: async (endpoint) => {

@@ -11,7 +11,7 @@
  * 4. Every error has the outcome "not executed", because the command itself was never sent.
  */
 import { LRUCache } from "lru-cache";
-import { timerDelay } from "../../core/async/wait.ts";
+import { withTimeout } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { type FetchArtifact, Manifest } from "../contract/schema/closure.ts";
 import { type Descriptor, readDescriptor } from "../contract/schema/descriptor.ts";
@@ -152,11 +152,8 @@ async function failAsNotSent<T>(pending: Promise<T>): Promise<T> {
 
 /** Times out this caller only. The lookup continues, because others may be waiting with later deadlines. */
 function within<T>(pending: Promise<T>, label: string, deadlineMs: number): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
-      const { code, message } = callTimeoutError(label, deadlineMs);
-      reject(notExecuted(code, message, "the command was not sent; try again, or check the service with cotal doctor"));
-    }, timerDelay(deadlineMs));
-    void pending.then(resolve, reject).finally(() => clearTimeout(timer));
+  return withTimeout(pending, deadlineMs, () => {
+    const { code, message } = callTimeoutError(label, deadlineMs);
+    return notExecuted(code, message, "the command was not sent; try again, or check the service with cotal doctor");
   });
 }

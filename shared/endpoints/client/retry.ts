@@ -7,13 +7,14 @@
  * 2. Delays use full jitter, with a ceiling that doubles from 250 ms to 15 s. A delay that would pass the deadline is
  *    not started.
  */
+import { type RetryClock, retry } from "../../core/async/retry.ts";
 import { backoffDelay } from "../../core/async/backoff.ts";
-import { type CotalError, ErrorCode, Outcome, toCotalError } from "../../core/contract/errors.ts";
+import { type CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import type { Effect } from "../contract/schema/documents.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 15_000, jitter: 1 };
 
-const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
+export const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.Unavailable,
   ErrorCode.ResourceExhausted,
   ErrorCode.DeadlineExceeded,
@@ -26,19 +27,6 @@ export function mayRetryCall(error: CotalError, effect: Effect | undefined): boo
   return effect === "read" && error.outcome === Outcome.Unknown;
 }
 
-/** `failures` starts at 1, and `jitter` is in [0, 1). */
-function retryWait(failures: number, jitter: number): number {
-  return Math.floor(backoffDelay(BACKOFF, failures - 1, () => jitter));
-}
-
-export type RetryClock = {
-  /** Monotonic milliseconds. */
-  readonly now: () => number;
-  readonly sleep: (ms: number) => Promise<void>;
-  /** A number in [0, 1). */
-  readonly jitter: () => number;
-};
-
 export type Attempts<T> = {
   readonly deadlineMs: number;
   readonly shouldRetry: (error: CotalError) => boolean;
@@ -46,17 +34,11 @@ export type Attempts<T> = {
 };
 
 /** Retries until success, a non-retryable error, or the deadline. Throws the last error. */
-export async function withRetries<T>(clock: RetryClock, { deadlineMs, shouldRetry, attempt }: Attempts<T>): Promise<T> {
+export function withRetries<T>(clock: RetryClock, { deadlineMs, shouldRetry, attempt }: Attempts<T>): Promise<T> {
   const deadline = clock.now() + deadlineMs;
-  for (let failures = 1; ; failures += 1) {
-    try {
-      return await attempt(Math.max(1, Math.floor(deadline - clock.now())));
-    } catch (thrown) {
-      const error = toCotalError(thrown);
-      if (!shouldRetry(error)) throw error;
-      const wait = retryWait(failures, clock.jitter());
-      if (clock.now() + wait >= deadline) throw error;
-      await clock.sleep(wait);
-    }
-  }
+  const delay = (retries: number): number => Math.floor(backoffDelay(BACKOFF, retries, clock.jitter));
+  return retry(
+    { retryIf: shouldRetry, delay, timeoutMs: deadlineMs, isTimeoutStrict: true, wrapsErrors: true, clock },
+    () => attempt(Math.max(1, Math.floor(deadline - clock.now()))),
+  );
 }

@@ -9,8 +9,8 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import type { z } from "zod";
-import { pause } from "../../core/async/wait.ts";
-import { CotalError, Outcome, toCotalError } from "../../core/contract/errors.ts";
+import { retry } from "../../core/async/retry.ts";
+import { CotalError, Outcome } from "../../core/contract/errors.ts";
 import type { RandomBytes } from "../../core/contract/principals.ts";
 import { ChatOpenAnswer, type ChatOpenRequest, ChatRetireAnswer, ChatSessionPath } from "../contract/chat-sessions.ts";
 import { ExchangeAnswer } from "../contract/exchange.ts";
@@ -143,15 +143,10 @@ function rejectionError(
 }
 
 /** Retries only when the outcome is unknown. That is safe because opening is idempotent for a given hash. */
-async function retryUnknownOutcome<T>(run: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await run();
-    } catch (thrown) {
-      const error = toCotalError(thrown);
-      if (error.outcome !== Outcome.Unknown || attempt === ATTEMPTS) throw error;
-      await pause(WAIT_MS * attempt, signal);
-      if (signal?.aborted === true) throw error;
-    }
-  }
+function retryUnknownOutcome<T>(run: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  const delay = (retries: number): number => WAIT_MS * (retries + 1);
+  return retry(
+    { retryIf: ({ outcome }) => outcome === Outcome.Unknown, attempts: ATTEMPTS, delay, signal, wrapsErrors: true },
+    run,
+  );
 }

@@ -4,6 +4,8 @@
  *
  * Each step has a timeout, and together they take less than 5 s.
  */
+import { waitSettled } from "../../core/async/wait.ts";
+import { retry } from "../../core/async/retry.ts";
 import type { Connection } from "../../core/broker/connection/connect.ts";
 import type { DurableReader } from "./inbox/durable.ts";
 import type { Readers } from "./inbox/inbox.ts";
@@ -33,9 +35,11 @@ export async function shutDown(deps: ShutdownDeps): Promise<void> {
   const pulls = Promise.all(durables.map((durable) => durable.stopPulling()));
   for (const item of mailbox.close()) item.nak(0);
   await Promise.all([
-    within(pulls, HANDLING_MS),
+    waitSettled(pulls, HANDLING_MS),
     deps.readers.idle(HANDLING_MS),
-    until(() => durables.every((durable) => durable.held() === 0), HANDLING_MS),
+    retry({ until: Boolean, delay: POLL_MS, timeoutMs: HANDLING_MS }, () =>
+      durables.every((durable) => durable.held() === 0),
+    ),
   ]);
   // Release messages that are still unacknowledged, so that the next session receives them.
   for (const durable of durables) durable.nakAll();
@@ -44,25 +48,4 @@ export async function shutDown(deps: ShutdownDeps): Promise<void> {
   deps.stopComponents();
   await connection.drain(CONNECTION_MS);
   await connection.closed;
-}
-
-/** Resolves when `work` settles or after `ms`. Never rejects. */
-export function within(work: Promise<unknown>, ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms);
-    const done = (): void => {
-      clearTimeout(timer);
-      resolve();
-    };
-    work.then(done, done);
-  });
-}
-
-async function until(done: () => boolean, ms: number): Promise<void> {
-  const deadline = performance.now() + ms;
-  while (!done() && performance.now() < deadline) {
-    await new Promise((resolve) => {
-      setTimeout(resolve, POLL_MS);
-    });
-  }
 }

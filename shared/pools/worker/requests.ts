@@ -1,10 +1,9 @@
 /** A worker's requests for one pool. Renewals and commits that are due together share a request. */
 import { randomUUID } from "node:crypto";
-import { backoffDelay } from "../../core/async/backoff.ts";
+import { retry } from "../../core/async/retry.ts";
 import { batchCalls } from "../../core/async/batch-calls.ts";
-import { pause } from "../../core/async/wait.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
-import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { MAX_GOAL_BYTES } from "../../actions/contract/goal.ts";
 import * as shape from "../contract/commands.ts";
 import { type PoolRef, WorkerCommand, workerCapability } from "../contract/subjects.ts";
@@ -21,7 +20,7 @@ const DEADLINE_MS = 3000;
 const BACKOFF = { baseMs: 50, capMs: 1000, jitter: 0.5 };
 /** Short outages, such as a restart of the provisioner, are not reported. */
 const REPORT_AT_RETRY = 6;
-const PERMANENT: readonly ErrorCode[] = [ErrorCode.PermissionDenied, ErrorCode.NotFound, ErrorCode.BadRequest];
+const PERMANENT: readonly ErrorCode[] = [ErrorCode.NotFound, ErrorCode.BadRequest];
 
 export function createPoolClient(call: Call, ref: PoolRef, onTrouble?: (error: CotalError) => void): PoolClient {
   const { endpoint, pool } = ref;
@@ -30,29 +29,24 @@ export function createPoolClient(call: Call, ref: PoolRef, onTrouble?: (error: C
   const verdicts = async (command: string, args: object): Promise<shape.Verdict[]> =>
     shape.VerdictsAnswer.parse(await send(command, args)).verdicts;
 
-  const retry = async <T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> => {
-    for (let retries = 0; ; retries += 1) {
-      try {
-        return await attempt();
-      } catch (thrown) {
-        const error = toCotalError(thrown);
-        if (PERMANENT.includes(error.code)) throw error.code === ErrorCode.PermissionDenied ? denied(ref) : error;
-        if (retries === REPORT_AT_RETRY) onTrouble?.(error);
-        await pause(backoffDelay(BACKOFF, retries), signal);
-        if (signal.aborted) throw error;
-      }
-    }
+  const retryIf = (error: CotalError, retries: number): boolean => {
+    if (error.code === ErrorCode.PermissionDenied) throw denied(ref);
+    if (PERMANENT.includes(error.code)) return false;
+    if (retries === REPORT_AT_RETRY) onTrouble?.(error);
+    return true;
   };
+  const persist = <T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> =>
+    retry({ retryIf, delay: BACKOFF, signal, wrapsErrors: true }, attempt);
 
   const commit = batchCalls((all: shape.Commit[]) => verdicts(WorkerCommand.Commit, { results: firstBatch(all) }));
   return {
     take: async (max, waitMs, signal) => {
       // Retries share `key`, so they get the same leases instead of new ones.
       const args = { max: Math.min(max, shape.MAX_BATCH), waitMs, key: randomUUID() };
-      return shape.TakeAnswer.parse(await retry(() => send(WorkerCommand.Lease, args, waitMs), signal));
+      return shape.TakeAnswer.parse(await persist(() => send(WorkerCommand.Lease, args, waitMs), signal));
     },
     renew: batchCalls((all: shape.LeaseRef[]) => verdicts(WorkerCommand.Lease, { renew: firstBatch(all) })),
-    commit: (result, signal) => retry(() => commit(result), signal),
+    commit: (result, signal) => persist(() => commit(result), signal),
   };
 }
 

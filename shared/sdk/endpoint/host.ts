@@ -9,13 +9,21 @@
  *    retried with backoff.
  */
 import { randomBytes } from "node:crypto";
+import { retry } from "../../core/async/retry.ts";
 import { backoffDelay } from "../../core/async/backoff.ts";
 import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { type Session, type SessionOptions, connect } from "../index.ts";
 import { resolveTarget } from "../session/options.ts";
 import { resolveIdentity } from "../../identity/client/identity.ts";
 import { inboxPrefix } from "../../core/contract/broker-subjects.ts";
-import { type CotalError, ErrorCode, RETRY_AFTER, badRequest, toCotalError } from "../../core/contract/errors.ts";
+import {
+  type CotalError,
+  ErrorCode,
+  badRequest,
+  isUnreachable,
+  retryAfterOf,
+  toCotalError,
+} from "../../core/contract/errors.ts";
 import { generateNonce, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
 import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
@@ -283,29 +291,17 @@ function registerWithCapability({ call }: Session): ApprovedService["register"] 
  * Retries while the provisioner returns a retry-after hint (the previous process is still connected, or a rate limit
  * applies), and for a limited time while it is unavailable. Retries use the same key, so they are idempotent.
  */
-async function retryRegistration<T>(
-  run: () => Promise<T>,
-  { onTrouble }: HostedEndpoint,
-  signal?: AbortSignal,
-): Promise<T> {
+function retryRegistration<T>(run: () => Promise<T>, { onTrouble }: HostedEndpoint, signal?: AbortSignal): Promise<T> {
   const startedAt = performance.now();
-  for (;;) {
-    try {
-      return await run();
-    } catch (thrown) {
-      const error = toCotalError(thrown);
-      const wait =
-        error.details.find(({ kind }) => kind === RETRY_AFTER)?.["ms"] ?? startupRetryDelay(error, startedAt);
-      if (typeof wait !== "number" || signal?.aborted === true) throw error;
-      onTrouble?.(error);
-      await pause(wait + Math.random() * BACKOFF.baseMs, signal);
-    }
-  }
-}
-
-function startupRetryDelay({ code }: CotalError, startedAt: number): number | undefined {
-  const transient = code === ErrorCode.Unavailable || code === ErrorCode.DeadlineExceeded;
-  return transient && performance.now() - startedAt < STARTUP_WAIT_MS ? BACKOFF.baseMs : undefined;
+  const retryIf = (error: CotalError): boolean => {
+    const isStarting = isUnreachable(error) && performance.now() - startedAt < STARTUP_WAIT_MS;
+    if ((retryAfterOf(error) === undefined && !isStarting) || signal?.aborted === true) return false;
+    onTrouble?.(error);
+    return true;
+  };
+  const delay = (_: number, error?: CotalError): number =>
+    (retryAfterOf(error) ?? BACKOFF.baseMs) + Math.random() * BACKOFF.baseMs;
+  return retry({ retryIf, delay, wakeSignal: signal, wrapsErrors: true }, run);
 }
 
 /** True if another process has taken over the instance, or the permission to serve was revoked. */

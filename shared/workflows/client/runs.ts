@@ -1,7 +1,7 @@
 /** The SDK for workflow runs and their schedules. */
 import type { z } from "zod";
-import { pause } from "../../core/async/wait.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../core/contract/errors.ts";
+import { retry } from "../../core/async/retry.ts";
+import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
@@ -116,18 +116,11 @@ async function* follow(runs: Runs, runId: string, options: FollowOptions): Async
   }
 }
 
-async function retryOutages<T>(read: () => Promise<T>, { signal, outageMs = 300_000 }: FollowOptions): Promise<T> {
-  const giveUpAt = performance.now() + outageMs;
-  for (;;) {
+function retryOutages<T>(read: () => Promise<T>, { signal, outageMs = 300_000 }: FollowOptions): Promise<T> {
+  // `expired` is a reply from a host that has since been replaced.
+  const retryIf = (error: CotalError): boolean => mayRetryCall(error, "read") || error.code === ErrorCode.Expired;
+  return retry({ retryIf, delay: RETRY_MS, timeoutMs: outageMs, wakeSignal: signal, wrapsErrors: true }, () => {
     if (signal?.aborted === true) throw new CotalError(ErrorCode.Cancelled, "stopped waiting; the run continues");
-    try {
-      return await read();
-    } catch (thrown) {
-      const error = toCotalError(thrown);
-      // `expired` is a reply from a host that has since been replaced.
-      const isTransient = mayRetryCall(error, "read") || error.code === ErrorCode.Expired;
-      if (!isTransient || performance.now() > giveUpAt) throw error;
-    }
-    await pause(RETRY_MS, signal);
-  }
+    return read();
+  });
 }

@@ -10,7 +10,7 @@ import {
   type TransportOptions,
   createTransport,
 } from "../../../shared/endpoints/client/transport.ts";
-import type { RetryClock } from "../../../shared/endpoints/client/retry.ts";
+import type { RetryClock } from "../../../shared/core/async/retry.ts";
 import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
 import {
   OPEN_OWNER,

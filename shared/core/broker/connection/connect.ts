@@ -11,6 +11,7 @@
  * 4. A status event is emitted only after the change that it reports has happened.
  */
 import { type ConnectionOptions, type NatsConnection, connect } from "@nats-io/transport-node";
+import { pause } from "../../async/wait.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../contract/errors.ts";
 import { type TrackedAuthenticator, trackAuthenticator } from "./authenticator.ts";
 import type { ConnectOptions, Connection } from "./connection.ts";
@@ -212,17 +213,3 @@ export async function waitForCredential(
 
 const cancelled = (name: string) =>
   notExecuted(ErrorCode.Cancelled, `the wait for connection ${JSON.stringify(name)} was cancelled`);
-
-/** Resolves early, without throwing, if the signal aborts. */
-function pause(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal?.aborted === true) return resolve();
-    const done = () => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", done);
-      resolve();
-    };
-    const timer = setTimeout(done, ms);
-    signal?.addEventListener("abort", done);
-  });
-}

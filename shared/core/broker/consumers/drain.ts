@@ -8,9 +8,8 @@
  *    publisher can forge a status line or an empty body.
  * 3. After any failure, the durable is verified or recreated (§13.9), and consumption resumes.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
-import { pause } from "../../async/wait.ts";
+import { pause, waitAtMost } from "../../async/wait.ts";
 import { AckBody, jsApi, nakBody, parseAck } from "../../contract/broker-subjects.ts";
 import type { ConsumerSpec } from "./durables.ts";
 import { ensureConsumer } from "../streams/ensure.ts";
@@ -64,7 +63,7 @@ export function drain(options: DrainOptions): Draining {
     begun: firstAttempt.then(() => undefined),
     stop: async () => {
       stopping.abort();
-      await Promise.race([ended, sleep(STOP_MS, undefined, { ref: false })]);
+      await waitAtMost(ended, STOP_MS);
     },
   };
 }

@@ -1,14 +1,11 @@
-import { pause } from "../../async/wait.ts";
+import { repeat } from "../../async/retry.ts";
 import { type HeldLease, LEASE_RENEW_MS } from "./lease.ts";
 
 /** Renews the lease, marking its holder as ready, until the lease is lost or the signal aborts. */
 export async function renewUntilLost(lease: HeldLease, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      if (!(await lease.renew(true))) return;
-    } catch {
-      // A broker outage does not end the lease. The next renewal checks the row.
-    }
-    await pause(LEASE_RENEW_MS, signal);
-  }
+  // A broker outage does not end the lease. The next renewal checks the row.
+  await repeat(
+    { delay: LEASE_RENEW_MS, signal, onError: () => undefined },
+    async () => (await lease.renew(true)) || "done",
+  );
 }

@@ -7,8 +7,8 @@
  * 2. Any existing stream of that name is deleted first, so the creation time changes (§8.1).
  * 3. The number of publishes in flight is limited.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
+import { retry } from "../../async/retry.ts";
 import { jsApi } from "../../contract/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../contract/errors.ts";
 import { apiRequest, numberIn, parseApiResponse } from "../api.ts";
@@ -128,16 +128,11 @@ function createPipelinedPublisher(nc: NatsConnection, stream: string) {
 
 /** A cluster can confirm a stream's creation before its leader receives messages. Until then, nothing is stored. */
 async function publishFirst(nc: NatsConnection, stream: string, message: RestoredMessage): Promise<void> {
-  const deadline = performance.now() + ACK_TIMEOUT_MS;
-  for (; ; await sleep(FIRST_WRITE_RETRY_MS)) {
-    try {
-      return await publishAt(nc, stream, message);
-    } catch (thrown) {
-      const { code, outcome } = toCotalError(thrown);
-      if (code !== ErrorCode.Unavailable || outcome !== Outcome.NotExecuted || performance.now() > deadline)
-        throw thrown;
-    }
-  }
+  const retryIf = ({ code, outcome }: CotalError): boolean =>
+    code === ErrorCode.Unavailable && outcome === Outcome.NotExecuted;
+  await retry({ retryIf, delay: FIRST_WRITE_RETRY_MS, timeoutMs: ACK_TIMEOUT_MS }, () =>
+    publishAt(nc, stream, message),
+  );
 }
 
 async function publishAt(nc: NatsConnection, stream: string, message: RestoredMessage): Promise<void> {

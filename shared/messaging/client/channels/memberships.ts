@@ -1,8 +1,9 @@
 /** Calls the delivery service's durable join and leave commands, which are both idempotent (§7). */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { z } from "zod";
+import { type RetryPolicy, retry } from "../../../core/async/retry.ts";
+import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { isConcrete, isFamily } from "../../../core/contract/channels.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import type { DeliveryClass } from "../../contract/channel-config.ts";
 import { DurableLeaveAnswer, Membership, WRITER_DETAIL } from "../../contract/delivery-shapes.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
@@ -16,31 +17,21 @@ export type Memberships = {
 };
 
 /** Only the instance that runs fan-out for this member accepts the call, so it is repeated until it gets there. */
-const MAX_ATTEMPTS = 40;
-const PAUSE_MS = 50;
+const ON_WRONG_INSTANCE: RetryPolicy = {
+  // A superseded instance responds with `expired` and does nothing. The queue group picks the next one at random.
+  retryIf: ({ code, outcome, details }) =>
+    details.some(({ kind }) => kind === WRITER_DETAIL) ||
+    (code === ErrorCode.Expired && outcome === Outcome.NotExecuted),
+  attempts: 40,
+  delay: 50,
+  wrapsErrors: true,
+};
 
 export function createMemberships(call: Call, deadlineMs: number): Memberships {
-  const request = async <Answer extends z.ZodType>(
-    command: DeliveryCommand,
-    args: object,
-    schema: Answer,
-  ): Promise<z.output<Answer>> => {
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        const { data } = await call(EndpointName.Delivery, command, args, { deadlineMs });
-        return schema.parse(data);
-      } catch (thrown) {
-        const error = toCotalError(thrown);
-        const pointsToOtherInstance = error.details?.some(({ kind }) => kind === WRITER_DETAIL) === true;
-        // A superseded instance responds with `expired` and does nothing.
-        const isWrongInstance =
-          pointsToOtherInstance || (error.code === ErrorCode.Expired && error.outcome === Outcome.NotExecuted);
-        if (!isWrongInstance || attempt >= MAX_ATTEMPTS) throw error;
-        // The queue group picks an instance at random.
-        await sleep(PAUSE_MS);
-      }
-    }
-  };
+  const request = <Answer>(command: DeliveryCommand, args: object, schema: z.ZodType<Answer>): Promise<Answer> =>
+    retry(ON_WRONG_INSTANCE, async () =>
+      schema.parse((await call(EndpointName.Delivery, command, args, { deadlineMs })).data),
+    );
   return {
     join: (channel, cursor) => request("durable-join", { channel, cursor }, Membership),
     leave: (channel) => request("durable-leave", { channel }, DurableLeaveAnswer),

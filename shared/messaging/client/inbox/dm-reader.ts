@@ -9,6 +9,7 @@
  */
 import { randomBytes } from "node:crypto";
 import type { TlsOptions } from "@nats-io/transport-node";
+import { waitSettled } from "../../../core/async/wait.ts";
 import { type Connection, type ReconnectPolicy, openConnection } from "../../../core/broker/connection/connect.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import { inboxPrefix } from "../../../core/contract/broker-subjects.ts";
@@ -25,7 +26,6 @@ import { durableMissingError } from "./consumers.ts";
 import { Lane, createMailbox } from "./mailbox.ts";
 import type { PullState } from "./pull.ts";
 import { createSeen } from "./seen.ts";
-import { within } from "../shutdown.ts";
 import { fetchIdToken } from "../../../identity/client/user-identity.ts";
 import { DEFAULT_LIMITS, type Limits } from "../limits.ts";
 
@@ -151,7 +151,7 @@ function startReader(
     clearTimeout(timer);
     const pulls = durableReader.stopPulling();
     for (const item of mailbox.close()) item.nak(0);
-    await within(pulls, STOP_MS);
+    await waitSettled(pulls, STOP_MS);
     durableReader.nakAll();
     await connection.drain(DRAIN_MS);
   };

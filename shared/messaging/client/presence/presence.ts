@@ -9,6 +9,7 @@
  * 4. `runtime.id` is random per process and lifecycle, and reveals nothing about the host.
  */
 import { randomFillSync } from "node:crypto";
+import { waitAtMost } from "../../../core/async/wait.ts";
 import { badRequest, toCotalError } from "../../../core/contract/errors.ts";
 import { kvKey } from "../../../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../core/contract/names.ts";
@@ -133,10 +134,7 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
       stop();
       if (timer === undefined) return;
       const { statusSince: _statusSince, attention: _attention, ...rest } = record();
-      const timeout = new Promise<void>((resolve) => {
-        setTimeout(resolve, timeoutMs).unref();
-      });
-      await Promise.race([write({ ...rest, status: "offline" }), timeout]);
+      await waitAtMost(write({ ...rest, status: "offline" }), timeoutMs);
     },
   };
 }
