@@ -1,4 +1,5 @@
 /** Parsers for JSON and duration options. */
+import { durationMs } from "../../shared/core/contract/duration.ts";
 import { readStdinText, readTextFile } from "../../shared/core/text-file.ts";
 import { inexactNumberOffset } from "../../shared/core/contract/exact-json.ts";
 import { UsageError } from "./exit.ts";
@@ -72,13 +73,10 @@ function commonMistake(before: string, after: string): string | undefined {
   return /^['‘’“”]/.test(after) ? 'use straight double quotes (")' : undefined;
 }
 
-const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000 };
-
 /** Returns a parser that converts a duration such as `500ms`, `15s` or `2m` to milliseconds. */
 export function durationOption(name: string): (value: string) => number {
   return (value) => {
-    const [, count, unit] = /^(\d{1,9})(ms|s|m)$/.exec(value) ?? [];
-    const ms = Number(count) * (UNITS[unit ?? ""] ?? Number.NaN);
+    const ms = durationMs(value, { pattern: /^(\d{1,9})(ms|s|m)$/ });
     if (ms >= 1) return ms;
     throw new UsageError(`${name} takes a time such as 500ms, 15s or 2m, not ${JSON.stringify(value)}`);
   };

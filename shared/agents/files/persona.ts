@@ -2,6 +2,7 @@
  * The persona: the settings and instructions from which the manager starts an agent. See docs/reference/team-files.md.
  */
 import { z } from "zod";
+import { durationMs } from "../../core/contract/duration.ts";
 import { channelPattern } from "../../core/contract/channels.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
@@ -16,9 +17,8 @@ export type PresetName = (typeof PRESET_NAMES)[number];
 
 export const MAX_TEXT_LENGTH = 4096;
 const MAX_LIST_LENGTH = 256;
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 /** Node's timers fire at once for delays over 24.8 days. */
-const MAX_DURATION_MS = 24 * 86_400_000;
+const DURATION_FORMAT = { pattern: /^(\d{1,9}) ?(ms|[smhd])$/, minMs: 1, maxMs: 24 * 86_400_000 };
 
 /** Accepts a list, a single entry, or entries separated by commas. */
 export function listOf<T>(entry: z.ZodType<T>): z.ZodType<T[]> {
@@ -40,11 +40,8 @@ export const ChannelField: z.ZodType<string> = z.string().transform((text, conte
 const DURATION_HINT = "expected a duration such as 90s, 10m or 2h, of at most 24d";
 const Duration = z
   .string(DURATION_HINT)
-  .transform((text) => {
-    const [, count, unit = ""] = /^(\d{1,9}) ?(ms|[smhd])$/.exec(text) ?? [];
-    return Number(count ?? 0) * (UNIT_MS[unit] ?? 0);
-  })
-  .pipe(z.number().min(1, DURATION_HINT).max(MAX_DURATION_MS, DURATION_HINT));
+  .transform((text) => durationMs(text, DURATION_FORMAT))
+  .pipe(z.number(DURATION_HINT));
 
 // YAML scalars arrive as text, so that `model: 4.10` or a channel named 007 is not altered.
 // `wholeNumber` and `Flag` convert that text for the fields that are numbers or booleans.

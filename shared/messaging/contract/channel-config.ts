@@ -5,6 +5,7 @@
  * call that function, so they cannot disagree.
  */
 import { z } from "zod";
+import { durationMs } from "../../core/contract/duration.ts";
 import { REPLAY_WINDOW } from "../../core/contract/grammar.ts";
 import { isChannel } from "../../core/contract/channels.ts";
 import { badRequest } from "../../core/contract/errors.ts";
@@ -58,18 +59,16 @@ export function effectiveConfig(
 /** 100 years: effectively unlimited, while the start time is still a valid date. */
 const MAX_WINDOW_MS = 36_500 * 86_400_000;
 
-const UNIT_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-
 /** Converts a window such as `24h` to milliseconds, capped at 100 years. Throws `bad-request` if it is malformed. */
 export function replayWindowMs(text: string): number {
-  const match = REPLAY_WINDOW.exec(text);
-  if (match === null) {
+  const ms = durationMs(text, { pattern: REPLAY_WINDOW });
+  if (Number.isNaN(ms)) {
     throw badRequest(
       `${JSON.stringify(text.slice(0, 40))} is not a valid replay window`,
       "write it like 90s, 30m, 24h or 7d",
     );
   }
-  return Math.min(Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS], MAX_WINDOW_MS);
+  return Math.min(ms, MAX_WINDOW_MS);
 }
 
 /** A channel's registry key is its name (§7). Patterns are rejected. */
