@@ -1,7 +1,7 @@
 /** A pool's consumer on the work queue stream. An item stays unacknowledged until it has a result. */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { apiRequest, numberIn, objectIn } from "../../../shared/core/broker/api.ts";
-import { newInbox } from "../../../shared/core/broker/connection/inbox.ts";
+import { newInbox, receiveReplies } from "../../../shared/core/broker/connection/inbox.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
 import { consumerDrift, ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
@@ -31,25 +31,14 @@ export async function readDepth(nc: NatsConnection, spec: ConsumerSpec): Promise
 }
 
 /** Waits for the first item, and returns it together with any others that are ready. */
-export function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, waitMs }: TakeArgs): Promise<Msg[]> {
-  return new Promise((resolve) => {
-    const inbox = newInbox(nc);
-    const messages: Msg[] = [];
-    const subscription = nc.subscribe(inbox, {
-      // A pulled message keeps its stored subject. Anything else is a status, which ends the pull.
-      callback: (error, message) => {
-        if (error !== null || message.subject === inbox || messages.push(message) === max) finish();
-      },
-    });
-    const finish = (): void => {
-      clearTimeout(timer);
-      subscription.unsubscribe();
-      resolve(messages);
-    };
-    const timer = setTimeout(finish, waitMs + GRACE_MS).unref();
-    const pull = { batch: max, max_bytes: MAX_PULL_BYTES, no_wait: true, expires: waitMs * 1e6 };
-    nc.publish(jsApi.next(spec.stream, spec.name), JSON.stringify(pull), { reply: inbox });
-  });
+export async function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, waitMs }: TakeArgs): Promise<Msg[]> {
+  const reply = newInbox(nc);
+  const messages: Msg[] = [];
+  const body = JSON.stringify({ batch: max, max_bytes: MAX_PULL_BYTES, no_wait: true, expires: waitMs * 1e6 });
+  const pull = { subject: jsApi.next(spec.stream, spec.name), body, reply, timeoutMs: waitMs + GRACE_MS, ref: false };
+  // A pulled message keeps its stored subject. Anything else is a status, which ends the pull.
+  await receiveReplies(nc, pull, (message) => message.subject === reply || messages.push(message) === max);
+  return messages;
 }
 
 /**

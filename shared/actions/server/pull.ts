@@ -9,7 +9,7 @@ import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { deferred } from "../../core/async/deferred.ts";
 import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { newInbox } from "../../core/broker/connection/inbox.ts";
-import { headersOf } from "../../core/broker/headers.ts";
+import { BrokerStatus, statusOf } from "../../core/broker/headers.ts";
 import { parseAck } from "../../core/contract/broker-subjects.ts";
 
 export type PullOptions = {
@@ -28,7 +28,6 @@ const EXPIRES_MS = 1000;
 const TIMEOUT_MS = 2 * EXPIRES_MS;
 const RETRY_MS = 250;
 const MAX_PULLS = 32;
-const EXPIRED_STATUS = 408;
 const PULL = Buffer.from(JSON.stringify({ batch: 1, expires: EXPIRES_MS * 1e6 }));
 
 export function startPulling({ nc, subject, capacity, onMessage, onFailure }: PullOptions): Puller {
@@ -59,7 +58,7 @@ export function startPulling({ nc, subject, capacity, onMessage, onFailure }: Pu
     backlog = parseAck(message.reply)?.pending ?? 0;
     // A pulled message keeps its stored subject. Anything else is a status.
     if (message.subject !== inbox) onMessage(message);
-    else if (!isExpiry(message)) {
+    else if (statusOf(message) !== BrokerStatus.PullExpired) {
       onFailure();
       return void pause(RETRY_MS, undefined).then(fill);
     }
@@ -78,9 +77,4 @@ export function startPulling({ nc, subject, capacity, onMessage, onFailure }: Pu
       subscription.unsubscribe();
     },
   };
-}
-
-function isExpiry(message: Msg): boolean {
-  const headers = headersOf(message);
-  return headers !== "unreadable" && headers?.code === EXPIRED_STATUS;
 }

@@ -18,6 +18,15 @@ export function headerTextOf(message: Msg): string {
   return raw instanceof Uint8Array ? utf8.decode(raw.subarray(0, raw.length - message.data.length)) : "";
 }
 
+/** `undefined` if the headers do not parse. */
+export function headerNamesOf(message: Msg): readonly string[] | undefined {
+  const headers = headersOf(message);
+  return headers === "unreadable" ? undefined : (headers?.keys() ?? []);
+}
+
+/** The statuses with which the broker ends a pull or a request. A publisher can forge one in a stored message. */
+export const BrokerStatus = { NoMessages: 404, PullExpired: 408, PullConflict: 409, NoResponders: 503 } as const;
+
 /** The code of a broker status message, or `undefined` for any other message. */
 export function statusOf(message: Msg): number | undefined {
   const headers = headersOf(message);

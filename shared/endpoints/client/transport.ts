@@ -40,7 +40,7 @@ import {
 } from "./call-errors.ts";
 import { waitForDenials } from "./flush.ts";
 import { type TransportRequest, checkDeadline, encodeRequest } from "./request.ts";
-import { statusOf } from "../../core/broker/headers.ts";
+import { BrokerStatus, statusOf } from "../../core/broker/headers.ts";
 
 export type TransportOptions = {
   readonly nc: NatsConnection;
@@ -111,7 +111,7 @@ export function createTransport(options: TransportOptions): RequestTransport {
     if (noRespondersSubscription !== undefined) return;
     noRespondersSubscription = nc.subscribe(`${noRespondersPrefix}*`, {
       callback: (error, message) => {
-        if (error !== null || statusOf(message) !== 503) return;
+        if (error !== null || statusOf(message) !== BrokerStatus.NoResponders) return;
         pending.get(message.subject.slice(noRespondersPrefix.length))?.handlers.onNoResponders();
       },
     });

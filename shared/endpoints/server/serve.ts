@@ -12,6 +12,7 @@
  * 6. Handling a request never rejects. An unhandled rejection would stop the process and every space it serves.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { headerNamesOf } from "../../core/broker/headers.ts";
 import { enablePooledWrites } from "../../core/broker/connection/pooled-writes.ts";
 import { hasProvenance } from "../../core/contract/headers.ts";
 import { dotForm, type Caller } from "../../core/contract/principals.ts";
@@ -214,9 +215,6 @@ function sizeOf(message: Msg & { readonly size?: () => number }): number {
  * Whether the broker replayed this message from a stream. Unparseable headers also count, so the message is dropped.
  */
 function isStoredCopy(message: Msg): boolean {
-  try {
-    return hasProvenance(message.headers?.keys() ?? []);
-  } catch {
-    return true;
-  }
+  const names = headerNamesOf(message);
+  return names === undefined || hasProvenance(names);
 }

@@ -5,6 +5,7 @@
  */
 import { randomBytes } from "node:crypto";
 import type { Msg } from "@nats-io/transport-node";
+import { receiveReplies } from "../connection/inbox.ts";
 import type { Connection } from "../connection/connect.ts";
 import { type ConnectionsPage, pageOf } from "./connection-pages.ts";
 import { sys } from "../../contract/broker-subjects.ts";
@@ -30,32 +31,17 @@ export function tryParseReply<T>(reply: ServerReply | undefined, read: (reply: S
 }
 
 export function createGather({ nc, inboxPrefix }: Pick<Connection, "nc" | "inboxPrefix">): Gather {
-  return (subject, body, isEnough) =>
-    new Promise((resolve) => {
-      const replies: ServerReply[] = [];
-      const reply = `${inboxPrefix}.${generateNonce(randomBytes)}`;
-      const finish = (): void => {
-        clearTimeout(timer);
-        subscription?.unsubscribe();
-        resolve(replies);
-      };
-      const timer = setTimeout(finish, REPLY_TIMEOUT_MS);
-      let subscription: ReturnType<typeof nc.subscribe> | undefined;
-      try {
-        subscription = nc.subscribe(reply, {
-          callback: (error, message) => {
-            // Permission denied or no responders: no reply will arrive.
-            if (error !== null || message.headers?.hasError === true) return finish();
-            replies.push(message);
-            if (isEnough(replies)) finish();
-          },
-        });
-        nc.publish(subject, body, { reply });
-      } catch {
-        // The connection is closed.
-        finish();
-      }
-    });
+  return async (subject, body, isEnough) => {
+    const replies: ServerReply[] = [];
+    const reply = `${inboxPrefix}.${generateNonce(randomBytes)}`;
+    // No reply will arrive after "no responders", or on a closed connection.
+    await receiveReplies(nc, { subject, body, reply, timeoutMs: REPLY_TIMEOUT_MS }, (message) => {
+      if (message.headers?.hasError === true) return true;
+      replies.push(message);
+      return isEnough(replies);
+    }).catch(() => undefined);
+    return replies;
+  };
 }
 
 /** Fetches a page of an account's connections from one server. Returns `undefined` without a valid reply. */

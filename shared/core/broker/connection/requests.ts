@@ -20,6 +20,7 @@ import {
   RequestError,
   TimeoutError,
 } from "@nats-io/transport-node";
+import { BrokerStatus, statusOf } from "../headers.ts";
 import { createDeadlines } from "./deadlines.ts";
 import { newInbox } from "./inbox.ts";
 
@@ -45,15 +46,6 @@ export function request(
   if (requester !== undefined)
     return requester(subject, data, { timeoutMs, ...(headers === undefined ? {} : { headers }) });
   return nc.request(subject, data, { timeout: timeoutMs, ...(headers === undefined ? {} : { headers }) });
-}
-
-/** Reading malformed headers throws. Such a message is not a broker status. */
-function isNoResponders(message: Msg): boolean {
-  try {
-    return message.data.length === 0 && message.headers?.code === 503;
-  } catch {
-    return false;
-  }
 }
 
 type PendingRequest = {
@@ -90,7 +82,8 @@ export function createRequester(nc: NatsConnection, replyBase?: string): Request
         }
         const entry = removePending(message.subject.slice(prefix.length));
         if (entry === undefined) return;
-        if (isNoResponders(message)) entry.reject(new NoRespondersError(entry.subject));
+        if (message.data.length === 0 && statusOf(message) === BrokerStatus.NoResponders)
+          entry.reject(new NoRespondersError(entry.subject));
         else entry.resolve(message);
       },
     });

@@ -9,6 +9,7 @@
  * 3. After any failure, the durable is verified or recreated (§13.9), and consumption resumes.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { BrokerStatus, headerNamesOf, statusOf } from "../headers.ts";
 import { pause, waitAtMost } from "../../async/wait.ts";
 import { AckBody, jsApi, nakBody, parseAck } from "../../contract/broker-subjects.ts";
 import type { ConsumerSpec } from "./durables.ts";
@@ -115,8 +116,8 @@ async function pull(
     for await (const message of subscription) {
       if (message.subject === inbox) {
         const code = statusOf(message);
-        // 408 and 404 mean that the durable exists and is empty.
-        return code === 408 || code === 404;
+        // Either means that the durable exists and is empty.
+        return code === BrokerStatus.PullExpired || code === BrokerStatus.NoMessages;
       }
       answered = true;
       timeout.refresh();
@@ -151,20 +152,3 @@ const ACK_BODY: Readonly<Record<HandlerVerdict, string>> = {
   never: AckBody.Term,
   later: nakBody(NAK_DELAY_MS),
 };
-
-/** nats.js decodes headers lazily and throws on malformed ones, which any publisher can send. */
-function headerNamesOf(message: Msg): readonly string[] | undefined {
-  try {
-    return message.headers?.keys() ?? [];
-  } catch {
-    return undefined;
-  }
-}
-
-function statusOf(message: Msg): number {
-  try {
-    return message.headers?.code ?? 0;
-  } catch {
-    return 0;
-  }
-}

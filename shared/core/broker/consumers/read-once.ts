@@ -1,5 +1,6 @@
 /** Reads a temporary consumer that needs no acknowledgements. The read either misses no message or fails. */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { BrokerStatus } from "../headers.ts";
 import { type AckInfo, parseAck } from "../../contract/broker-subjects.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../contract/errors.ts";
 import { API_TIMEOUT_MS } from "../api.ts";
@@ -20,7 +21,6 @@ export type ReadOnce = {
   readonly signal?: AbortSignal;
 };
 
-const NO_RESPONDERS = 503;
 const RETRY_MS = 20;
 
 export function readOnce(nc: NatsConnection, options: ReadOnce): Promise<void> {
@@ -56,7 +56,8 @@ export function readOnce(nc: NatsConnection, options: ReadOnce): Promise<void> {
     const onStatus = (code = 0): void => {
       const next = options.statuses[code];
       if (next !== undefined) return proceed(next);
-      if (code !== NO_RESPONDERS || count > 0) return fail(`the broker aborted the pull with status ${code}`);
+      if (code !== BrokerStatus.NoResponders || count > 0)
+        return fail(`the broker aborted the pull with status ${code}`);
       // In a cluster, the reply that a consumer was created can arrive before this server has a route to it.
       retry = setTimeout(pull, RETRY_MS);
     };

@@ -20,7 +20,7 @@ import { ErrorCode, notExecuted } from "../../contract/errors.ts";
 import { apiRequest } from "../api.ts";
 import type { Connection } from "../connection/connection.ts";
 import { ApiCode, apiNumber } from "../errors.ts";
-import { headersOf } from "../headers.ts";
+import { BrokerStatus, headersOf } from "../headers.ts";
 import { readOnce } from "./read-once.ts";
 
 export type ScannedEntry = {
@@ -40,7 +40,6 @@ export type Scanner = {
 };
 
 const BATCH_SIZE = 500;
-const NO_MESSAGES = 404;
 /** How long the broker retains an abandoned consumer. */
 const INACTIVE_THRESHOLD_NS = 30_000_000_000;
 
@@ -94,7 +93,7 @@ export function createScanner(
         onEntry(entryOf(message, ack));
         return ack.consumerSequence % BATCH_SIZE === 0 ? "pull" : "wait";
       },
-      statuses: { [NO_MESSAGES]: "done" },
+      statuses: { [BrokerStatus.NoMessages]: "done" },
       signal,
     });
 

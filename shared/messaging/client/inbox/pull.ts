@@ -22,7 +22,7 @@ import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node"
 import { TransientMap } from "../../../core/async/transient-map.ts";
 import { timerDelay } from "../../../core/async/wait.ts";
 import { createPacer } from "./pacing.ts";
-import { statusOf } from "../../../core/broker/headers.ts";
+import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
 
 /** Whether a JetStream consumer answers pull requests. `missing` means that it does not. */
 export type PullState = "unknown" | "ok" | "missing";
@@ -190,11 +190,11 @@ export function createPullLoop(options: PullOptions): PullLoop {
     sendPulls();
   };
   const onStatus = (code: number): void => {
-    if (code === 408) {
+    if (code === BrokerStatus.PullExpired) {
       // The pull expired, so the durable exists and is empty.
       markResponsive();
       window = Math.max(1, Math.floor(window / 2));
-    } else if (code === 409) {
+    } else if (code === BrokerStatus.PullConflict) {
       // The durable was deleted, has a new leader or has too many pulls. The next pull shows which.
       pause(RETRY_MS);
       window = 1;

@@ -5,12 +5,13 @@
  * (not running); any other failure means `unknown`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { receiveReplies } from "../../../core/broker/connection/inbox.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import { type Principal, type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
 import { type Plane, isPlane, spaceSubjects } from "../../../core/contract/subjects.ts";
 import { type LivenessGrade, type ProbeOutcome, gradeLiveness } from "../../contract/liveness.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
-import { statusOf } from "../../../core/broker/headers.ts";
+import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
 
 export type ProbeOptions = {
   readonly nc: NatsConnection;
@@ -26,30 +27,19 @@ export async function probePlane(options: ProbeOptions, plane: Plane): Promise<L
   return gradeLiveness(plane, await sendProbe(options, plane));
 }
 
-function sendProbe({ nc, space, me, denials, random, timeoutMs }: ProbeOptions, plane: Plane): Promise<ProbeOutcome> {
+async function sendProbe(
+  { nc, space, me, denials, random, timeoutMs }: ProbeOptions,
+  plane: Plane,
+): Promise<ProbeOutcome> {
   const subjects = spaceSubjects(space);
-  const request = subjects.live(plane, me);
   const reply = subjects.liveReply(plane, me, generateNonce(random));
-  return new Promise((resolve) => {
-    const settle = (outcome: ProbeOutcome): void => {
-      clearTimeout(timer);
-      unwatch();
-      subscription.unsubscribe();
-      resolve(outcome);
-    };
-    const failed = (): void => settle({ kind: "failed" });
-    const subscription = nc.subscribe(reply, {
-      callback: (error, message) => {
-        if (error !== null) return failed();
-        settle(statusOf(message) === 503 ? { kind: "no-responders" } : { kind: "reply", payload: message.data });
-      },
-    });
-    const unwatch = denials.watch("publish", request, failed);
-    const timer = setTimeout(failed, timeoutMs);
-    try {
-      nc.publish(request, undefined, { reply });
-    } catch {
-      failed();
-    }
+  let outcome: ProbeOutcome = { kind: "failed" };
+  await receiveReplies(nc, { subject: subjects.live(plane, me), reply, timeoutMs, denials }, (message) => {
+    outcome =
+      statusOf(message) === BrokerStatus.NoResponders
+        ? { kind: "no-responders" }
+        : { kind: "reply", payload: message.data };
+    return true;
   });
+  return outcome;
 }

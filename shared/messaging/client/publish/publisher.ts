@@ -19,7 +19,7 @@ import { Header } from "../../../core/contract/headers.ts";
 import { type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
 import { DeliveryKind, parseSubject } from "../../../core/contract/subjects.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
-import { statusOf } from "../../../core/broker/headers.ts";
+import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
 
 /** The broker's confirmation that a message was stored. */
 export type Receipt = { readonly stream: string; readonly seq: number; readonly duplicate: boolean };
@@ -111,7 +111,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
   const onReply = (message: Msg): void => {
     const entry = pending.get(message.subject.slice(replyPrefix.length));
     if (entry === undefined) return;
-    if (statusOf(message) === 503) return fail(entry, noStreamError(entry.publication));
+    if (statusOf(message) === BrokerStatus.NoResponders) return fail(entry, noStreamError(entry.publication));
     const result = readReceipt(message, entry.publication);
     // Ignore anything that is not a valid ack. The timeout still applies.
     if (result === undefined) return;

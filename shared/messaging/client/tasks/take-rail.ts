@@ -12,7 +12,7 @@ import { spaceSubjects } from "../../../core/contract/subjects.ts";
 import { TakeReply, type TakeRequest } from "../../contract/anycast.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
 import type { TakeCause } from "./take-causes.ts";
-import { statusOf } from "../../../core/broker/headers.ts";
+import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
 
 export type TakeOutcome =
   | { readonly kind: "reply"; readonly reply: TakeReply }
@@ -98,7 +98,7 @@ export function createTakeRail(options: TakeRailOptions): TakeRail {
 
 function parseOutcome(message: Msg): TakeOutcome {
   const status = statusOf(message);
-  if (status === 503) return { kind: "nobody" };
+  if (status === BrokerStatus.NoResponders) return { kind: "nobody" };
   try {
     const reply = status === undefined ? TakeReply.safeParse(message.json()).data : undefined;
     if (reply !== undefined) return { kind: "reply", reply };
