@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { z } from "zod";
+import { eachPage } from "../../shared/core/async/each-page.ts";
 import { TIMINGS } from "../../shared/core/async/timings.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { OperationListAnswer } from "../../shared/identity/contract/shapes.ts";
@@ -38,14 +39,11 @@ export async function frozenGateFindings(client: Pick<CommandClient, "askAuth">)
 async function scan(client: Pick<CommandClient, "askAuth">): Promise<ScanResult> {
   const unfinished: Operation[] = [];
   const unreadable: string[] = [];
-  for (let cursor: number | undefined; ;) {
-    const args = cursor === undefined ? {} : { cursor };
-    const page: z.infer<typeof OperationListAnswer> = await client.askAuth("operation-list", args, OperationListAnswer);
+  for await (const page of eachPage((at) => client.askAuth("operation-list", at, OperationListAnswer))) {
     unfinished.push(...page.operations);
     unreadable.push(...page.unreadable);
-    if (page.cursor === undefined) return { unfinished, unreadable };
-    ({ cursor } = page);
   }
+  return { unfinished, unreadable };
 }
 
 function finding({ owner, actor, lifecycleUid, kind, opId }: Operation): Finding {

@@ -5,6 +5,7 @@
  * Invariant: a name that belongs to one of the sender's own actors never resolves to another owner's peer.
  */
 import { existsSync } from "node:fs";
+import { eachPage } from "../../shared/core/async/each-page.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
 import { parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
@@ -70,9 +71,7 @@ export async function grantedActors(target: Target, ...wanted: string[]): Promis
   if (!existsSync(trustPaths(target.state).operatorCreds(target.space))) return [];
   return withClient(target, operatorCredentials(target), async ({ askAuth }) => {
     const matches: Principal[] = [];
-    let cursor: number | undefined;
-    do {
-      const page = await askAuth("actor-list", cursor === undefined ? {} : { cursor }, ActorListAnswer);
+    for await (const page of eachPage((at) => askAuth("actor-list", at, ActorListAnswer))) {
       for (const { owner, actor, name, state } of page.actors) {
         if (
           state === "active" &&
@@ -80,8 +79,7 @@ export async function grantedActors(target: Target, ...wanted: string[]): Promis
         )
           matches.push({ owner, actor });
       }
-      ({ cursor } = page);
-    } while (cursor !== undefined);
+    }
     return matches;
   });
 }

@@ -1,6 +1,7 @@
 /** The client for managing user-owned services. */
-import { badRequest, retryAfterOf } from "../core/contract/errors.ts";
+import { eachPage } from "../core/async/each-page.ts";
 import { type RetryPolicy, retry } from "../core/async/retry.ts";
+import { badRequest, retryAfterOf } from "../core/contract/errors.ts";
 import { parseDotForm } from "../core/contract/principals.ts";
 import { SERVICE_CLUSTER, type ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
@@ -43,12 +44,9 @@ export function servicesOf({ call }: { readonly call: Call }): Services {
     list: async () => {
       // An owner whose services change between pages appears twice.
       const found = new Map<string, ServiceStatus>();
-      let cursor: number | undefined;
-      do {
-        const page = await callService(call, { op: "list", cursor });
+      for await (const page of eachPage((at) => callService(call, { op: "list", ...at }))) {
         for (const service of page.services ?? []) found.set(service.instanceId, service);
-        ({ cursor } = page);
-      } while (cursor !== undefined);
+      }
       return [...found.values()];
     },
     revoke: async (endpoint, name) => {

@@ -1,6 +1,7 @@
 /** `cotal actor`: manages actors and their permissions in a space with sign-in. */
 import type { Command } from "commander";
 import type { z } from "zod";
+import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import {
   type Principal,
@@ -223,17 +224,11 @@ const SCAN_NOTICE = "Checking every server for connections with the old permissi
 type CallAuth = <S extends z.ZodType>(command: AuthCommand, args: object, replySchema: S) => Promise<z.infer<S>>;
 
 async function currentLifecycleUid(actorId: Principal, callAuth: CallAuth): Promise<string> {
-  for (let cursor: number | undefined; ;) {
-    const args = { owner: actorId.owner, ...(cursor === undefined ? {} : { cursor }) };
-    const page = await callAuth("actor-list", args, ActorListAnswer);
+  for await (const page of eachPage((at) => callAuth("actor-list", { owner: actorId.owner, ...at }, ActorListAnswer))) {
     const found = page.actors.find(({ actor }) => actor === actorId.actor);
     if (found !== undefined) return found.lifecycleUid;
-    if (page.cursor === undefined)
-      throw new UsageError(`actor ${dotForm(actorId)} does not exist`, {
-        next: "check the name with cotal actor list",
-      });
-    ({ cursor } = page);
   }
+  throw new UsageError(`actor ${dotForm(actorId)} does not exist`, { next: "check the name with cotal actor list" });
 }
 
 /** Resolves `who` and runs `run` with a connection to the auth service. */
@@ -296,18 +291,16 @@ async function listActors({ options, out, target: getTarget }: Invocation<ListOp
   const owner = options.owner === ME ? await signedInOwner(target) : options.owner;
   const credentials = await adminCredentials(target, options, out);
   await withClient(target, credentials, async (client) => {
-    let cursor: number | undefined;
     const actors: PublicActor[] = [];
-    do {
-      const args = { ...(owner === undefined ? {} : { owner }), ...(cursor === undefined ? {} : { cursor }) };
-      const page: z.infer<typeof ActorListAnswer> = await client.askAuth("actor-list", args, ActorListAnswer);
+    for await (const page of eachPage((at) =>
+      client.askAuth("actor-list", { ...(owner === undefined ? {} : { owner }), ...at }, ActorListAnswer),
+    )) {
       for (const actor of page.actors) out.item(toJson("actor", actor));
       for (const key of page.unreadable) {
         out.notice({ kind: "notice", about: "unreadable", key }, `Skipped unreadable ledger row ${oneLine(key)}.`);
       }
       actors.push(...page.actors);
-      ({ cursor } = page);
-    } while (cursor !== undefined);
+    }
     const { label, footer } = peerLabels(actors.map(dotForm), owner);
     out.lines(...actorTable(actors, label), ...footer);
     if (actors.length === 0) out.note("No actors found.");

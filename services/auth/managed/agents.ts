@@ -8,6 +8,7 @@
  *    late request cannot affect a successor.
  * 3. Restoring a backup drops the digests. A grant without a digest accepts the first one that a manager presents.
  */
+import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import type { Row } from "../../../shared/identity/server/store.ts";
 import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
@@ -40,16 +41,13 @@ type AgentQuota = (owner: string, grant: () => Promise<unknown>) => Promise<unkn
 export function createAgentQuota(deps: PlaneDeps, readLimit: () => Promise<number | null>): AgentQuota {
   const count = async (owner: string): Promise<number> => {
     const names = new Set<string>();
-    let cursor: number | undefined;
-    do {
-      const page = await deps.ledgerPage("auth", actorKey.actorsOf(owner), cursor);
+    for await (const page of eachPage(({ cursor }) => deps.ledgerPage("auth", actorKey.actorsOf(owner), cursor))) {
       for (const { key, value } of page.rows) {
         const row = ActorRow.safeParse(value).data;
         if (row?.kind === "managed" && row.state === "active") names.add(key);
         else names.delete(key);
       }
-      ({ cursor } = page);
-    } while (cursor !== undefined);
+    }
     return names.size;
   };
   const quota = createQuota({

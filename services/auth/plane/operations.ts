@@ -8,6 +8,7 @@
  *    left alone.
  * 3. A retirement that cannot finish yet is reported and retried for as long as this process is the authority plane.
  */
+import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
 import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
@@ -88,16 +89,13 @@ export async function resumeRetirements(
 ): Promise<boolean> {
   let workRemains = false;
   for (const readPage of [listFrozenGates, retiringHeads]) {
-    for (let cursor: number | undefined; ;) {
-      const page = await readPage(deps, cursor);
+    for await (const page of eachPage(({ cursor }) => readPage(deps, cursor))) {
       for (const key of page.unreadable) onEvent({ kind: "unreadable", key });
       // Only retirements are resumed here. Activations and takeovers resume when their callers retry.
       const retirements = page.held.filter((gate) => gate.opId === managedRetirementOpId(gate.lifecycleUid));
       if (stopping.aborted) return true;
       const finished = await Promise.all(retirements.map((gate) => tryResume(deps, gate, onEvent)));
       workRemains ||= finished.includes(false);
-      if (page.cursor === undefined) break;
-      ({ cursor } = page);
     }
   }
   return workRemains;

@@ -1,4 +1,5 @@
 /** Runs the provisioner's checks for `cotal doctor`. Each finding includes a next step. */
+import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { type Drift, streamState, verifyConsumer, verifyStreams } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
 import { isUpgrade } from "../../../shared/core/broker/streams/upgrade.ts";
@@ -127,12 +128,10 @@ async function recordWriter({ store, space }: SpaceContext): Promise<Finding[]> 
 /** Finds endpoints on another discovery protocol version, which clients of this version reject (§11). */
 async function foreignProtocols(context: SpaceContext): Promise<Finding[]> {
   const findings: Finding[] = [];
-  let cursor: number | undefined;
-  do {
-    const page = await registryPage(context, cursor, REGISTRY_BYTES);
+  for await (const page of eachPage(({ cursor }) => registryPage(context, cursor, REGISTRY_BYTES))) {
     findings.push(...protocolFindings(page.endpoints));
-    ({ cursor } = page);
-  } while (cursor !== undefined && findings.length < MAX_FINDINGS);
+    if (findings.length >= MAX_FINDINGS) break;
+  }
   return findings;
 }
 

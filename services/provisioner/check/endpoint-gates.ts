@@ -5,6 +5,7 @@
  * A takeover waits for the old process's credential to expire, so its gate may stay frozen for longer by
  * `lifeSeconds`, the lifetime of that credential.
  */
+import { eachPage } from "../../../shared/core/async/each-page.ts";
 import type { HeldEndpointGate } from "../../../shared/identity/server/instances/frozen-gates.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
@@ -31,9 +32,7 @@ export async function endpointGates(registration: GateCheckDeps | undefined, bro
 
 async function scanGates({ ledger, lifeSeconds }: GateCheckDeps, brokerNow: number): Promise<Finding[]> {
   const findings: Finding[] = [];
-  let cursor: number | undefined;
-  do {
-    const page = await ledger.held(cursor);
+  for await (const page of eachPage(({ cursor }) => ledger.held(cursor))) {
     findings.push(
       ...page.gates.filter((gate) => brokerNow - gate.sinceMs >= allowedMs(gate, lifeSeconds)).map(gateFinding),
       ...page.unreadable.map((key) =>
@@ -44,8 +43,8 @@ async function scanGates({ ledger, lifeSeconds }: GateCheckDeps, brokerNow: numb
         ),
       ),
     );
-    ({ cursor } = page);
-  } while (cursor !== undefined && findings.length < MAX_FINDINGS);
+    if (findings.length >= MAX_FINDINGS) break;
+  }
   return findings.slice(0, MAX_FINDINGS);
 }
 

@@ -3,6 +3,7 @@
  * gates that are missing or stay frozen.
  */
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
@@ -37,14 +38,12 @@ export async function lifecycles(context: SpaceContext, brokerNow: number): Prom
   const findings: Finding[] = [];
   // In a space with sign-in, the auth service owns the ledger.
   const usesSignIn = context.authority === undefined;
-  let cursor: number | undefined;
-  do {
-    const page = await bucketOf({ store, names }, "acl").page({ limit: PAGE, cursor });
+  for await (const page of eachPage((at) => bucketOf({ store, names }, "acl").page({ limit: PAGE, ...at }))) {
     const members = page.rows.flatMap((row) => (row.kind === "value" ? memberOf(context, row.key, row.data) : []));
     findings.push(...members.flatMap((member) => checkDurables(member, durables, usesSignIn)));
     findings.push(...(await checkGates(context, members, brokerNow)));
-    ({ cursor } = page);
-  } while (cursor !== undefined && findings.length < MAX_FINDINGS);
+    if (findings.length >= MAX_FINDINGS) break;
+  }
   return findings;
 }
 

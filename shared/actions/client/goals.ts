@@ -1,5 +1,6 @@
 /** Submits actions and opens their goals, for one caller on one connection (§13.6). */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { eachPage } from "../../core/async/each-page.ts";
 import { GoalAnswer, GoalsAnswer } from "../contract/goal-shapes.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
@@ -62,14 +63,11 @@ export function createGoals({ nc, transport, caller, name, resolve = builtinActi
       return openGoal(deps, endpoint, submission.id, options.id === undefined);
     },
     list: async function* (filter = {}) {
-      let cursor: number | undefined;
-      do {
-        const page = GoalsAnswer.parse(
-          (await call(EndpointName.Delivery, "goals" satisfies ReadCommand, { ...filter, cursor })).data,
+      const read = async (at: object) =>
+        GoalsAnswer.parse(
+          (await call(EndpointName.Delivery, "goals" satisfies ReadCommand, { ...filter, ...at })).data,
         );
-        yield* page.goals;
-        ({ cursor } = page);
-      } while (cursor !== undefined);
+      for await (const page of eachPage(read)) yield* page.goals;
     },
   };
 }

@@ -1,4 +1,5 @@
 /** Lists and answers the checkpoints that wait for a person, across all endpoints. */
+import { eachPage } from "../../core/async/each-page.ts";
 import {
   ApprovalRequest,
   type ApprovalsAnswer,
@@ -50,14 +51,11 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
   const list = async (): Promise<Approval[]> => {
     // An approval whose deadline changes between pages appears twice.
     const found = new Map<string, Approval>();
-    let cursor: number | undefined = 0;
-    while (cursor !== undefined) {
-      const page: ApprovalsAnswer = await send({ op: "list", cursor }).catch(explainDenial);
+    for await (const page of eachPage(({ cursor = 0 }) => send({ op: "list", cursor }).catch(explainDenial))) {
       for (const item of page.checkpoints) {
         const approval = ApprovalRequest.parse(item.approval);
         found.set(`${item.endpoint} ${item.token}`, { id: approvalId(item), ...item, approval });
       }
-      ({ cursor } = page);
     }
     return [...found.values()].toSorted((a, b) => a.createdAt - b.createdAt);
   };

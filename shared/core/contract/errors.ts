@@ -94,6 +94,12 @@ export function badRequest(message: string, next?: string): CotalError {
   return notExecuted(ErrorCode.BadRequest, message, next);
 }
 
+/** Creates an error for a reply that no service of this version would send. */
+export function malformedReply(message: string): CotalError {
+  const next = "check that the services and this client are the same version";
+  return new CotalError(ErrorCode.Internal, message, { outcome: Outcome.Executed, next });
+}
+
 /** Whether the other side is down or did not answer in time. */
 export const isUnreachable = (error: unknown): boolean =>
   error instanceof CotalError && (error.code === ErrorCode.Unavailable || error.code === ErrorCode.DeadlineExceeded);

@@ -1,4 +1,5 @@
 /** The client for a space's trust anchors. */
+import { eachPage } from "../../core/async/each-page.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { ANCHOR_CLUSTER, AnchorsAnswer } from "../contract/anchor-commands.ts";
 import { Anchor, type AnchorSpec } from "../contract/anchors.ts";
@@ -29,12 +30,9 @@ export function anchorsOf({ call }: { readonly call: Call }): Anchors {
     get: async (keyId) => AnchorsAnswer.parse(await request("anchors", { keyId })).anchors[0],
     list: async () => {
       const anchors: Anchor[] = [];
-      let cursor: number | undefined;
-      do {
-        const page = AnchorsAnswer.parse(await request("anchors", { cursor }));
+      for await (const page of eachPage(async (at) => AnchorsAnswer.parse(await request("anchors", at)))) {
         anchors.push(...page.anchors);
-        ({ cursor } = page);
-      } while (cursor !== undefined);
+      }
       return anchors;
     },
     add: async (spec) => Anchor.parse(await request("anchor-add", spec)),

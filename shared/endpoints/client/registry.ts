@@ -1,5 +1,6 @@
 /** Reads the endpoint registry through the delivery service, for listings and to find the instances for a scatter. */
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
+import { ErrorCode, notExecuted, malformedReply } from "../../core/contract/errors.ts";
+import { eachPage } from "../../core/async/each-page.ts";
 import { PROTOCOL_VERSION } from "../contract/schema/descriptor.ts";
 import { EndpointName } from "../contract/wire/grammar.ts";
 import type { Call } from "./caller.ts";
@@ -9,23 +10,20 @@ import type { ReadCommand } from "./builtin-digests.ts";
 /** Lists registered instances sorted by endpoint and id, optionally for one endpoint only. */
 export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: string): Promise<ListedEndpoint[]> {
   const entries = new Map<string, ListedEndpoint>();
-  let cursor: number | undefined;
-  for (;;) {
-    const args = cursor === undefined ? {} : { cursor };
-    const { data } = await call(EndpointName.Delivery, "endpoints" satisfies ReadCommand, args, { deadlineMs });
-    const page = EndpointsAnswer.safeParse(data);
-    if (!page.success) throw malformed("the endpoint list is malformed");
-    for (const entry of page.data.endpoints) {
+  const read = async (at: object) => {
+    const page = EndpointsAnswer.safeParse(
+      (await call(EndpointName.Delivery, "endpoints" satisfies ReadCommand, at, { deadlineMs })).data,
+    );
+    if (!page.success) throw malformedReply("the endpoint list is malformed");
+    return page.data;
+  };
+  for await (const page of eachPage(read, () => malformedReply("the endpoint list's cursor did not advance"))) {
+    for (const entry of page.endpoints) {
       // An entry that changes during paging appears again. The later one wins.
       if (endpoint === undefined || entry.endpoint === endpoint) entries.set(keyOf(entry), entry);
     }
-    const next = page.data.cursor;
-    if (next === undefined) {
-      return [...entries].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
-    }
-    if (cursor !== undefined && next <= cursor) throw malformed("the endpoint list's cursor did not advance");
-    cursor = next;
   }
+  return [...entries].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
 }
 
 const keyOf = ({ endpoint, instanceId }: ListedEndpoint) => `${endpoint} ${instanceId}`;
@@ -46,11 +44,4 @@ export function assertSameProtocol(entries: readonly ListedEndpoint[]): void {
     `instance ${incompatible.instanceId} of ${incompatible.endpoint} uses protocol version ${incompatible.protocol.v}, but this client supports ${PROTOCOL_VERSION}`,
     "use a client of that version",
   );
-}
-
-function malformed(message: string): CotalError {
-  return new CotalError(ErrorCode.Internal, message, {
-    outcome: Outcome.Executed,
-    next: "check that the services and this client are the same version",
-  });
 }

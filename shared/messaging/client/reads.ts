@@ -5,7 +5,8 @@
  * A failed read or malformed reply is always an error, never an empty result (§6).
  */
 import type { z } from "zod";
-import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, malformedReply } from "../../core/contract/errors.ts";
+import { eachPage } from "../../core/async/each-page.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import {
   ChannelsAnswer,
@@ -49,29 +50,17 @@ export function createReads(call: Call, deadlineMs: number): Reads {
     space: () => read("space", {}, SpaceAnswer),
     channels: async () => {
       const byName = new Map<string, Channels["channels"][number]>();
-      let cursor: number | undefined;
-      for (;;) {
-        const args = cursor === undefined ? {} : { cursor };
-        const page = await read("channels", args, ChannelsAnswer);
+      let defaults: Channels["defaults"] = {};
+      const stuck = () => malformedReply("the channel list's cursor did not advance");
+      for await (const page of eachPage((at) => read("channels", at, ChannelsAnswer), stuck)) {
         // A channel that changes during paging appears again. The later entry wins.
         for (const entry of page.channels) byName.set(entry.channel, entry);
-        if (page.cursor === undefined) {
-          const channels = [...byName.values()].toSorted((a, b) => (a.channel < b.channel ? -1 : 1));
-          return { defaults: page.defaults, channels };
-        }
-        if (cursor !== undefined && page.cursor <= cursor) throw noProgressError();
-        ({ cursor } = page);
+        ({ defaults } = page);
       }
+      return { defaults, channels: [...byName.values()].toSorted((a, b) => (a.channel < b.channel ? -1 : 1)) };
     },
     frontier: (channel) => read("frontier", { channel }, FrontierAnswer),
     roster: (args) => read("roster", args, RosterAnswer),
     history: (args) => read("history", args, HistoryAnswer),
   };
-}
-
-function noProgressError(): CotalError {
-  return new CotalError(ErrorCode.Internal, "the channel list's cursor did not advance", {
-    outcome: Outcome.Executed,
-    next: "check that the services and this client are the same version",
-  });
 }

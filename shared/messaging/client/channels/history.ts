@@ -6,7 +6,7 @@
  */
 import { DeliveryKind } from "../../../core/contract/subjects.ts";
 import { type Delivery, RejectReason, readDelivery } from "../../contract/message.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
+import { type CotalError, malformedReply } from "../../../core/contract/errors.ts";
 import { type Events, Rail } from "../events.ts";
 import type { Reads } from "../reads.ts";
 
@@ -107,9 +107,5 @@ function validate(
   return undefined;
 }
 
-function stuckCursorError(channel: string): CotalError {
-  return new CotalError(ErrorCode.Internal, `the history cursor of ${channel.slice(0, 80)} did not advance`, {
-    outcome: Outcome.Executed,
-    next: "check that the daemons and this client run the same version",
-  });
-}
+const stuckCursorError = (channel: string): CotalError =>
+  malformedReply(`the history cursor of ${channel.slice(0, 80)} did not advance`);

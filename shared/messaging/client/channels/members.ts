@@ -5,7 +5,7 @@
  * guarantee delivery.
  */
 import type { z } from "zod";
-import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
+import { type CotalError, malformedReply } from "../../../core/contract/errors.ts";
 import {
   type FeedAge,
   type FeedMember,
@@ -88,9 +88,4 @@ function byId<T extends { readonly id: string }>(rows: readonly T[]): T[] {
   return [...new Map(rows.map((row) => [row.id, row])).values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-function malformed(): CotalError {
-  return new CotalError(ErrorCode.Internal, "the members response is malformed", {
-    outcome: Outcome.Executed,
-    next: "check that the daemons and this client run the same version",
-  });
-}
+const malformed = (): CotalError => malformedReply("the members response is malformed");

@@ -1,7 +1,6 @@
 /** Calls the delivery service's durable join and leave commands, which are both idempotent (§7). */
 import type { z } from "zod";
 import { type RetryPolicy, retry } from "../../../core/async/retry.ts";
-import { DeliveryCommand } from "../../../core/contract/command-names.ts";
 import { isConcrete, isFamily } from "../../../core/contract/channels.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
 import type { DeliveryClass } from "../../contract/channel-config.ts";

@@ -9,8 +9,16 @@
  * 4. A peer is reported as gone only if it said so, or if its heartbeats stopped while our connection was working.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { eachPage } from "../../../core/async/each-page.ts";
 import { headersOf } from "../../../core/broker/headers.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../../core/contract/errors.ts";
+import {
+  CotalError,
+  ErrorCode,
+  Outcome,
+  malformedReply,
+  notExecuted,
+  toCotalError,
+} from "../../../core/contract/errors.ts";
 import { kvAll, kvKeyOf } from "../../../core/contract/broker-subjects.ts";
 import { Header, hasProvenance } from "../../../core/contract/headers.ts";
 import { spaceNames } from "../../../core/contract/names.ts";
@@ -28,18 +36,15 @@ export async function readRoster(
   now: () => number,
 ): Promise<RosterEntry[]> {
   const entries = new Map<string, RosterEntry>();
-  let cursor: number | undefined;
-  for (;;) {
-    const page = await reads.roster({ limit: PAGE, ...(cursor === undefined ? {} : { cursor }) });
+  const stuck = () => malformedReply("the roster cursor did not advance");
+  for await (const page of eachPage((at) => reads.roster({ limit: PAGE, ...at }), stuck)) {
     for (const { key, value } of page.records) {
       const read = readPresence(key, value, now());
       if (read.ok) entries.set(key, read.entry);
       else events.rejected(Rail.Presence, "presence", read.why);
     }
-    if (page.cursor === undefined) return [...entries.values()];
-    if (cursor !== undefined && page.cursor <= cursor) throw stuckCursorError();
-    cursor = page.cursor;
   }
+  return [...entries.values()];
 }
 
 /**
@@ -83,13 +88,6 @@ export async function resolveFromRoster(
   const principal = parseDotForm(only.id);
   if (principal !== undefined) return principal;
   throw notExecuted(ErrorCode.NotFound, "the peer with that name has an invalid id");
-}
-
-function stuckCursorError(): CotalError {
-  return new CotalError(ErrorCode.Internal, "the roster cursor did not advance", {
-    outcome: Outcome.Executed,
-    next: "check that the daemons and this client run the same version",
-  });
 }
 
 /** What `session.watchRoster` passes to its callback. */
