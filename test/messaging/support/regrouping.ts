@@ -1,5 +1,5 @@
 /**
- * Fixture for changing the member group count, built on `fanout-rig.ts`. It tracks each member's expected copies and
+ * Fixture for changing the member group count, built on `fanout.ts`. It tracks each member's expected copies and
  * compares them with the stream.
  */
 import { expect } from "vitest";
