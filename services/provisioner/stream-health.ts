@@ -3,12 +3,11 @@
  * out of disk space, so no other check fails until a second server does.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { z } from "zod";
+import type { StreamInfo, PeerInfo } from "@nats-io/jetstream";
+import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
 import { pause } from "../../shared/core/async/wait.ts";
-import { apiRequest } from "../../shared/core/broker/api.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
-import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 
 export type StreamHealth = {
   readonly isAvailable: boolean;
@@ -21,26 +20,18 @@ const SAMPLE_MS = 15_000;
 /** A leader sends a heartbeat every second. */
 const MAX_SILENCE_NS = 10e9;
 
-const Replica = z.object({
-  name: z.string(),
-  current: z.boolean(),
-  offline: z.boolean().default(false),
-  /** Nanoseconds since its last reply, or 0 if it has never replied to this leader. */
-  active: z.number(),
-});
-const StreamInfo = z.object({
-  cluster: z.object({ leader: z.string().optional(), replicas: z.array(Replica).default([]) }).optional(),
-});
-
-/** `current` alone is not enough, because it is also false for a working replica that is a few messages behind. */
-const isMissing = ({ current, offline, active }: z.infer<typeof Replica>): boolean =>
+/**
+ * `active` is the nanoseconds since the replica's last reply, or 0 if it has never replied to this leader. `current`
+ * alone is not enough, because it is also false for a working replica that is a few messages behind.
+ */
+const isMissing = ({ current, offline, active }: PeerInfo): boolean =>
   offline || active > MAX_SILENCE_NS || (active === 0 && !current);
 
 const UNAVAILABLE: StreamHealth = { isAvailable: false, missing: [] };
 
 /** Interprets a `STREAM.INFO` response. */
-export function streamHealth(info: unknown): StreamHealth {
-  const { leader, replicas = [] } = StreamInfo.parse(info).cluster ?? {};
+export function streamHealth({ cluster }: Pick<StreamInfo, "cluster">): StreamHealth {
+  const { leader, replicas = [] } = cluster ?? {};
   if (replicas.length > 0 && !leader) return UNAVAILABLE;
   return { isAvailable: true, missing: replicas.filter(isMissing).map(({ name }) => name) };
 }
@@ -50,7 +41,7 @@ export function readStreamHealth(store: NatsConnection, space: string): Promise<
   return Promise.all(
     // Only the names are used, so the replica count does not matter.
     spaceStreams(space, { replicas: 1 }).map(({ name }) =>
-      apiRequest(store, jsApi.streamInfo(name), `inspect stream ${name}`)
+      streamInfo(store, name)
         .then(streamHealth)
         .catch(() => UNAVAILABLE),
     ),

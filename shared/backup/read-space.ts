@@ -14,8 +14,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type ConsumerState, consumersOf } from "../core/broker/consumers/list.ts";
-import { numberIn } from "../core/broker/api.ts";
+import type { DurableState } from "../core/broker/consumers/durable-state.ts";
+import { consumersOf } from "../core/broker/consumers/list.ts";
 import { streamState } from "../core/broker/streams/ensure.ts";
 import { leaderLast } from "../core/broker/storage/reads.ts";
 import { kvKey } from "../core/contract/broker-subjects.ts";
@@ -98,8 +98,8 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     const state = await retryWhileLeaderless(() => streamState(nc, partStream(spaceNames(space), part)));
     const { lines } = await write(partFile(part), contentLines(nc, space, part, state));
     stores[part] = {
-      maxAge: numberIn(state.config, "max_age"),
-      maxPerSubject: numberIn(state.config, "max_msgs_per_subject"),
+      maxAge: state.config.max_age,
+      maxPerSubject: state.config.max_msgs_per_subject,
       lastSeq: state.lastSeq,
       messages: lines,
     };
@@ -149,13 +149,12 @@ async function* consumerLines(nc: NatsConnection, space: string): AsyncGenerator
 
 function consumerLine(
   part: Content,
-  { name, config, ackFloor, delivered, pending, unacked: unacknowledged }: ConsumerState,
+  { name, startSeq, floorSeq, deliveredSeq, pending, unacked }: DurableState,
 ): ConsumerLine {
-  const start = Number(config["opt_start_seq"] ?? 1);
   // Resume after the ack floor, or else at the configured start. A stream that lost its newest messages can leave the
   // consumer below that start; then resume at its first unacknowledged message.
-  const next = ackFloor > 0 ? ackFloor + 1 : Math.min(start, delivered - unacknowledged + 1);
-  return { part, name, next: Math.max(next, 1), owed: pending + unacknowledged };
+  const next = floorSeq > 0 ? floorSeq + 1 : Math.min(startSeq, deliveredSeq - unacked + 1);
+  return { part, name, next: Math.max(next, 1), owed: pending + unacked };
 }
 
 async function* markerLines(markers: readonly StoredMarker[]): AsyncGenerator<MarkerLine> {

@@ -56,7 +56,7 @@ test("distinguishes a missing durable from an empty one", async () => {
   expect(await durableState(nc, "DLV_s", "dlv_nobody")).toBeUndefined();
   const { state } = await member();
   expect(await state()).toMatchObject({ pending: 0, unacked: 0, redelivered: 0, startSeq: 1, isInOrder: true });
-  expect(await state()).not.toHaveProperty("deliveredAt");
+  expect((await state())?.deliveredAt).toBeUndefined();
 });
 
 test("an inbox reports where it starts", async () => {

@@ -8,12 +8,11 @@
  * 2. `create` and `cas` throw `conflict` if the row exists or has changed.
  * 3. A row is deleted by revision, so a concurrent update survives. No delete marker is left.
  */
-import { z } from "zod";
 import type { NatsConnection } from "@nats-io/transport-node";
+import { administer } from "../../../shared/core/broker/admin.ts";
 import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -21,7 +20,7 @@ import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/core/br
 import type { BucketRow } from "../../../shared/core/broker/storage/rows.ts";
 import { isKvTombstone } from "../../../shared/core/broker/storage/stored-headers.ts";
 import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
-import { jsApi, kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
+import { kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
@@ -155,24 +154,17 @@ async function publishOnce(nc: NatsConnection, writer: Writer, dm: string, notic
 }
 
 /** Every consumer on the queue is named after its role (`roleDurable`). */
-async function unackedByRole(nc: NatsConnection, task: string): Promise<ReadonlyMap<string, number>> {
-  const counts = new Map<string, number>();
+function unackedByRole(nc: NatsConnection, task: string): Promise<ReadonlyMap<string, number>> {
   const prefix = roleDurable("x").slice(0, -1);
-  for (let offset = 0; ;) {
-    const response = await apiRequest(nc, jsApi.consumerList(task), "list role consumers", { offset });
-    const { consumers, total } = ConsumerPage.parse(response);
-    for (const { name, num_ack_pending: count } of consumers) {
+  // Unlike `consumersOf`, this list leaves out a consumer that has no leader.
+  return administer(nc, "list role consumers", async ({ consumers }) => {
+    const counts = new Map<string, number>();
+    for await (const { name, num_ack_pending: count } of consumers.list(task)) {
       if (name.startsWith(prefix)) counts.set(name.slice(prefix.length), count);
     }
-    offset += consumers.length;
-    if (consumers.length === 0 || offset >= total) return counts;
-  }
+    return counts;
+  });
 }
-
-const ConsumerPage = z.looseObject({
-  total: z.number(),
-  consumers: z.array(z.looseObject({ name: z.string(), num_ack_pending: z.number() })).default([]),
-});
 
 function requestOf(entry: StoredEntry): StoredRequest {
   const read = readDelivery(entry.subject, entry.data, entry.headers?.keys() ?? []);

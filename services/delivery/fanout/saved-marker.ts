@@ -12,7 +12,6 @@
  *    must be written again.
  */
 import { z } from "zod";
-import { numberIn } from "../../../shared/core/broker/api.ts";
 import { type StoredMarker, matchesGroupCount } from "../../../shared/messaging/server/markers.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
@@ -62,7 +61,7 @@ export async function readExpiredMarker(options: GroupWriterOptions): Promise<St
   if (entry === undefined || saved === undefined || !matchesGroupCount(saved.row, groups)) return undefined;
   const { config, created, firstSeq } = await streamState(nc, spaceNames(space).dlv);
   // Expired, not lost: the stream of copies (`dlv`) predates the save, and its start has moved past the marker.
-  const hasExpired = numberIn(config, "max_age") > 0 && Date.parse(created) <= entry.timeMs && firstSeq > saved.seq;
+  const hasExpired = config.max_age > 0 && Date.parse(created) <= entry.timeMs && firstSeq > saved.seq;
   // `seq` is 0 because the stream no longer has a marker.
   return hasExpired ? { row: saved.row, seq: 0, timeMs: entry.timeMs } : undefined;
 }

@@ -9,7 +9,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { apiRequest, numberIn } from "../../../shared/core/broker/api.ts";
+import { consumerInfo, stateOf } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { nameOf } from "../../../shared/core/broker/cluster/connection-pages.ts";
 import { headersOf } from "../../../shared/core/broker/headers.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
@@ -90,18 +90,15 @@ async function useUpPulls(nc: NatsConnection, space: string, role: string, me: P
   const { task } = spaceNames(space);
   const { append } = createWriter({ nc });
   const subject = spaceSubjects(space).svc(role, me);
-  const readCounts = async () => {
-    const info = await apiRequest(nc, jsApi.consumerInfo(task, roleDurable(role)), `read the queue of ${role}`);
-    return { pulls: numberIn(info, "num_waiting"), undelivered: numberIn(info, "num_pending") };
-  };
-  for (let left = (await readCounts()).pulls; left > 0; left -= BATCH) {
+  const readQueue = async () => stateOf(await consumerInfo(nc, task, roleDurable(role)));
+  for (let left = (await readQueue()).openPulls; left > 0; left -= BATCH) {
     const stored = await Promise.all(
       Array.from({ length: Math.min(left, BATCH) }, () => append(task, subject, new Uint8Array())),
     );
     for (let polls = 0; polls < DELIVERY_POLLS; polls += 1) {
       await sleep(DELIVERY_POLL_MS);
-      const { pulls, undelivered } = await readCounts();
-      if (pulls === 0 || undelivered === 0) break;
+      const { openPulls, pending } = await readQueue();
+      if (openPulls === 0 || pending === 0) break;
     }
     await Promise.all(stored.map(({ seq }) => deleteMessage(nc, task, seq)));
   }

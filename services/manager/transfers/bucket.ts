@@ -1,10 +1,9 @@
 /** Reads and removes the uploads in one manager's transfer bucket, which is a NATS object store (§8). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { z } from "zod";
-import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { administer } from "../../../shared/core/broker/admin.ts";
 import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
 import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
-import { jsApi, objectChunks, objectMeta } from "../../../shared/core/contract/broker-subjects.ts";
+import { objectChunks, objectMeta } from "../../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { objectStream, transferBucket, transferObject } from "../../../shared/core/contract/names.ts";
 import { MAX_TRANSCRIPT_BYTES, UploadPosition } from "../../../shared/agents/contract/transfer.ts";
@@ -36,7 +35,7 @@ export function openBucket(
   const stream = objectStream(bucket);
   const metaOf = (hex: string): string => objectMeta(bucket, transferObject(hex));
   const purge = (filter: string) =>
-    effect(() => apiRequest(nc, jsApi.streamPurge(stream), `purge from ${stream}`, { filter }));
+    effect(() => administer(nc, `purge from ${stream}`, ({ streams }) => streams.purge(stream, { filter })));
   return {
     isCommitted: async (hex) => (await leaderLast(nc, stream, metaOf(hex))) !== undefined,
     position: async (hex) => positionAfter(await leaderLast(nc, stream, objectChunks(bucket, hex))),
@@ -69,21 +68,13 @@ function positionAfter(chunk: StoredEntry | undefined): UploadPosition | undefin
   return UploadPosition.safeParse({ offset, chunks, seq: chunk.seq }).data;
 }
 
-const StreamPage = z.object({
-  total: z.number(),
-  streams: z
-    .array(z.object({ config: z.object({ name: z.string() }), state: z.object({ messages: z.number() }) }))
-    .nullish(),
-});
-
-/** Yields the instance ids of the managers whose buckets are not empty, including managers that no longer exist. */
-export async function* managersWithUploads(nc: NatsConnection): AsyncGenerator<string> {
-  for (let offset = 0; ;) {
-    const request = { subject: objectChunks("*", "*"), offset };
-    const page = StreamPage.parse(await apiRequest(nc, jsApi.streamList, "list transfer buckets", request));
-    const streams = page.streams ?? [];
-    for (const { config, state } of streams) if (state.messages > 0) yield config.name.split("_").at(-1) ?? "";
-    offset += streams.length;
-    if (streams.length === 0 || offset >= page.total) return;
-  }
+/** The instance ids of the managers whose buckets are not empty, including managers that no longer exist. */
+export function managersWithUploads(nc: NatsConnection): Promise<string[]> {
+  return administer(nc, "list transfer buckets", async ({ streams }) => {
+    const ids: string[] = [];
+    for await (const { config, state } of streams.list(objectChunks("*", "*"))) {
+      if (state.messages > 0) ids.push(config.name.split("_").at(-1) ?? "");
+    }
+    return ids;
+  });
 }

@@ -1,6 +1,5 @@
 /** Checks the space's disk quota, and the broker's. When either is used up, the broker rejects every message (§8). */
-import { apiRequest, asObject } from "../../../shared/core/broker/api.ts";
-import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { administer } from "../../../shared/core/broker/admin.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { error, warning } from "./finding.ts";
@@ -11,9 +10,8 @@ const ERROR_RATIO = 0.95;
 const WARNING_RATIO = 0.8;
 
 export async function disk({ store, space }: SpaceContext): Promise<Finding[]> {
-  const info = await apiRequest(store, jsApi.info, "read account info");
-  const used = Number(info["storage"] ?? 0);
-  const quota = Number(asObject(info["limits"])?.["max_storage"] ?? -1);
+  const info = await administer(store, "read account info", (manager) => manager.getAccountInfo());
+  const [used, quota] = [info.storage, info.limits.max_storage];
   if (quota <= 0 || used < quota * WARNING_RATIO) {
     if (await hasRoom({ store, space })) return [];
     return [

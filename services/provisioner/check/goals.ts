@@ -1,5 +1,4 @@
 /** Finds work that no instance is taking, and age limits that would let a submission run twice (§13.4). */
-import { numberIn } from "../../../shared/core/broker/api.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
@@ -11,7 +10,7 @@ const DAY_NS = 86_400e9;
 
 export async function goals({ store, names }: SpaceContext): Promise<Finding[]> {
   const maxAge = async (stream: string): Promise<number> =>
-    numberIn((await streamState(store, stream)).config, "max_age") || Infinity;
+    (await streamState(store, stream)).config.max_age || Infinity;
   const findings: Finding[] = [];
   // The `epj` stream stores submissions, and `epf` their decisions and results.
   if ((await maxAge(names.epf)) < (await maxAge(names.epj)) + DAY_NS) {

@@ -2,9 +2,10 @@
  * Checks each lifecycle that has a read list. Reports durable consumers that are missing, misconfigured or stuck, and
  * gates that are missing or stay frozen.
  */
+import type { DurableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { eachPage } from "../../../shared/core/async/each-page.ts";
-import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
@@ -31,7 +32,7 @@ type Member = { readonly who: string; readonly uid: string; readonly durables: r
 /** `brokerNow` is in epoch milliseconds. Gates are checked only in static spaces, whose ledger this service writes. */
 export async function lifecycles(context: SpaceContext, brokerNow: number): Promise<Finding[]> {
   const { store, names } = context;
-  const durables = new Map<string, ConsumerState>();
+  const durables = new Map<string, DurableState>();
   for (const stream of [names.dm, names.dlv, names.task]) {
     for await (const consumer of consumersOf(store, stream)) durables.set(`${stream} ${consumer.name}`, consumer);
   }
@@ -66,7 +67,7 @@ function memberOf({ space }: SpaceContext, key: string, data: Uint8Array): Membe
 
 function checkDurables(
   { who, durables }: Member,
-  found: ReadonlyMap<string, ConsumerState>,
+  found: ReadonlyMap<string, DurableState>,
   usesSignIn: boolean,
 ): Finding[] {
   const next = usesSignIn
@@ -91,7 +92,7 @@ function checkDurables(
 function checkStuck(
   who: string,
   { stream, name, config }: ConsumerSpec,
-  { unacked, pending }: ConsumerState,
+  { unacked, pending }: DurableState,
 ): Finding[] {
   if (unacked < config.max_ack_pending || pending === 0) return [];
   return [

@@ -1,5 +1,4 @@
 /** Finds pools that no worker is taking items from, and settings under which an item could be lost or run again. */
-import { numberIn } from "../../../shared/core/broker/api.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { poolConsumer } from "../../../shared/actions/server/consumers.ts";
 import { consumerDrift, streamState } from "../../../shared/core/broker/streams/ensure.ts";
@@ -27,7 +26,7 @@ export async function pools({ store, names, space }: SpaceContext): Promise<Find
     const message = `${pending} items are waiting in the pool ${ref.endpoint} ${ref.pool}, and no worker is taking them`;
     findings.push(warning("goals", message, "start a worker"));
   }
-  const maxAgeMs = hasPools ? numberIn((await streamState(store, names.epf)).config, "max_age") / 1e6 : 0;
+  const maxAgeMs = hasPools ? (await streamState(store, names.epf)).config.max_age / 1e6 : 0;
   if (maxAgeMs > 0 && maxAgeMs <= MAX_ITEM_EXPIRY_MS) {
     const message = `results in ${names.epf} can expire before their pool items, which could then run again`;
     findings.push(error("goals", message, "remove its max_age, or set it above 7 days"));

@@ -1,7 +1,6 @@
 /** Finds role queues that have waiting requests and no reader. */
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
-import { apiRequest, objectIn } from "../../../shared/core/broker/api.ts";
-import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { warning } from "./finding.ts";
@@ -10,8 +9,7 @@ import { warning } from "./finding.ts";
 const MAX_WAIT_MS = 10 * 60_000;
 
 export async function queues({ store, names }: SpaceContext, brokerNow: number): Promise<Finding[]> {
-  const info = await apiRequest(store, jsApi.streamInfo(names.task), `read info of stream ${names.task}`);
-  const oldest = Date.parse(String(objectIn(info, "state")["first_ts"]));
+  const oldest = (await streamState(store, names.task)).firstTimeMs;
   // The broker reports year 1 for an empty stream.
   if (!(oldest > 0) || brokerNow - oldest < MAX_WAIT_MS) return [];
   const findings: Finding[] = [];

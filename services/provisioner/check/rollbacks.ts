@@ -44,10 +44,10 @@ async function recentConsumerRewind({ store, space }: SpaceStore, brokerNow: num
 
 /** Reports consumers that have not been repaired: their position is among the messages that the stream lost. */
 async function consumersAhead(context: SpaceStore, stream: string): Promise<Finding[]> {
-  return (await staleConsumers(context, stream)).map(({ name, delivered }) =>
+  return (await staleConsumers(context, stream)).map(({ name, deliveredSeq }) =>
     error(
       CHECK,
-      `${name} skips new messages: it is at sequence ${delivered}, which ${stream} has lost`,
+      `${name} skips new messages: it is at sequence ${deliveredSeq}, which ${stream} has lost`,
       "the provisioner repairs this on nats-server 2.14 or newer; if the problem remains, check its log and restart it",
     ),
   );

@@ -6,8 +6,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { z } from "zod";
-import { apiRequest, numberIn } from "../../../shared/core/broker/api.ts";
-import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { administer } from "../../../shared/core/broker/admin.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { ChannelPurgeArgs, PurgeAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
@@ -22,10 +21,10 @@ export function channelPurge(
 }
 
 export function historyPurge(context: SpaceContext): Promise<PurgeResult> {
-  return purge(context, {});
+  return purge(context);
 }
 
-async function purge(context: SpaceContext, request: { readonly filter?: string }): Promise<PurgeResult> {
+async function purge(context: SpaceContext, request?: { readonly filter: string }): Promise<PurgeResult> {
   const { store, names } = context;
   if (context.purger === undefined) return run(store);
   const purger = await context.purger();
@@ -36,7 +35,7 @@ async function purge(context: SpaceContext, request: { readonly filter?: string 
   }
 
   async function run(nc: NatsConnection): Promise<PurgeResult> {
-    const answer = await apiRequest(nc, jsApi.streamPurge(names.chat), "removing history", request);
-    return { removed: numberIn(answer, "purged") };
+    const { purged } = await administer(nc, "removing history", ({ streams }) => streams.purge(names.chat, request));
+    return { removed: purged };
   }
 }

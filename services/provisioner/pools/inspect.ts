@@ -1,5 +1,6 @@
 /** Scans all pools of a space: for the `pools` command, and periodically to update metrics and expire items. */
-import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import type { DurableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
@@ -17,7 +18,7 @@ import { EXPIRED, Pool } from "./pool.ts";
 const MAX_EXPIRED_PER_SWEEP = 2000;
 
 /** Each pool is one consumer on the stream of work items (`epw`). */
-async function* poolsOf(journal: Journal): AsyncGenerator<[Pool, ConsumerState]> {
+async function* poolsOf(journal: Journal): AsyncGenerator<[Pool, DurableState]> {
   for await (const consumer of consumersOf(journal.store, journal.names.epw)) {
     const ref = poolOfDurable(consumer.name);
     if (ref !== undefined) yield [new Pool(journal, ref), consumer];

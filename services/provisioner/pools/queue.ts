@@ -1,6 +1,6 @@
 /** A pool's consumer on the work queue stream. An item stays unacknowledged until it has a result. */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
-import { apiRequest, numberIn, objectIn } from "../../../shared/core/broker/api.ts";
+import { consumerInfo } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { newInbox, receiveReplies } from "../../../shared/core/broker/connection/inbox.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
@@ -20,13 +20,13 @@ const ACK_DELAY = { aboveBacklog: 1000, ms: 100 };
 
 /** Counts the unfinished items. Throws if the consumer's settings were changed, because the count may then be wrong. */
 export async function readDepth(nc: NatsConnection, spec: ConsumerSpec): Promise<number> {
-  const inspect = () => apiRequest(nc, jsApi.consumerInfo(spec.stream, spec.name), `inspect consumer ${spec.name}`);
+  const inspect = () => consumerInfo(nc, spec.stream, spec.name);
   const info = await inspect().catch((thrown: unknown) => {
     if (apiNumber(thrown) !== ApiCode.ConsumerNotFound) throw thrown;
     return ensureConsumer(nc, spec).then(inspect);
   });
-  const [drift] = consumerDrift(spec, objectIn(info, "config"));
-  if (drift === undefined) return numberIn(info, "num_pending") + numberIn(info, "num_ack_pending");
+  const [drift] = consumerDrift(spec, info.config);
+  if (drift === undefined) return info.num_pending + info.num_ack_pending;
   throw notExecuted(ErrorCode.FailedPrecondition, differs(`the consumer ${spec.name}`, drift), "run cotal doctor");
 }
 

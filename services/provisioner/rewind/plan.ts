@@ -8,11 +8,11 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { apiRequest, numberIn, objectIn } from "../../../shared/core/broker/api.ts";
-import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import type { DurableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { administer } from "../../../shared/core/broker/admin.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import type { SpaceContext } from "../context.ts";
 import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
 
@@ -36,26 +36,24 @@ export const consumedStreams = ({ names }: SpaceStore): string[] => [
   names.epw, // Work pool items
 ];
 
-const startOf = ({ config }: ConsumerState): number => Number(config["opt_start_seq"] ?? 1);
-
 /** Returns the durables that need a rewind: they are past the end of the stream, or have skipped its first message. */
-export async function staleConsumers({ space, store, names }: SpaceStore, stream: string): Promise<ConsumerState[]> {
-  const durables: ConsumerState[] = [];
+export async function staleConsumers({ space, store, names }: SpaceStore, stream: string): Promise<DurableState[]> {
+  const durables: DurableState[] = [];
   for await (const consumer of consumersOf(store, stream)) {
     // On the stream of status reports, the provisioner's credential may reset only the record writer's consumer.
     if (stream === names.epr && consumer.name !== recordWriterConsumer(space).name) continue;
     if (consumer.config["durable_name"] !== undefined) durables.push(consumer);
   }
   // Reads the stream after the consumers, so that concurrent traffic cannot make one appear to be ahead.
-  const findStale = async (): Promise<ConsumerState[]> => {
+  const findStale = async (): Promise<DurableState[]> => {
     const { firstSeq, firstTimeMs, lastSeq, messages } = await streamState(store, stream);
     // A message stored after the consumer was created, yet below its start sequence, must have reused a lost sequence.
-    const skippedFirst = (consumer: ConsumerState): boolean =>
+    const skippedFirst = (consumer: DurableState): boolean =>
       messages > 0 &&
       consumer.deliveries === 0 &&
-      firstSeq <= Math.min(consumer.delivered, startOf(consumer) - 1) &&
+      firstSeq <= Math.min(consumer.deliveredSeq, consumer.startSeq - 1) &&
       isLater(store, firstTimeMs, consumer.createdAt);
-    return durables.filter((consumer) => consumer.delivered > lastSeq || skippedFirst(consumer));
+    return durables.filter((consumer) => consumer.deliveredSeq > lastSeq || skippedFirst(consumer));
   };
   const stale = await findStale();
   return stale.length > 0 && store.info?.cluster !== undefined ? sleep(LEADER_LAG_MS).then(findStale) : stale;
@@ -66,20 +64,20 @@ export async function planRewinds(context: SpaceStore, stream: string, validAtMs
   const rewinds: Rewind[] = [];
   let validSeq: number | undefined;
   for (const consumer of await staleConsumers(context, stream)) {
-    const { name, delivered, ackFloor, unacked, createdAt } = consumer;
+    const { name, deliveredSeq, floorSeq, unacked, createdAt } = consumer;
     let to = 0;
     // Inboxes resume at the last safe sequence. Other consumers restart from 0, which is harmless: the role queue holds
     // only unfinished requests, and repeated status reports, submissions and decisions are ignored.
     if (stream === context.names.dm || stream === context.names.dlv) {
       validSeq ??= await lastSeqBefore(context, stream, validAtMs);
       // If any deliveries are unacknowledged, go back far enough to repeat them.
-      to = Math.min(validSeq, unacked > 0 ? ackFloor : delivered);
-      const beforeStart = startOf(consumer) - 1;
+      to = Math.min(validSeq, unacked > 0 ? floorSeq : deliveredSeq);
+      const beforeStart = consumer.startSeq - 1;
       // Never go back before the inbox was created: older messages were for an earlier actor with the same name.
       if (to <= beforeStart && beforeStart > 0)
         to = Math.min(beforeStart, await lastSeqBefore(context, stream, createdAt));
     }
-    rewinds.push({ stream, consumer: name, from: delivered, to });
+    rewinds.push({ stream, consumer: name, from: deliveredSeq, to });
   }
   return rewinds;
 }
@@ -94,8 +92,7 @@ async function lastSeqBefore({ store, names, subjects }: SpaceStore, stream: str
     ack_policy: "explicit",
     inactive_threshold: PROBE_TTL_NS,
     mem_storage: true,
-  };
-  const subject = jsApi.consumerCreateFiltered(stream, config.name, config.filter_subject);
-  const info = await apiRequest(store, subject, `search ${stream} by time`, { stream_name: stream, config });
-  return numberIn(objectIn(info, "delivered"), "stream_seq");
+  } as const;
+  const probe = await administer(store, `search ${stream} by time`, ({ consumers }) => consumers.add(stream, config));
+  return probe.delivered.stream_seq;
 }

@@ -6,11 +6,10 @@
  *    therefore completed by the next one.
  * 2. The run's idempotency key stays bound, so that repeating its start cannot run it again.
  */
+import { administer } from "../../../shared/core/broker/admin.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { isCode, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import type { PrunedRun } from "../../../shared/spaces/contract/retention.ts";
-import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { LaunchRow, launchFilter } from "../../../shared/agents/rows.ts";
@@ -99,7 +98,7 @@ const admissionKeys = (runId: string): string[] => [admissionKey("admission", ru
 async function purgeRuns({ store, connectPruner }: HostContext, runs: readonly FinishedRun[]): Promise<void> {
   const connection = await connectPruner();
   const purge = (stream: string, filter: string) =>
-    apiRequest(connection.nc, jsApi.streamPurge(stream), "prune a run", { filter });
+    administer(connection.nc, "prune a run", ({ streams }) => streams.purge(stream, { filter }));
   const { workflow } = store;
   try {
     await mapConcurrent(runs, PURGE_CONCURRENCY, async ({ runId }) => {

@@ -1,5 +1,6 @@
 /** Reads a run's journal from the journal stream (`wfj`), and checks that no record is missing (§14). */
 import { randomBytes } from "node:crypto";
+import { deleteConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import { API_TIMEOUT_MS, apiRequest } from "../../../shared/core/broker/api.ts";
 import { readOnce } from "../../../shared/core/broker/consumers/read-once.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
@@ -63,7 +64,7 @@ export async function readJournal(
     });
   } finally {
     // If this fails, the broker deletes the idle consumer.
-    apiRequest(nc, jsApi.consumerDelete(stream, name), "read a journal").catch(() => undefined);
+    deleteConsumer(nc, stream, name).catch(() => undefined);
   }
   journal.lastSeq = last.seq;
   return journal;

@@ -7,7 +7,6 @@
  * 3. The server's description of a failed compare-and-set is dropped. It contains the last sequence of a subject that
  *    may belong to someone else.
  */
-import { JetStreamApiError } from "@nats-io/jetstream";
 import {
   AuthorizationError,
   ClosedConnectionError,
@@ -123,6 +122,14 @@ export function apiNumber(error: unknown): number | undefined {
   return typeof number === "number" ? number : undefined;
 }
 
+/** Resolves with `undefined` if the request fails with this error number, such as "stream not found". */
+export function unlessMissing<T>(number: number, request: Promise<T>): Promise<T | undefined> {
+  return request.catch((error: unknown) => {
+    if (apiNumber(error) === number) return undefined;
+    throw error;
+  });
+}
+
 export function isCode(error: unknown, code: ErrorCode): error is CotalError {
   return error instanceof CotalError && error.code === code;
 }
@@ -153,7 +160,6 @@ type Classification = {
  */
 export function fromNats(thrown: unknown, action = "broker request"): CotalError {
   if (thrown instanceof CotalError) return thrown;
-  if (thrown instanceof JetStreamApiError) return fromApi(thrown.apiError(), action);
   const permission = permissionOf(thrown);
   if (permission !== undefined) return permissionDenied(permission, action, thrown);
   const classification = classify(thrown);

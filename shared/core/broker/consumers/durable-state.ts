@@ -5,11 +5,17 @@
  * the time of such a removal. So a message at or below `floorSeq` is known to be acknowledged only if still stored.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { jsApi } from "../../contract/broker-subjects.ts";
-import { type Json, apiRequest, numberIn, objectIn } from "../api.ts";
-import { ApiCode, apiNumber } from "../errors.ts";
+import type { ConsumerInfo } from "@nats-io/jetstream";
+import { administer } from "../admin.ts";
+import type { Json } from "../api.ts";
+import { ApiCode, unlessMissing } from "../errors.ts";
 
 export type DurableState = {
+  readonly name: string;
+  readonly config: Json;
+  readonly openPulls: number;
+  /** Number of deliveries since the durable was created or reset. */
+  readonly deliveries: number;
   /** Not yet delivered. */
   readonly pending: number;
   readonly unacked: number;
@@ -25,9 +31,9 @@ export type DurableState = {
   readonly floorSeq: number;
   /** True if no message above `floorSeq` is settled. */
   readonly isInOrder: boolean;
-  /** Last delivery and last ack, in epoch milliseconds. Omitted if none since the broker loaded the durable. */
-  readonly deliveredAt?: number;
-  readonly settledAt?: number;
+  /** Last delivery and last ack, in epoch milliseconds. `undefined` if none since the broker loaded the durable. */
+  readonly deliveredAt: number | undefined;
+  readonly settledAt: number | undefined;
 };
 
 /** Returns `undefined` if the durable does not exist. */
@@ -36,30 +42,31 @@ export async function durableState(
   stream: string,
   name: string,
 ): Promise<DurableState | undefined> {
-  let info: Json;
-  try {
-    info = await apiRequest(nc, jsApi.consumerInfo(stream, name), `read info of consumer ${name}`);
-  } catch (error) {
-    if (apiNumber(error) === ApiCode.ConsumerNotFound) return undefined;
-    throw error;
-  }
-  const [delivered, floor] = [objectIn(info, "delivered"), objectIn(info, "ack_floor")];
-  const start = objectIn(info, "config")["opt_start_seq"];
-  const unacknowledged = numberIn(info, "num_ack_pending");
+  const info = await unlessMissing(ApiCode.ConsumerNotFound, consumerInfo(nc, stream, name));
+  return info && stateOf(info);
+}
+
+export const consumerInfo = (nc: NatsConnection, stream: string, name: string): Promise<ConsumerInfo> =>
+  administer(nc, `inspect consumer ${name}`, ({ consumers }) => consumers.info(stream, name));
+
+export function stateOf({ name, config, created, delivered, ack_floor: floor, ...counts }: ConsumerInfo): DurableState {
   return {
-    pending: numberIn(info, "num_pending"),
-    unacked: unacknowledged,
-    redelivered: numberIn(info, "num_redelivered"),
-    startSeq: typeof start === "number" ? start : 1,
-    createdAt: Date.parse(String(info["created"])),
-    deliveredSeq: numberIn(delivered, "stream_seq"),
-    floorSeq: numberIn(floor, "stream_seq"),
-    isInOrder: numberIn(delivered, "consumer_seq") - numberIn(floor, "consumer_seq") === unacknowledged,
-    ...lastActive("deliveredAt", delivered),
-    ...lastActive("settledAt", floor),
+    name,
+    config,
+    openPulls: counts.num_waiting,
+    deliveries: delivered.consumer_seq,
+    pending: counts.num_pending,
+    unacked: counts.num_ack_pending,
+    redelivered: counts.num_redelivered,
+    startSeq: config.opt_start_seq ?? 1,
+    createdAt: Date.parse(created),
+    deliveredSeq: delivered.stream_seq,
+    floorSeq: floor.stream_seq,
+    isInOrder: delivered.consumer_seq - floor.consumer_seq === counts.num_ack_pending,
+    deliveredAt: parseTime(delivered.last_active),
+    settledAt: parseTime(floor.last_active),
   };
 }
 
-function lastActive<Name extends "deliveredAt" | "settledAt">(name: Name, { last_active: at }: Json) {
-  return typeof at === "string" ? ({ [name]: Date.parse(at) } as { readonly [N in Name]: number }) : {};
-}
+/** The library declares these times as numbers, but the broker sends text. */
+const parseTime = (time: unknown): number | undefined => (typeof time === "string" ? Date.parse(time) : undefined);

@@ -14,12 +14,12 @@
  * write.
  */
 import type { Msg, MsgHdrs } from "@nats-io/transport-node";
+import { deleteConsumer } from "../streams/ensure.ts";
 import { unlessAborted } from "../../async/wait.ts";
 import { type AckInfo, jsApi } from "../../contract/broker-subjects.ts";
 import { ErrorCode, notExecuted } from "../../contract/errors.ts";
 import { apiRequest } from "../api.ts";
 import type { Connection } from "../connection/connection.ts";
-import { ApiCode, apiNumber } from "../errors.ts";
 import { BrokerStatus, headersOf } from "../headers.ts";
 import { readOnce } from "./read-once.ts";
 
@@ -61,13 +61,7 @@ export function createScanner(
     ),
   );
 
-  const remove = async (): Promise<void> => {
-    try {
-      await apiRequest(nc, jsApi.consumerDelete(stream, consumer), operation);
-    } catch (error) {
-      if (apiNumber(error) !== ApiCode.ConsumerNotFound) throw error;
-    }
-  };
+  const remove = (): Promise<boolean> => deleteConsumer(nc, stream, consumer);
 
   const create = (filters: readonly string[]): Promise<unknown> =>
     apiRequest(nc, jsApi.consumerCreate(stream, consumer), operation, {

@@ -8,11 +8,13 @@
  * 3. Fields that change a stream's behaviour and that Cotal never sets must be absent (`FORBIDDEN_STREAM_FIELDS`).
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { jsApi } from "../../contract/broker-subjects.ts";
+import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
+import { durableState } from "../consumers/durable-state.ts";
+import { administer } from "../admin.ts";
 import { CotalError, ErrorCode, Outcome } from "../../contract/errors.ts";
-import { type Json, apiRequest, asObject, numberIn, objectIn } from "../api.ts";
+import type { Json } from "../api.ts";
 import type { ConsumerSpec } from "../consumers/durables.ts";
-import { ApiCode, apiNumber } from "../errors.ts";
+import { ApiCode, apiNumber, unlessMissing } from "../errors.ts";
 import type { StreamSpec } from "./resources.ts";
 
 /** A difference between actual and required configuration. `field` is "stream" if the stream is missing. */
@@ -42,7 +44,7 @@ export async function ensureStreams(nc: NatsConnection, specs: readonly StreamSp
   const ensured = await Promise.all(
     specs.map(async (spec) => {
       const found = await streamConfig(nc, spec.name);
-      const config = found ?? (await createStream(nc, spec));
+      const config = found ?? (await createOrInspect(nc, spec));
       return { created: found === undefined ? [spec.name] : [], drift: streamDrift(spec, config) };
     }),
   );
@@ -66,41 +68,33 @@ export function creationConfig(spec: StreamSpec): Json {
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== false));
 }
 
-async function createStream(nc: NatsConnection, spec: StreamSpec): Promise<Json> {
-  const config = creationConfig(spec);
+/** `overrides` replace settings of the spec. Throws `already-exists` if the stream has another configuration. */
+export async function createStream(
+  nc: NatsConnection,
+  spec: StreamSpec,
+  overrides: Partial<StreamConfig> = {},
+): Promise<StreamConfig> {
+  // In pedantic mode the broker rejects settings that it would otherwise silently adjust.
+  const config = { ...creationConfig(spec), ...overrides, name: spec.name, pedantic: true };
+  return (await administer(nc, `create stream ${spec.name}`, ({ streams }) => streams.add(config))).config;
+}
+
+async function createOrInspect(nc: NatsConnection, spec: StreamSpec): Promise<StreamConfig> {
   try {
-    // In pedantic mode the broker rejects settings that it would otherwise silently adjust.
-    const response = await apiRequest(nc, jsApi.streamCreate(spec.name), `create stream ${spec.name}`, {
-      ...config,
-      pedantic: true,
-    });
-    return objectIn(response, "config");
+    return await createStream(nc, spec);
   } catch (error) {
-    if (apiNumber(error) !== ApiCode.StreamNameExists) throw error;
-    // Another process just created it with a different configuration. Return that for comparison.
-    const found = await streamConfig(nc, spec.name);
+    // Another process may just have created it with a different configuration. Return that for comparison.
+    const found = apiNumber(error) === ApiCode.StreamNameExists ? await streamConfig(nc, spec.name) : undefined;
     if (found === undefined) throw error;
     return found;
   }
 }
 
-async function streamConfig(nc: NatsConnection, stream: string): Promise<Json | undefined> {
-  const response = await unlessMissing(ApiCode.StreamNotFound, streamInfo(nc, stream));
-  return response === undefined ? undefined : objectIn(response, "config");
-}
+const streamConfig = async (nc: NatsConnection, stream: string): Promise<StreamConfig | undefined> =>
+  (await unlessMissing(ApiCode.StreamNotFound, streamInfo(nc, stream)))?.config;
 
-function streamInfo(nc: NatsConnection, stream: string): Promise<Json> {
-  return apiRequest(nc, jsApi.streamInfo(stream), `inspect stream ${stream}`);
-}
-
-async function unlessMissing<T>(number: number, request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (error) {
-    if (apiNumber(error) === number) return undefined;
-    throw error;
-  }
-}
+export const streamInfo = (nc: NatsConnection, stream: string): Promise<StreamInfo> =>
+  administer(nc, `inspect stream ${stream}`, ({ streams }) => streams.info(stream));
 
 function streamDrift(spec: StreamSpec, found: Json): Drift[] {
   const { name, adjustable, ...expected } = spec;
@@ -136,7 +130,7 @@ export type StreamState = {
   readonly lastSeq: number;
   readonly messages: number;
   readonly bytes: number;
-  readonly config: Json;
+  readonly config: StreamConfig;
   /** Creation time in RFC 3339, exactly as the broker sent it. Takes use it to detect a recreated role queue (§8.1). */
   readonly created: string;
   /** The broker's clock at the time of the response, in epoch milliseconds. */
@@ -144,18 +138,10 @@ export type StreamState = {
 };
 
 export async function streamState(nc: NatsConnection, stream: string): Promise<StreamState> {
-  const response = await streamInfo(nc, stream);
-  const state = objectIn(response, "state");
-  return {
-    firstSeq: numberIn(state, "first_seq"),
-    firstTimeMs: Date.parse(String(state["first_ts"])),
-    lastSeq: numberIn(state, "last_seq"),
-    messages: numberIn(state, "messages"),
-    bytes: numberIn(state, "bytes"),
-    config: objectIn(response, "config"),
-    created: String(response["created"]),
-    atMs: Date.parse(String(response["ts"])),
-  };
+  const { state, config, created, ts } = await streamInfo(nc, stream);
+  const { first_seq: firstSeq, first_ts: firstTime, last_seq: lastSeq, messages, bytes } = state;
+  const [firstTimeMs, atMs] = [Date.parse(firstTime), Date.parse(String(ts))];
+  return { firstSeq, firstTimeMs, lastSeq, messages, bytes, config, created, atMs };
 }
 
 /** Creates a durable consumer if it is missing. Throws `conflict` if it exists with a different configuration. */
@@ -163,9 +149,8 @@ export async function ensureConsumer(nc: NatsConnection, spec: ConsumerSpec): Pr
   const found = await consumerConfig(nc, spec);
   if (found === undefined) {
     const { stream, name, config } = spec;
-    const subject = jsApi.consumerCreateFiltered(stream, name, config.filter_subject);
     try {
-      await apiRequest(nc, subject, `create consumer ${name}`, { stream_name: stream, config, action: "create" });
+      await administer(nc, `create consumer ${name}`, ({ consumers }) => consumers.add(stream, config));
       return { created: true };
     } catch (error) {
       if (apiNumber(error) !== ApiCode.ConsumerExists) throw error;
@@ -195,15 +180,12 @@ export async function verifyConsumer(nc: NatsConnection, spec: ConsumerSpec): Pr
 
 /** Returns false if the consumer did not exist. */
 export async function deleteConsumer(nc: NatsConnection, stream: string, name: string): Promise<boolean> {
-  const request = apiRequest(nc, jsApi.consumerDelete(stream, name), `delete consumer ${name}`);
+  const request = administer(nc, `delete consumer ${name}`, ({ consumers }) => consumers.delete(stream, name));
   return (await unlessMissing(ApiCode.ConsumerNotFound, request)) !== undefined;
 }
 
-async function consumerConfig(nc: NatsConnection, { stream, name }: ConsumerSpec): Promise<Json | undefined> {
-  const request = apiRequest(nc, jsApi.consumerInfo(stream, name), `inspect consumer ${name}`);
-  const response = await unlessMissing(ApiCode.ConsumerNotFound, request);
-  return response === undefined ? undefined : asObject(response["config"]);
-}
+const consumerConfig = async (nc: NatsConnection, { stream, name }: ConsumerSpec): Promise<Json | undefined> =>
+  (await durableState(nc, stream, name))?.config;
 
 /** Fields that change a consumer's behaviour and that Cotal never sets. */
 const FORBIDDEN_CONSUMER_FIELDS = [

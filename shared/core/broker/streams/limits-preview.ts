@@ -9,10 +9,9 @@
  */
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
+import { administer } from "../admin.ts";
 import { mapConcurrent } from "../../async/map-concurrent.ts";
-import { jsApi } from "../../contract/broker-subjects.ts";
 import { generateNonce } from "../../contract/principals.ts";
-import { apiRequest, numberIn } from "../api.ts";
 import { type HistoryLimits, validateHistoryLimits } from "./limits.ts";
 import { subjectCounts } from "./subject-counts.ts";
 
@@ -59,9 +58,8 @@ export async function previewLimits(
 
 /** Creates a short-lived consumer and reads its pending count, because the provisioner may not get messages. */
 async function consumerCount(nc: NatsConnection, stream: string, subject: string, sinceMs: number): Promise<number> {
-  const name = `count_${generateNonce(randomBytes)}`;
   const config = {
-    name,
+    name: `count_${generateNonce(randomBytes)}`,
     filter_subject: subject,
     deliver_policy: "by_start_time",
     opt_start_time: new Date(sinceMs).toISOString(),
@@ -69,12 +67,7 @@ async function consumerCount(nc: NatsConnection, stream: string, subject: string
     mem_storage: true,
     num_replicas: 1,
     inactive_threshold: 1e9,
-  };
-  const apiSubject = jsApi.consumerCreateFiltered(stream, name, subject);
-  const info = await apiRequest(nc, apiSubject, `count messages in ${stream}`, {
-    stream_name: stream,
-    config,
-    action: "create",
-  });
-  return numberIn(info, "num_pending");
+  } as const;
+  const info = await administer(nc, `count messages in ${stream}`, ({ consumers }) => consumers.add(stream, config));
+  return info.num_pending;
 }

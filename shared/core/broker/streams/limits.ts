@@ -11,10 +11,10 @@
  *    the count is first set to `HUGE_COUNT`, and then lowered.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { jsApi } from "../../contract/broker-subjects.ts";
+import type { StreamConfig } from "@nats-io/jetstream";
+import { administer } from "../admin.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
 import { hasHistoryLimit } from "../../contract/names.ts";
-import { type Json, apiRequest, numberIn } from "../api.ts";
 import { type StreamState, streamState } from "./ensure.ts";
 
 export type HistoryLimits = {
@@ -31,9 +31,7 @@ export async function historyLimits(nc: NatsConnection, stream: string): Promise
   return limitsOf((await streamState(nc, stream)).config);
 }
 
-export function limitsOf(config: Json): HistoryLimits {
-  const age = numberIn(config, "max_age");
-  const count = numberIn(config, "max_msgs_per_subject");
+export function limitsOf({ max_age: age, max_msgs_per_subject: count }: StreamConfig): HistoryLimits {
   return {
     maxAgeSeconds: age <= 0 ? null : age / SECOND_NS,
     maxPerSubject: count <= 0 || count >= HUGE_COUNT ? null : count,
@@ -48,15 +46,15 @@ export async function validateHistoryLimits(
 ): Promise<StreamState> {
   if (!hasHistoryLimit(stream)) throw badRequest(`stream ${JSON.stringify(stream.slice(0, 80))} has no history limit`);
   const state = await streamState(nc, stream);
-  assertValidLimits(limits, numberIn(state.config, "duplicate_window") / SECOND_NS);
+  assertValidLimits(limits, state.config.duplicate_window / SECOND_NS);
   return state;
 }
 
 /** Sets both limits. Messages beyond them are removed immediately, even if unread (§8). */
 export async function setHistoryLimits(nc: NatsConnection, stream: string, limits: HistoryLimits): Promise<void> {
   const { config } = await validateHistoryLimits(nc, stream, limits);
-  const update = (fields: object): Promise<Json> =>
-    apiRequest(nc, jsApi.streamUpdate(stream), `set the history limit of ${stream}`, { ...config, ...fields });
+  const update = (fields: Partial<StreamConfig>) =>
+    administer(nc, `set the history limit of ${stream}`, ({ streams }) => streams.update(stream, fields));
   if (limitsOf(config).maxPerSubject === null && limits.maxPerSubject !== null) {
     await update({ max_msgs_per_subject: HUGE_COUNT });
   }

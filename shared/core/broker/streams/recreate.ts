@@ -8,13 +8,13 @@
  * 3. The number of publishes in flight is limited.
  */
 import { type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
+import { createStream } from "./ensure.ts";
+import { administer } from "../admin.ts";
 import { retry } from "../../async/retry.ts";
-import { jsApi } from "../../contract/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../contract/errors.ts";
-import { apiRequest, numberIn, parseApiResponse } from "../api.ts";
-import { ApiCode, apiNumber } from "../errors.ts";
+import { numberIn, parseApiResponse } from "../api.ts";
+import { ApiCode, unlessMissing } from "../errors.ts";
 import { request } from "../connection/requests.ts";
-import { creationConfig } from "./ensure.ts";
 import type { StreamSpec } from "./resources.ts";
 import { assertStream, toPublishError } from "../storage/write.ts";
 
@@ -58,37 +58,21 @@ export async function recreateStream(
   next ??= await createAt(options, lastSeq + 1);
   for (; next <= lastSeq; next += 1) await publisher.store({ seq: next, subject: gapSubject, data: EMPTY });
   await publisher.done();
-  await apiRequest(
-    nc,
-    jsApi.streamPurge(spec.name),
-    `purge placeholders from ${spec.name}`,
-    { filter: gapSubject },
-    ACK_TIMEOUT_MS,
-  );
+  const action = `purge placeholders from ${spec.name}`;
+  await administer(nc, action, ({ streams }) => streams.purge(spec.name, { filter: gapSubject }), ACK_TIMEOUT_MS);
 }
 
 /** Returns false if the stream did not exist. */
 export async function deleteStream(nc: NatsConnection, stream: string): Promise<boolean> {
-  try {
-    await apiRequest(nc, jsApi.streamDelete(stream), `delete stream ${stream}`, undefined, ACK_TIMEOUT_MS);
-    return true;
-  } catch (error) {
-    if (apiNumber(error) !== ApiCode.StreamNotFound) throw error;
-    return false;
-  }
+  const request = administer(nc, `delete stream ${stream}`, ({ streams }) => streams.delete(stream), ACK_TIMEOUT_MS);
+  return (await unlessMissing(ApiCode.StreamNotFound, request)) !== undefined;
 }
 
 const EMPTY = new Uint8Array();
 
 /** Creates an empty stream that starts at `firstSeq`, and returns that sequence. */
 async function createAt({ nc, spec, maxPerSubject }: RecreateOptions, firstSeq: number): Promise<number> {
-  const config = creationConfig(spec);
-  await apiRequest(nc, jsApi.streamCreate(spec.name), `create stream ${spec.name}`, {
-    ...config,
-    max_msgs_per_subject: maxPerSubject,
-    first_seq: firstSeq,
-    pedantic: true,
-  });
+  await createStream(nc, spec, { max_msgs_per_subject: maxPerSubject, first_seq: firstSeq });
   return firstSeq;
 }
 

@@ -8,10 +8,10 @@
  * 2. It is safe to run repeatedly and concurrently, because every run sets the same values.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { jsApi } from "../../contract/broker-subjects.ts";
+import type { Json } from "../api.ts";
+import { administer } from "../admin.ts";
 import { CotalError, ErrorCode, Outcome } from "../../contract/errors.ts";
 import { bucketStream, spaceNames } from "../../contract/names.ts";
-import { apiRequest } from "../api.ts";
 import { type Drift, streamState } from "./ensure.ts";
 import type { StreamSettings } from "./resources.ts";
 
@@ -48,10 +48,9 @@ export async function upgradeStreams(nc: NatsConnection, space: string, steps: r
   const upgrades = steps.filter((step) => isUpgrade(space, step));
   for (const stream of new Set(upgrades.map((step) => step.stream))) {
     const changes = upgrades.filter((step) => step.stream === stream);
-    const { config } = await streamState(nc, stream);
     const enabled = Object.fromEntries(changes.map(({ field, expected }) => [field, expected]));
-    await apiRequest(nc, jsApi.streamUpdate(stream), `upgrade ${stream}`, { ...config, ...enabled });
-    const { config: updated } = await streamState(nc, stream);
+    await administer(nc, `upgrade ${stream}`, ({ streams }) => streams.update(stream, enabled));
+    const updated: Json = (await streamState(nc, stream)).config;
     const disabledField = changes.find(({ field, expected }) => updated[field] !== expected)?.field;
     if (disabledField === undefined) continue;
     throw new CotalError(
