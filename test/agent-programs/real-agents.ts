@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { PROGRAMS } from "../../services/manager/runner/programs.ts";
 import type { Persona, PresetName } from "../../shared/agents/files/persona.ts";
 import { OWNER, type TestAgent, runnersOf } from "../support/runners.ts";
-import { sessionsOf, take } from "../support/sessions.ts";
+import { take } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";
 import type { Script } from "./coding-model.ts";
 import { installAgents } from "./install.ts";
@@ -23,7 +23,7 @@ async function programsOf(preset: PresetName): Promise<string> {
 export async function startRealAgents(preset: PresetName) {
   const [machine, space] = await Promise.all([programsOf(preset).then(startOfflineMachine), startSpace()]);
   const runners = runnersOf(space, machine.env);
-  const sessions = sessionsOf(space);
+  const { sessions } = space;
   let turns = 0;
   const start = async (name: string, persona: Partial<Persona>, files: Files = {}) => {
     const cwd = machine.repository(name, files);
@@ -50,7 +50,6 @@ export async function startRealAgents(preset: PresetName) {
     start,
     stop: async () => {
       await runners.stopAll();
-      await sessions.closeAll();
       await space.stop();
       machine.remove();
     },

@@ -15,11 +15,9 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, createPrivate, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { endRestore } from "../../services/trust/backup-credentials.ts";
-import { startDeliveryService } from "../support/barrier-caller.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { dump } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { sessionsOf } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { markerOf } from "../support/stored-copies.ts";
@@ -95,10 +93,10 @@ async function fill(dieAt?: string): Promise<void> {
 
 beforeAll(async () => {
   const space = await startSpace();
-  const delivery = startDeliveryService(space);
+  const delivery = space.delivery;
   await delivery.ready();
   const store = await space.store();
-  const sessions = sessionsOf(space);
+  const { sessions } = space;
   const lists = { subscribe: [">"], publish: [">"] };
   const from = await sessions.minted({ actor: "speaker", ...lists });
   const to = await sessions.minted({ actor: "member", ...lists });
@@ -121,8 +119,6 @@ beforeAll(async () => {
   };
   manifest = await take(whole);
   for (const part of PARTS) await expectKilled(take(join(folder, part), `${part}.jsonl`));
-  await sessions.closeAll();
-  await delivery.kill("SIGTERM");
   await space.stop();
   mkdirSync(state, { mode: 0o700 });
   broker = await startBroker({

@@ -13,15 +13,15 @@ import { type InboxItem, connect } from "../../shared/sdk/index.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { parseCreds } from "../../shared/identity/keys/creds.ts";
 import { type CliResult, type TestPlane, cli, stopAllProcesses, eventually, planeOn } from "../support/cli.ts";
-import { startDeliveryService } from "../support/barrier-caller.ts";
 import { freePort } from "../support/nats-server.ts";
 import { api, dump } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSession, sessionsOf, take, texts } from "../support/sessions.ts";
-import { type Minted, startSpace } from "../support/space.ts";
+import { type TestSession, take, texts } from "../support/sessions.ts";
+import { startSpace } from "../support/space.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 240_000 });
 
@@ -69,10 +69,10 @@ function expectDone({ code, out, err }: CliResult): void {
 /** Fills a space, takes the backup while it is served, and destroys it. */
 async function fillAndLose(): Promise<Before> {
   const space = await startSpace();
-  const delivery = startDeliveryService(space);
+  const delivery = space.delivery;
   await delivery.ready();
   const looking = await space.store();
-  const sessions = sessionsOf(space);
+  const { sessions } = space;
   const passed = (seq: number) => until("fanned out", async () => ((await markerOf(looking))?.sequence ?? 0) >= seq);
   const as = ({ text }: Minted): Promise<TestSession> => sessions.own({ credentials: { kind: "static", text } });
 
@@ -132,8 +132,6 @@ async function fillAndLose(): Promise<Before> {
     requests: asked,
     owed,
   };
-  await sessions.closeAll();
-  await delivery.kill("SIGTERM");
   await space.stop();
   return picture;
 }

@@ -5,12 +5,9 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../shared/sdk/index.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
-import { type TestCluster, startCluster } from "../support/cluster.ts";
 import { type CliResult, cli, eventually } from "../support/cli.ts";
-import { startDaemon } from "../support/cluster-world.ts";
 import { api, dump } from "../support/raw-jetstream.ts";
-import { sessionsOf } from "../support/sessions.ts";
-import { startSpace } from "../support/space.ts";
+import { type TestBrokers, startBrokers, startSpace } from "../support/space.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 
 const POSTS = 40;
@@ -18,13 +15,11 @@ const folder = mkdtempSync(join(tmpdir(), "cotal-backup-"));
 const backup = join(folder, "backup");
 const ALL = { subscribe: [">"], publish: [">"], space: "lab" };
 
-let cluster: TestCluster;
-const daemons: ReturnType<typeof startDaemon>[] = [];
+let cluster: TestBrokers;
 beforeAll(async () => {
-  cluster = await startCluster(3);
+  cluster = await startBrokers({ cluster: true });
 }, 120_000);
 afterAll(async () => {
-  await Promise.all(daemons.map(({ end }) => end()));
   await cluster?.stop();
   rmSync(folder, { recursive: true, force: true });
 });
@@ -35,11 +30,10 @@ function done({ code, out, err }: CliResult): void {
 
 test("A.06 A.07 restored messages have three replicas and reach their recipients", async () => {
   const before = await leave();
-  const servers = cluster.brokers.map(({ url }) => url);
+  const { servers } = cluster;
   const where = ["--state", cluster.state, "--server", servers[0] ?? "", "--space", "lab"];
   // The daemons load the space once it is verified.
-  daemons.push(startDaemon(cluster, servers, "provisioner"), startDaemon(cluster, servers, "delivery"));
-  await Promise.all(daemons.map(({ ready }) => ready));
+  await Promise.all([cluster.spawn("provisioner").ready, cluster.spawn("delivery").ready]);
   done(await cli(["restore", backup, ...where, "--replicas", "3", "--json"]));
   const looking = await connectStoreObserver(cluster.state, servers[0] ?? "", "lab");
   for (const [stream, messages] of before) {
@@ -69,7 +63,7 @@ test("A.06 A.07 restored messages have three replicas and reach their recipients
 async function leave(): Promise<ReadonlyMap<string, readonly string[]>> {
   const space = await startSpace({ spaces: ["lab"] });
   try {
-    const sessions = sessionsOf(space);
+    const { sessions } = space;
     const [speaker, away] = [
       await sessions.minted({ actor: "speaker", ...ALL }),
       await sessions.minted({ actor: "away", ...ALL }),

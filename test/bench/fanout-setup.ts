@@ -8,10 +8,10 @@ import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
 import { markerOf } from "../support/stored-copies.ts";
 import { pause } from "./jobs.ts";
+import type { Minted } from "../support/clients.ts";
 
 export const SPACE = "main";
 export const ALL = "bench.>";
@@ -38,9 +38,8 @@ export async function openFanoutWorld(text: string): Promise<FanoutWorld> {
   const space = await startSpace({ delivery: false });
   // As the launcher starts it.
   const { env, flags } = daemonMemory("delivery");
-  const delivery = startDeliveryService(space, () => ({ ...env, NODE_OPTIONS: flags.join(" ") }));
+  const delivery = space.startDelivery(() => ({ ...env, NODE_OPTIONS: flags.join(" ") }));
   const close = async (): Promise<void> => {
-    await delivery.kill("SIGTERM");
     await space.stop();
   };
   try {

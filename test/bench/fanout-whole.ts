@@ -7,7 +7,6 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { AckBody, inboxPrefix, jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { dlvDurable, dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
-import type { Minted } from "../support/space.ts";
 import { ask, endChild } from "./child.ts";
 import type { Return } from "./fanout-reader.ts";
 import { BENCH, type FanoutSizes, TEXT } from "./fanout-sizes.ts";
@@ -16,6 +15,7 @@ import { type SideName, pause } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import { peakMiB, residentMiB } from "./resident.ts";
 import { inTurn } from "./rounds.ts";
+import type { Minted } from "../support/clients.ts";
 
 const READER = joinPath(import.meta.dirname, "fanout-reader.ts");
 /** Members of the channel used for the memory measurement. */

@@ -10,9 +10,10 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { formatCreds } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import type { Setup, SideName } from "./jobs.ts";
 import { type Peer, startPeer } from "./peers.ts";
+import type { Minted } from "../support/clients.ts";
 
 const SPACE = "main";
 const TEXT_BYTES = 128;

@@ -117,7 +117,7 @@ export async function measure(side: SideName, sizes: LoadSizes): Promise<Measure
     const pids = {
       broker: broker.pid(),
       provisioner: provisioner.pid(),
-      delivery: delivery?.pid(),
+      delivery: side === "ours" ? delivery.pid() : undefined,
       agents: agents.pid,
     };
     const meters = Object.entries(pids).flatMap(([name, pid]) => (pid === undefined ? [] : [startMeter(name, pid)]));

@@ -9,7 +9,7 @@ import { recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { timerSubject } from "../../shared/checkpoints/rows.ts";
 import { CLOCK, ENDPOINT, clockService } from "../support/clock-endpoint.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, sessionsOf } from "../support/sessions.ts";
+import type { Sessions } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
@@ -24,7 +24,7 @@ let stranger: Session;
 
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   const { text } = await clockService(space);
   host = await hostEndpoint(
     { servers: [space.url], credentials: { kind: "static", text } },
@@ -37,7 +37,6 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(async () => {
   await host.drain();
-  await sessions.closeAll();
   await space.stop();
 });
 

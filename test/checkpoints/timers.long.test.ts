@@ -2,11 +2,10 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { cli } from "../support/cli.ts";
-import { startClusterWorld } from "../support/cluster-world.ts";
 import { DEPLOY, hostDeploy } from "../support/deploy-endpoint.ts";
-import { startSpace } from "../support/space.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { expectEachSettlesOnce, hostTimers } from "./support/timer-storm.ts";
+import { startSpace } from "../support/space.ts";
 
 vi.setConfig({ testTimeout: 600_000 });
 
@@ -29,7 +28,8 @@ test.each([
 });
 
 test("timers settle once each while every server of a cluster crashes in turn", async () => {
-  const { cluster, servers, stop } = await startClusterWorld();
+  const cluster = await startSpace({ cluster: true });
+  const { servers, stop } = cluster;
   onTestFinished(stop);
   const { state, brokers } = cluster;
   const [server = ""] = servers;

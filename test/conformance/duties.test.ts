@@ -8,7 +8,7 @@ import { bucketStream, dmDurable, spaceNames } from "../../shared/core/contract/
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, sessionsOf, take } from "../support/sessions.ts";
+import { type Sessions, type TestSession, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
@@ -25,13 +25,10 @@ let turn = 0;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   store = await space.store();
 });
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 beforeEach(async () => {
   turn += 1;
   const lists = { subscribe: ["team.>"], publish: ["team.>"] };
@@ -200,13 +197,13 @@ test("W12.01 duty 12: deduplicates by sender and non-empty id", async () => {
 
 test("W12.01 duty 13: joins durably, or reports a live join when the backstop is unavailable", async () => {
   expect(await alice.join("team.durable")).toMatchObject({ class: "durable", state: "joined durable" });
-  await space.delivery?.kill();
+  await space.delivery.kill();
   const joined = await bob.join("team.durable");
   expect(joined).toMatchObject({ state: "joined live" });
   expect(joined.shortfall).toContain("durable backstop unavailable");
   expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "shortfall", subject: "team.durable" }));
-  space.delivery?.restart();
-  await space.delivery?.ready();
+  space.delivery.restart();
+  await space.delivery.ready();
 }, 60_000);
 
 test("W12.01 duty 14: the current read list limits history", async () => {

@@ -15,9 +15,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import { frontRoot } from "../support/holders.ts";
 import { type Probe, type Tap, createProber, publishOptions, tap } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 const ENDPOINT = "com.example.echo";
 const AT = "com_example_echo";
@@ -50,7 +51,7 @@ async function startEcho(): Promise<void> {
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   folder = mkdtempSync(join(tmpdir(), "cotal-conformance-"));
   service = await space.mint({ actor: "echo", capabilities: ["serve"] });
   writeFileSync(join(folder, "echo.creds"), service.text, { mode: 0o600 });
@@ -74,7 +75,6 @@ beforeEach(async () => {
 });
 afterAll(async () => {
   echo.kill("SIGKILL");
-  await sessions.closeAll();
   await space.stop();
   rmSync(folder, { recursive: true, force: true });
 });

@@ -5,25 +5,24 @@ import { createCopyLimitReader } from "../../services/delivery/fanout/limit.ts";
 import { previewLimits } from "../../shared/core/broker/streams/limits-preview.ts";
 import { dlvDurable } from "../../shared/core/contract/names.ts";
 import { LimitsPreviewAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { failure } from "../support/refusal.ts";
 import type { Sessions } from "../support/sessions.ts";
-import type { Minted, TestSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { backstopOf, copiesOf, markerOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import type { Minted } from "../support/clients.ts";
 
 const HOUR = 3600;
 
-let world: DeliveryWorld;
 let space: TestSpace;
 let store: NatsConnection;
 let sessions: Sessions;
 const members: Minted[] = [];
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  ({ space, sessions } = world);
+  space = await startSpace();
+  ({ sessions } = space);
   store = await space.store();
   const from = await sessions.minted({ actor: "poster", subscribe: [], publish: [">"] });
   for (const actor of ["one", "two", "three"]) {
@@ -38,7 +37,7 @@ beforeAll(async () => {
   for (let n = 0; n < 5; n += 1) last = (await from.send("p.b", `b${n}`)).seq;
   await until("the fan-out has passed it", async () => ((await markerOf(store))?.sequence ?? 0) >= last);
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 const preview = async (args: object) => LimitsPreviewAnswer.parse(await space.call("limits-preview", args));
 const stored = () => Promise.all(members.map(async (member) => (await copiesOf(store, member.view)).length));

@@ -12,7 +12,7 @@ import { principal } from "../../shared/core/contract/principals.ts";
 import type { MarkerRow } from "../../shared/messaging/rows.ts";
 import { cli, startPlane } from "../support/cli.ts";
 import { startFanoutRig } from "../support/fanout.ts";
-import { sessionsOf, take } from "../support/sessions.ts";
+import { take } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";
 import { dmConsumer } from "../../shared/core/broker/consumers/durables.ts";
 
@@ -55,7 +55,7 @@ test("with js_ack_fc_v2 on, acknowledgements work and doctor warns about other c
   await space.broker.kill();
   await space.broker.restart();
   await space.provisioner.restart();
-  const session = await sessionsOf(space).minted({ actor: "ann" });
+  const session = await space.sessions.minted({ actor: "ann" });
   onTestFinished(() => session.close());
   await session.dm(session.me.id, "hello");
   for (const item of await take(session, 1)) item.ack();

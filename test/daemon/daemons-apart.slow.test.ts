@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { GROUP_CHECK } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { spawnDelivery } from "../support/delivery-process.ts";
 import { failure } from "../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 const SPACES = ["main", "lab"] as const;
 
@@ -45,8 +45,7 @@ describe("A.04 the delivery service of several spaces", () => {
     space.mint({ actor, space: name, subscribe: ["news"], publish: ["news"] });
 
   test("killing one space's process does not affect the other", async () => {
-    const of = (name: string) =>
-      spawnDelivery({ state: space.state, url: space.url, more: () => ({ COTAL_SPACES: name }) });
+    const of = (name: string) => space.startDelivery(() => ({ COTAL_SPACES: name }));
     const [main, lab] = SPACES.map(of);
     try {
       const [one, other] = await Promise.all(SPACES.map((name) => memberOf(name)));
@@ -67,7 +66,7 @@ describe("A.04 the delivery service of several spaces", () => {
   }, 90_000);
 
   test("a shared process keeps memberships separate", async () => {
-    const both = spawnDelivery({ state: space.state, url: space.url });
+    const both = space.startDelivery();
     try {
       const one = await memberOf("main", "other");
       await both.ready();

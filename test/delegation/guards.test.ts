@@ -17,8 +17,9 @@ import { applyLimits } from "../../shared/delegation/contract/guards.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { aborted, collect } from "../support/jobs-endpoint.ts";
 import { failure, refusal } from "../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 const { z } = sdk;
 const [SHOP, POLICY, OTHER] = ["com.example.shop", "com.example.policy", "com.example.other"];

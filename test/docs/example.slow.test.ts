@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type TestPlane, startPlane, textsOf } from "../support/cli.ts";
-import { type Sessions, sessionsOf, take } from "../support/sessions.ts";
+import { type Sessions, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
 let space: TestSpace;
@@ -14,11 +14,10 @@ let folder: string;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   folder = mkdtempSync(join(tmpdir(), "cotal-example-"));
 });
 afterAll(async () => {
-  await sessions.closeAll();
   await space.stop();
   rmSync(folder, { recursive: true, force: true });
 });

@@ -6,20 +6,17 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { daemonCalls } from "../../shared/daemon/calls.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { barrierCaller } from "../support/barrier-caller.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { failure } from "../support/refusal.ts";
-import type { TestSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 
 /** The per-caller limit (`services/delivery/config.ts`), which is half the total. */
 const PER_CALLER = 64;
 
-let world: DeliveryWorld;
 let space: TestSpace;
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  ({ space } = world);
+  space = await startSpace();
 }, 60_000);
-afterAll(() => world?.stop());
+afterAll(() => space?.stop());
 
 /** Calls of an agent of that name, on a connection of its own. */
 async function agent(actor: string) {

@@ -16,11 +16,12 @@ import { ECHO, echoHead, headOf, putHead } from "../support/heads.ts";
 import { accountKeys, daemonCredential, personOf } from "../support/holders.ts";
 import { type Probe, type Tap, createProber, tap } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { mintWorstAgent, mintWorstService, worstUser } from "../support/worst-credentials.ts";
 import { type Person, caller } from "../profiles/expected/kit.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
+import type { Minted } from "../support/clients.ts";
 
 const SPACE = "main";
 const JOB = "com.example.job";
@@ -257,10 +258,7 @@ describe("with sign-in", () => {
     ({ owner } = await auth.signIn("cli"));
     await putHead(space, echoHead);
   }, 60_000);
-  afterAll(async () => {
-    await auth.stop();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   const change = (command: "actor-grant" | "actor-narrow", actor: string, capabilities: readonly string[]) =>
     space.call(

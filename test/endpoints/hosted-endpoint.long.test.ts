@@ -13,7 +13,7 @@ import { CotalError, ErrorCode, RETRY_AFTER } from "../../shared/core/contract/e
 import { eventually, matching } from "../support/cli.ts";
 import { startHosted } from "./support/hosted-process.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
 // The predecessor's credential must expire, and the scan waits for pending logins.
@@ -75,17 +75,14 @@ const say = async (text: string) => (await caller.endpoints.call(ENDPOINT, "say"
 
 beforeAll(async () => {
   space = await startSpace({ env: { COTAL_PROVISIONER_SERVE_SECONDS: String(SERVE_SECONDS) } });
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   served = (await space.mint({ actor: "echo", capabilities: ["serve"] })).text;
   await space.call("endpoint-assign", { endpoint: ENDPOINT, owner: "acme" });
   // A capability resolves only after the first registration.
   await (await start("first")).drain();
   caller = await sessions.minted({ actor: "caller", owner: "other", capabilities: [ENDPOINT, `${ENDPOINT}@all`] });
 });
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 describe("serving", () => {
   test("PI.07 W132.03 the registered handler answers, with the target from the subject", async () => {
@@ -285,7 +282,7 @@ describe("in an open space", () => {
   let people: Sessions;
   beforeAll(async () => {
     open = await startSpace({ auth: "open" });
-    people = sessionsOf(open);
+    people = open.sessions;
   });
   afterAll(async () => {
     await people.closeAll();

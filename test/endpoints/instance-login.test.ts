@@ -20,15 +20,12 @@ let hosts: SignedInHosts;
 beforeAll(async () => {
   space = await startSpace({ auth: "user" });
   auth = await startAuthService(space);
-  await space.delivery?.ready();
+  await space.delivery.ready();
   const callAuth = (command: string, args: unknown) =>
     space.call(command, args, { endpoint: "auth", deadlineMs: 45_000 });
-  hosts = await signedInHosts({ auth, url: space.url, callAuth, callProvisioner: space.call });
+  hosts = await signedInHosts({ auth, url: space.url, callAuth, call: space.call });
 });
-afterAll(async () => {
-  await auth.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 test("W131.07 a takeover shuts out the predecessor without waiting for its credential to expire", async ({
   annotate,

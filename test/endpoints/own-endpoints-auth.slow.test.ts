@@ -16,10 +16,7 @@ beforeAll(async () => {
   space = await startSpace({ auth: "user" });
   auth = await startAuthService(space);
 }, 60_000);
-afterAll(async () => {
-  await auth.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const entry = async (endpoint: string): Promise<ListedEndpoint | undefined> => {
   const { endpoints } = EndpointsAnswer.parse(await space.call("endpoints", {}));

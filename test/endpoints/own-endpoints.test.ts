@@ -25,10 +25,11 @@ import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
 import { RegistrationSpec, RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
 import { failure } from "../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { unlimitedBuckets } from "../support/unpaced.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 import { ArtifactsAnswer, EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
+import type { Minted } from "../support/clients.ts";
 
 const names = spaceNames("main");
 const contract = builtinContract(EndpointName.Provisioner);

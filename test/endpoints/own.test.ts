@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
@@ -14,13 +14,10 @@ let sessions: Sessions;
 let session: TestSession;
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   session = await sessions.minted({ actor: "alice" });
 });
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 test("PA.06: what is published verifies: every command of the provisioner resolves to the contract in the source", async () => {
   const { descriptor } = await session.endpoints.describe("provisioner");

@@ -15,8 +15,9 @@ import { newKey } from "../../shared/core/keys/keys.ts";
 import { headKey } from "../support/heads.ts";
 import { tap } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
+import type { Minted } from "../support/clients.ts";
 
 const records = spaceNames("main").bucket.records;
 let space: TestSpace;
@@ -144,7 +145,7 @@ describe("rejected contracts", () => {
 test("PD.08 registration uses only leader reads", async () => {
   const endpoint = await assigned();
   // Exclude other readers from the capture.
-  await space.delivery?.kill("SIGTERM");
+  await space.delivery.kill("SIGTERM");
   const asked = await tap(store, "$JS.API.>");
   await register(endpoint, { clusters: [withCommands({})] });
   await store.flush();
@@ -154,8 +155,8 @@ test("PD.08 registration uses only leader reads", async () => {
     .map(({ subject }) => subject)
     .filter((subject) => /\.(?:MSG|DIRECT)\.GET\./.test(subject));
   asked.stop();
-  space.delivery?.restart();
-  await space.delivery?.ready();
+  space.delivery.restart();
+  await space.delivery.ready();
   const { auth } = spaceNames("main").bucket;
   const at = (bucket: string) => `$JS.API.STREAM.MSG.GET.${bucketStream(bucket)}`;
   expect(new Set(reads)).toEqual(new Set([at(records), at(auth), `$JS.API.STREAM.MSG.GET.${spaceNames("main").epc}`]));

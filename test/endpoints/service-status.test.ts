@@ -11,11 +11,12 @@ import { statusSubject } from "../../shared/endpoints/contract/wire/status-rail.
 import { daemonCredential, freshHolder } from "../support/holders.ts";
 import { createProber } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 import { EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
 import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
+import type { Minted } from "../support/clients.ts";
 
 const ENDPOINT = "com.example.echo";
 const OWNER = `u_${"e".repeat(26)}`;

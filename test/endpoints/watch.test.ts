@@ -7,7 +7,7 @@ import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { planeSubject } from "../../shared/endpoints/contract/wire/planes.ts";
 import { DEPLOY, deployed, failed, hostDeploy, release } from "../support/deploy-endpoint.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, sessionsOf } from "../support/sessions.ts";
+import type { Sessions } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
 let space: TestSpace;
@@ -17,7 +17,7 @@ let reader: Session;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   await space.call("endpoint-assign", { endpoint: DEPLOY, owner: "acme" });
   const { text } = await space.mint({ actor: "deploy", capabilities: ["serve"] });
   host = await hostDeploy({ servers: [space.url], credentials: { kind: "static", text } });
@@ -25,7 +25,6 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(async () => {
   await host.drain();
-  await sessions.closeAll();
   await space.stop();
 });
 

@@ -4,10 +4,17 @@ import { ensureBrokerTrust } from "../../services/trust/broker-trust.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "./support/broker-rotation.ts";
 import { startPlane, textsOf } from "../support/cli.ts";
-import { startClusterWorld } from "../support/cluster-world.ts";
 import { runTrust } from "../support/programs.ts";
+import {
+  NOTHING_LOST,
+  compare,
+  liftCountLimits,
+  memberSession,
+  readBackIds,
+  startTraffic,
+} from "../support/traffic.ts";
 import { startSpace } from "../support/space.ts";
-import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/traffic.ts";
+import { rollingRestart } from "../support/cluster.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 60_000 });
 
@@ -30,15 +37,17 @@ test("A.07 two local spaces keep their data, sign-in and revocation", async () =
 });
 
 test("A.07 a cluster loses nothing during the rolling restarts", async () => {
-  const { cluster, servers, session, stop } = await startClusterWorld();
-  onTestFinished(stop);
+  const cluster = await startSpace({ cluster: true });
+  onTestFinished(cluster.stop);
+  await liftCountLimits(cluster);
+  const { servers } = cluster;
   const server = ["--server", servers[0] ?? ""];
-  const sender = await session("sender");
-  const traffic = await startTraffic([sender], await session("member"), 100);
+  const sender = await memberSession(cluster, "sender");
+  const traffic = await startTraffic([sender], await memberSession(cluster, "member"), 100);
   const old = await ensureBrokerTrust(cluster.state);
   for (const step of ["rotate-broker", "finish-broker"]) {
     await cluster.trust(step, ...server);
-    await cluster.rollingRestart(() => traffic.waitForAcks(20));
+    await rollingRestart(cluster, () => traffic.waitForAcks(20));
   }
   expect(compare(await traffic.settle(() => readBackIds(sender)))).toMatchObject(NOTHING_LOST);
   for (const url of servers) expect(await acceptedKeys(cluster.state, url, old)).toEqual(NO_KEY);

@@ -47,10 +47,7 @@ describe("with real processes", () => {
   afterEach(async () => {
     await Promise.all(open.splice(0).map((session) => session.close()));
   });
-  afterAll(async () => {
-    await auth.stop();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   const idToken = async (): Promise<string> =>
     DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body).idToken;
@@ -123,7 +120,7 @@ describe("with real processes", () => {
     const chat = await chatOf();
     const web = await sessionOf(chat.credentials);
     // Only the delivery service can close connections.
-    await space.delivery?.kill("SIGTERM");
+    await space.delivery.kill("SIGTERM");
     const first = await chat.retire();
     expect(first.settled).toBe(false);
     expect(first.remains).toMatch(/still connected: 1 connection/);
@@ -136,8 +133,8 @@ describe("with real processes", () => {
     );
     expect(swept).toMatchObject({ end: "settled" });
     expect(ChatOwnerRow.parse(await rowOf(store, chatKey.owner(owner))).slots).toEqual([]);
-    space.delivery?.restart();
-    await space.delivery?.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
   }, 90_000);
 
   test("W10.27 the same hash resumes the same session after kill -9", async () => {

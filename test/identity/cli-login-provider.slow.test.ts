@@ -74,7 +74,6 @@ afterEach(() => {
 });
 afterAll(async () => {
   stopAllProcesses();
-  await auth.stop();
   await space.stop();
   await idp.stop();
   rmSync(place.state, { recursive: true, force: true });

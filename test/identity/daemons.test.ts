@@ -34,10 +34,7 @@ beforeAll(async () => {
   store = await space.store();
   secret = Buffer.from(readFileSync(join(space.state, "spaces", "main", "auth", "owner.secret"), "utf8").trim(), "hex");
 }, 60_000);
-afterAll(async () => {
-  await auth.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const rowOf = async <S extends z.ZodType>(of: string, key: string, schema: S): Promise<z.infer<S> | undefined> => {
   const row = await leaderLast(store, bucketStream(of), kvKey(of, key));

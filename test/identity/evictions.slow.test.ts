@@ -1,30 +1,30 @@
 /** Eviction notices depend only on the limit stamped on a copy (§8). */
 import { type NatsConnection, headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { type TestSession, take } from "../support/sessions.ts";
-import type { Minted } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { copiesOf, markerOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import type { Minted } from "../support/clients.ts";
 
-let world: DeliveryWorld;
+let space: TestSpace;
 let store: NatsConnection;
 let speaker: TestSession;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  store = await world.space.store();
-  speaker = await world.sessions.minted({ actor: "speaker", subscribe: [">"], publish: [">"] });
+  space = await startSpace();
+  store = await space.store();
+  speaker = await space.sessions.minted({ actor: "speaker", subscribe: [">"], publish: [">"] });
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 const again = (member: Minted): Promise<TestSession> =>
-  world.sessions.own({ credentials: { kind: "static", text: member.text }, limits: { pullExpiresMs: 500 } });
+  space.sessions.own({ credentials: { kind: "static", text: member.text }, limits: { pullExpiresMs: 500 } });
 
 /** An offline channel member. */
 async function away(actor: string, channel: string): Promise<Minted> {
-  const member = await world.space.mint({ actor, subscribe: [">"], publish: [] });
+  const member = await space.mint({ actor, subscribe: [">"], publish: [] });
   const session = await again(member);
   expect(await session.join(channel)).toMatchObject({ state: "joined durable" });
   await session.drain();
@@ -64,7 +64,7 @@ async function toldBy(member: Minted, channel: string): Promise<string[]> {
   return told;
 }
 
-const limit = (maxPerSubject: number | null) => world.space.call("limits-set", { store: "delivery", maxPerSubject });
+const limit = (maxPerSubject: number | null) => space.call("limits-set", { store: "delivery", maxPerSubject });
 
 describe("W8.14 eviction notices", () => {
   test("W8.13 W8.14 1,100 offline posts exceed the default limit and cause one notice", async () => {

@@ -8,9 +8,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { shortLivedCreds } from "../support/short-lived-creds.ts";
 import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { sleep } from "../support/process-usage.ts";
+import type { Minted } from "../support/clients.ts";
 
 let space: TestSpace;
 let sessions: Sessions;
@@ -18,7 +19,7 @@ let door: Door;
 beforeAll(async () => {
   space = await startSpace();
   door = await openDoor(space.broker.port);
-  sessions = sessionsOf({ url: door.url, mint: space.mint, spaces: space.spaces });
+  sessions = sessionsOf({ servers: [door.url], mint: space.mint, spaces: space.spaces });
 }, 60_000);
 afterAll(async () => {
   await sessions.closeAll();

@@ -16,14 +16,9 @@ import { type ExchangeAnswer, ExchangePath } from "../../shared/identity/contrac
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
-import {
-  type BarrierCaller,
-  type DeliveryService,
-  barrierCaller,
-  startDeliveryService,
-} from "../support/barrier-caller.ts";
+import { type BarrierCaller, barrierCaller } from "../support/barrier-caller.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
 import { stopProcess } from "../support/stopped.ts";
 
 let space: TestSpace;
@@ -34,7 +29,7 @@ let barrier: BarrierCaller;
 
 beforeAll(async () => {
   space = await startSpace({ auth: "user" });
-  delivery = startDeliveryService(space);
+  delivery = space.delivery;
   auth = await startAuthService(space, { waitMs: 60_000 });
   edge = await startAuthService(space, { name: "edge", env: { COTAL_AUTH_ROLES: "edge" }, waitMs: 60_000 });
   await delivery.ready();
@@ -43,7 +38,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await delivery.kill("SIGTERM");
   await edge.stop();
-  await auth.stop();
   await space.stop();
 });
 

@@ -10,11 +10,11 @@ import { eventually, including } from "../support/cli.ts";
 import { failure } from "../support/refusal.ts";
 import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
 
-let world: UserCluster;
+let space: UserCluster;
 beforeAll(async () => {
-  world = await startUserCluster();
+  space = await startUserCluster();
 }, 240_000);
-afterAll(() => world?.stop(), 60_000);
+afterAll(() => space?.stop(), 60_000);
 
 /** Two of three servers answered. Which count is short depends on the length of the outage. */
 const MISSING = /cannot determine whether .* is still connected: .*3 servers.* 2 responded/;
@@ -25,7 +25,7 @@ type Lifecycle = { readonly p: Principal; readonly uid: string; readonly answer:
 async function lifecycle(actor: string): Promise<Lifecycle> {
   // A server that came back a moment ago may still be choosing leaders.
   const answer = await eventually(
-    () => world.auth.signIn(actor).catch((error: Error) => error),
+    () => space.auth.signIn(actor).catch((error: Error) => error),
     (found) => !(found instanceof Error),
     PATIENT_MS,
   );
@@ -33,13 +33,13 @@ async function lifecycle(actor: string): Promise<Lifecycle> {
   return { p: principal(answer.owner, actor), uid: answer.lifecycleUid, answer };
 }
 
-const rotate = ({ p, uid }: Lifecycle) => world.callAuth("takeover-lifecycle", { ...p, lifecycleUid: uid, epoch: 1 });
-const retire = ({ p, uid }: Lifecycle) => world.callAuth("retire-lifecycle", { ...p, lifecycleUid: uid });
+const rotate = ({ p, uid }: Lifecycle) => space.callAuth("takeover-lifecycle", { ...p, lifecycleUid: uid, epoch: 1 });
+const retire = ({ p, uid }: Lifecycle) => space.callAuth("retire-lifecycle", { ...p, lifecycleUid: uid });
 
 /** The gate as it is stored, with its revision. A read waits for a leader that the two other servers elect. */
 async function gateOf(uid: string): Promise<{ readonly gate: GateRow; readonly revision: number }> {
   const row = await eventually(
-    () => world.ledger.read("auth", ledgerKey.gate(uid)).catch(() => undefined),
+    () => space.ledger.read("auth", ledgerKey.gate(uid)).catch(() => undefined),
     (found) => found?.kind === "value",
     PATIENT_MS,
   );
@@ -48,7 +48,7 @@ async function gateOf(uid: string): Promise<{ readonly gate: GateRow; readonly r
 }
 
 async function headOf(p: Principal): Promise<HeadRow> {
-  const row = await world.ledger.read("records", ledgerKey.head(p));
+  const row = await space.ledger.read("records", ledgerKey.head(p));
   return HeadRow.parse(row.kind === "value" ? row.value : undefined);
 }
 
@@ -69,7 +69,7 @@ async function refusedForTheMissing(ask: () => Promise<unknown>): Promise<void> 
 /** Asserts that the credential is never accepted, including during leader elections. */
 async function expectRefused(answer: ExchangeAnswer): Promise<void> {
   const refused = await eventually(
-    () => world.connectAt(0, answer).then(() => "let in", String),
+    () => space.connectAt(0, answer).then(() => "let in", String),
     (said) => said === "let in" || /authorization/i.test(said),
     PATIENT_MS,
   );
@@ -79,30 +79,30 @@ async function expectRefused(answer: ExchangeAnswer): Promise<void> {
 /** Asserts that the lifecycle can neither reconnect nor sign in. */
 async function expectShut({ answer }: Lifecycle): Promise<void> {
   await expectRefused(answer);
-  await expect(world.auth.signIn(answer.actor)).rejects.toThrow(/exchange: [45]\d\d/);
+  await expect(space.auth.signIn(answer.actor)).rejects.toThrow(/exchange: [45]\d\d/);
 }
 
 /** Another process holds the plane from here on. */
 async function anotherPlane(): Promise<void> {
-  const held = () => world.auth.log().split("Acquired the authority plane").length;
+  const held = () => space.auth.log().split("Acquired the authority plane").length;
   const before = held();
-  await world.auth.kill();
-  await world.auth.restart();
+  await space.auth.kill();
+  await space.auth.restart();
   await eventually(held, (now) => now > before, PATIENT_MS);
 }
 
 test("an expired bearer token fails after one round of the cluster's servers", async () => {
   const of = await lifecycle("refused");
   expect(await retire(of)).toEqual({ opId: `retire-${of.uid}` });
-  expect(await failure(world.auth.connect(of.answer))).toMatchObject({ code: "unauthenticated" });
+  expect(await failure(space.auth.connect(of.answer))).toMatchObject({ code: "unauthenticated" });
 }, 120_000);
 
 describe("one server of three can't be reached", () => {
   test("W131.09 W131.07 W131L.05 frozen: a takeover fails, holds its gate and completes when the server returns", async () => {
     const of = await lifecycle("rotated");
     const { p, uid } = of;
-    const there = await world.connectAt(2, of.answer);
-    const [, , far] = world.brokers;
+    const there = await space.connectAt(2, of.answer);
+    const [, , far] = space.brokers;
     far.freeze();
     try {
       await refusedForTheMissing(() => rotate(of));
@@ -113,7 +113,7 @@ describe("one server of three can't be reached", () => {
       expect(await headOf(p)).toMatchObject({ state: "active", processEpoch: 1 });
       await expectShut(of);
       // The doctor query shows which operation holds the gate.
-      expect(await world.callAuth("operation-list", {})).toMatchObject({
+      expect(await space.callAuth("operation-list", {})).toMatchObject({
         operations: including({ ...p, lifecycleUid: uid, ...op }),
       });
       // A retirement cannot take the gate while the takeover's process is alive.
@@ -144,8 +144,8 @@ describe("one server of three can't be reached", () => {
   test("W131.09 W131.13 W131.11 stopped: a retirement fails, holds its alias and gate, and completes when the server returns", async () => {
     const of = await lifecycle("retired");
     const { p, uid } = of;
-    const there = await world.connectAt(2, of.answer);
-    const [, , far] = world.brokers;
+    const there = await space.connectAt(2, of.answer);
+    const [, , far] = space.brokers;
     process.kill(far.pid(), "SIGTERM");
     await expect.poll(() => there.isClosed()).toBe(true);
     await refusedForTheMissing(() => retire(of));
@@ -155,7 +155,7 @@ describe("one server of three can't be reached", () => {
     await expectShut(of);
     // A takeover, a regrant and a new plane that resumes the retirement all leave the gate frozen.
     expect(await failure(rotate(of))).toMatchObject({ code: "failed-precondition" });
-    expect(await failure(world.callAuth("actor-grant", { ...p, allowSubscribe: [">"] }))).toMatchObject({
+    expect(await failure(space.callAuth("actor-grant", { ...p, allowSubscribe: [">"] }))).toMatchObject({
       code: "unavailable",
     });
     await anotherPlane();
@@ -174,7 +174,7 @@ describe("one server of three can't be reached", () => {
     expect(await headOf(p)).toMatchObject({ state: "retired", lifecycleUid: uid });
     await expectRefused(of.answer);
     // Only now is the name free.
-    await world.callAuth("actor-grant", { ...p, allowSubscribe: [">"] });
+    await space.callAuth("actor-grant", { ...p, allowSubscribe: [">"] });
     expect((await lifecycle("retired")).uid).not.toBe(uid);
   }, 600_000);
 });

@@ -7,10 +7,9 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { groupOf } from "../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { inGroups } from "../support/member-groups.ts";
-import { type Sessions, type TestSession, sessionsOf, take, texts } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type Sessions, type TestSession, take, texts } from "../support/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
 import { copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
 
@@ -31,18 +30,13 @@ beforeAll(async () => {
   auth = await startAuthService(space);
   store = await space.store();
   await inGroups(store, GROUPS);
-  delivery = startDeliveryService(space);
+  delivery = space.startDelivery();
   await delivery.ready();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   ({ owner } = await auth.signIn("cli"));
   speaker = await member("speaker", [">"]);
 }, 90_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await delivery.kill("SIGTERM");
-  await auth.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const ask = (command: string, args: object) =>
   space.call(command, args, { endpoint: EndpointName.Auth, deadlineMs: 30_000 });

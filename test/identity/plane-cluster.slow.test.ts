@@ -13,21 +13,21 @@ import {
 } from "./support/plane-observer.ts";
 import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
 
-let world: UserCluster;
+let space: UserCluster;
 beforeAll(async () => {
-  world = await startUserCluster();
+  space = await startUserCluster();
 }, 240_000);
-afterAll(() => world?.stop(), 60_000);
+afterAll(() => space?.stop(), 60_000);
 
 const holds = (auth: AuthService) => logCounter(auth, PLANE_ACQUIRED);
 
 test("PI.01 takeover waits until the holder's server restarts", async () => {
-  const { auth } = world;
-  const [, , far] = world.brokers;
-  const gone = await world.authAt(2);
+  const { auth } = space;
+  const [, , far] = space.brokers;
+  const gone = await space.authAt(2);
   await auth.kill("SIGKILL");
   await waitForIncrease(holds(gone), 0);
-  const before = await planeRow(world);
+  const before = await planeRow(space);
   process.kill(gone.pid(), "SIGKILL");
   process.kill(far.pid(), "SIGTERM");
   await gone.kill("SIGKILL");
@@ -37,16 +37,16 @@ test("PI.01 takeover waits until the holder's server restarts", async () => {
   // Of three servers two answer: it may be on the third.
   await waitForIncrease(logCounter(auth, HOLDER_LIVENESS_UNKNOWN), 0);
   await waitForIncrease(logCounter(auth, "but 2 responded"), 0);
-  expect(await planeRow(world)).toEqual(before);
+  expect(await planeRow(space)).toEqual(before);
   expect(holds(auth)()).toBe(heldSoFar);
   await far.restart();
   await waitForIncrease(holds(auth), heldSoFar);
-  expect((await planeRow(world)).generation).toBe(before.generation + 1);
+  expect((await planeRow(space)).generation).toBe(before.generation + 1);
 }, 300_000);
 
 test("PI.01 a new holder takes over after a full cluster restart", async () => {
-  const { auth, brokers } = world;
-  const before = await planeRow(world);
+  const { auth, brokers } = space;
+  const before = await planeRow(space);
   expect(before.state).toBe("held");
   const heldSoFar = holds(auth)();
   for (const pid of [auth.pid(), ...brokers.map((broker) => broker.pid())]) process.kill(pid, "SIGKILL");
@@ -54,13 +54,13 @@ test("PI.01 a new holder takes over after a full cluster restart", async () => {
   await Promise.all(brokers.map((broker) => broker.restart()));
   await auth.restart();
   await waitForIncrease(holds(auth), heldSoFar);
-  expect((await planeRow(world)).generation).toBeGreaterThan(before.generation);
+  expect((await planeRow(space)).generation).toBeGreaterThan(before.generation);
 }, 300_000);
 
 test("PI.01 the plane cannot be claimed through a server without JetStream", async () => {
-  const { auth } = world;
+  const { auth } = space;
   const heldSoFar = holds(auth)();
-  const beside = await world.startExtraAuth();
+  const beside = await space.startExtraAuth();
   await auth.kill("SIGKILL");
   await waitForIncrease(logCounter(beside, "does not belong to the JetStream group of its cluster"), 0);
   expect(holds(beside)()).toBe(0);

@@ -14,11 +14,11 @@ import {
 } from "./support/plane-observer.ts";
 import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
 
-let world: UserCluster;
+let space: UserCluster;
 beforeAll(async () => {
-  world = await startUserCluster();
+  space = await startUserCluster();
 }, 240_000);
-afterAll(() => world?.stop(), 60_000);
+afterAll(() => space?.stop(), 60_000);
 
 /** Peers forget a server 150 to 240 s after its last message (nats-server 2.14). */
 const FORGOTTEN_MS = 240_000;
@@ -29,47 +29,47 @@ const untold = (auth: AuthService) => logCounter(auth, HOLDER_LIVENESS_UNKNOWN);
 
 /** The plane on the third server holds the claim; the one on the first waits for it. */
 async function heldFarAway(): Promise<AuthService> {
-  const far = await world.authAt(2);
+  const far = await space.authAt(2);
   const heldSoFar = holds(far)();
-  await world.auth.kill("SIGKILL");
+  await space.auth.kill("SIGKILL");
   await waitForIncrease(holds(far), heldSoFar);
-  await world.auth.restart();
+  await space.auth.restart();
   return far;
 }
 
 test("PI.01 the standby takes over only after a frozen server resumes", async () => {
-  const { auth } = world;
+  const { auth } = space;
   const far = await heldFarAway();
-  const before = await planeRow(world);
+  const before = await planeRow(space);
   const [heldSoFar, untoldSoFar] = [holds(auth)(), untold(auth)()];
-  world.brokers[2].freeze();
+  space.brokers[2].freeze();
   try {
     process.kill(far.pid(), "SIGKILL");
     await waitForIncrease(untold(auth), untoldSoFar);
     // Outlast the peers' timeout. The JetStream group never forgets it.
     await sleep(FORGOTTEN_MS + 20_000);
     expect(holds(auth)()).toBe(heldSoFar);
-    expect(await planeRow(world)).toEqual(before);
+    expect(await planeRow(space)).toEqual(before);
     expect(auth.log()).toContain("cluster's JetStream group has 3 servers, but 2 responded");
   } finally {
-    world.brokers[2].thaw();
+    space.brokers[2].thaw();
   }
   await far.kill("SIGKILL");
   await waitForIncrease(holds(auth), heldSoFar);
-  expect((await planeRow(world)).generation).toBeGreaterThan(before.generation);
+  expect((await planeRow(space)).generation).toBeGreaterThan(before.generation);
 }, 600_000);
 
 test("PI.01 the standby takes over once the cluster stops counting a crashed server", async () => {
-  const { auth } = world;
+  const { auth } = space;
   const far = await heldFarAway();
-  const before = await planeRow(world);
+  const before = await planeRow(space);
   const [heldSoFar, untoldSoFar] = [holds(auth)(), untold(auth)()];
-  for (const pid of [far.pid(), world.brokers[2].pid()]) process.kill(pid, "SIGKILL");
-  await Promise.all([far.kill("SIGKILL"), world.brokers[2].ended()]);
+  for (const pid of [far.pid(), space.brokers[2].pid()]) process.kill(pid, "SIGKILL");
+  await Promise.all([far.kill("SIGKILL"), space.brokers[2].ended()]);
   await waitForIncrease(untold(auth), untoldSoFar);
-  await world.brokers[2].restart();
+  await space.brokers[2].restart();
   const began = performance.now();
   await waitForIncrease(holds(auth), heldSoFar, FORGOTTEN_MS + PATIENT_MS);
   console.info(`taken over ${Math.round((performance.now() - began) / 1000)} s after the server was back`);
-  expect((await planeRow(world)).generation).toBeGreaterThan(before.generation);
+  expect((await planeRow(space)).generation).toBeGreaterThan(before.generation);
 }, 600_000);

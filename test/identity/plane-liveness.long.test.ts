@@ -2,11 +2,10 @@
 import { randomUUID } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { frontRoot } from "../support/holders.ts";
 import { put } from "../support/raw-jetstream.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
 import { stopProcess } from "../support/stopped.ts";
 import { until } from "../support/until.ts";
 
@@ -20,18 +19,14 @@ let requester: TestSession;
 
 beforeAll(async () => {
   space = await startSpace();
-  delivery = startDeliveryService(space);
-  sessions = sessionsOf(space);
+  delivery = space.delivery;
+  sessions = space.sessions;
   store = await space.store();
   requester = await sessions.minted({ actor: "requester" });
   await delivery.ready();
   await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound");
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await delivery.kill("SIGTERM");
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 /** Sends a raw query. Returns the reply, or `silence` on timeout. */
 async function raw(nc: NatsConnection, subject: string, reply: string, ms: number): Promise<string> {

@@ -52,7 +52,6 @@ beforeAll(async () => {
   });
 });
 afterAll(async () => {
-  await auth.stop();
   await space.stop();
   await idp.stop();
   rmSync(folder, { recursive: true, force: true });

@@ -38,10 +38,7 @@ describe("a space with sign-in", () => {
     const scope = { ...holder, instanceId: holder.holder.uid, epoch: 1 };
     front = await space.open(await daemonCredential(space, "auth-server", "front", scope));
   }, 60_000);
-  afterAll(async () => {
-    await auth.stop();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   const say = (command: string, args: unknown) => space.call(command, args, { endpoint: EndpointName.Auth });
 

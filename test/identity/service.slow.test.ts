@@ -58,10 +58,7 @@ describe("one process, both roles", () => {
     store = await space.store();
     await comesIn(auth, "first");
   }, 60_000);
-  afterAll(async () => {
-    await auth.stop();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W10.03 W10.06 W131L.01 W131L.11 a signed-in user connects, and each credential is recorded", async () => {
     const answer = await auth.signIn("alice");

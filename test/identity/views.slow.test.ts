@@ -38,10 +38,11 @@ import { daemonCredential, freshHolder, frontRoot } from "../support/holders.ts"
 import { type Probe, createProber, tap } from "../support/probe.ts";
 import { api, put } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, servedBy, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { type TokenIssuer, startTokenIssuer } from "../support/token-issuer.ts";
 import { until } from "../support/until.ts";
 import { startLink } from "../support/tcp-link.ts";
+import { servedBy } from "../support/clients.ts";
 
 const MANAGER = "m".repeat(26);
 const subjects = spaceSubjects("main");
@@ -75,7 +76,6 @@ afterEach(async () => {
   await Promise.all(closers.splice(0).map((close) => close()));
 });
 afterAll(async () => {
-  await auth.stop();
   await space.stop();
   await issuer.stop();
 });

@@ -1,32 +1,31 @@
 /** Raw take requests (§8.1), and races between takes, cancels and daemon kills. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { anycastKey, type AnycastStatus } from "../../shared/messaging/contract/anycast.ts";
-import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { api, dump, put } from "../support/raw-jetstream.ts";
 import { frontRoot } from "../support/holders.ts";
 import { seeded } from "../support/seeded.ts";
 import { type TestSession, take } from "../support/sessions.ts";
 import { type RawHolder, rawHolder } from "./support/takes.ts";
 import { until } from "../support/until.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
 
-let world: DeliveryWorld;
+let space: TestSpace;
 let serial = 0;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
+  space = await startSpace();
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 const fresh = (lead: string) => `${lead}${(serial += 1)}`;
-const sender = () => world.sessions.minted({ actor: fresh("s") });
+const sender = () => space.sessions.minted({ actor: fresh("s") });
 async function holder(role: string): Promise<RawHolder> {
-  return rawHolder(world.space, await world.space.mint({ actor: fresh("h"), role }), role);
+  return rawHolder(space, await space.mint({ actor: fresh("h"), role }), role);
 }
 
 /** Every notice that the store holds for a sender, in order. */
 async function noticesTo(session: TestSession): Promise<{ event: string; seq: number; taker: string; id: string }[]> {
-  const store = await world.space.store();
+  const store = await space.store();
   return (await dump(store, "DM_main"))
     .filter(({ subject }) => subject.startsWith(`cotal.main.inst.${session.me.id}.`) && subject.endsWith(".delivery"))
     .map(({ data }) => {
@@ -48,7 +47,7 @@ const hasNotices = (session: TestSession, count: number) => async (): Promise<tr
 describe("W81.02 W81.03 take validation", () => {
   test("W81.02 drops a take with a foreign or missing reply target and keeps serving", async () => {
     const role = fresh("role");
-    const [alice, bob, root] = await Promise.all([sender(), holder(role), frontRoot(world.space, "main")]);
+    const [alice, bob, root] = await Promise.all([sender(), holder(role), frontRoot(space, "main")]);
     const { seq, id } = await alice.ask(role, "x");
     const body = await bob.body(seq, id);
     const subject = `cotal.main.take.${role}.${bob.me.owner}.${bob.me.actor}`;
@@ -117,7 +116,7 @@ describe("W81.02 W81.03 take validation", () => {
   test("W81.05 W81.15 taken, cancelled and gone match the broker, and cancelling dequeues the request", async () => {
     const role = fresh("role");
     const [alice, bob, carol] = await Promise.all([sender(), holder(role), holder(role)]);
-    const store = await world.space.store();
+    const store = await space.store();
     const one = await alice.ask(role, "one");
     expect(await bob.take(await bob.body(one.seq, one.id))).toBe("ok");
     expect(await carol.take(await carol.body(one.seq, one.id))).toBe("taken");
@@ -147,7 +146,7 @@ describe("W81.02 W81.03 take validation", () => {
     const { seq, id } = await alice.ask(role, "x");
     const { epoch } = (await bob.body(seq, id)) as { epoch: string };
     const squatted = `anycast.${anycastKey(epoch, seq).split(".")[1]}.${seq}.1`;
-    const root = await frontRoot(world.space, "main");
+    const root = await frontRoot(space, "main");
     const stored = await put(root, `cotal.main.inst.${mallory.me.id}.${mallory.me.id}`, "{}", {
       "Nats-Msg-Id": squatted,
     });
@@ -169,7 +168,7 @@ async function patient<T>(run: () => Promise<T>, isDone: (value: T) => boolean =
 describe("W81.10 races over a real broker, two daemons", () => {
   let second: DeliveryService;
   beforeAll(async () => {
-    second = startDeliveryService(world.space);
+    second = space.startDelivery();
     await second.ready();
   }, 60_000);
   afterAll(() => second.kill("SIGTERM"));
@@ -220,7 +219,7 @@ describe("W81.10 races over a real broker, two daemons", () => {
 describe("W81.16 W81.17 daemon kills", () => {
   let daemons: readonly [DeliveryService, DeliveryService];
   beforeAll(async () => {
-    daemons = [world.delivery, startDeliveryService(world.space)];
+    daemons = [space.delivery, space.startDelivery()];
     await daemons[1].ready();
   }, 60_000);
   afterAll(() => daemons[1].kill("SIGTERM"));
@@ -267,7 +266,7 @@ describe("W81.16 W81.17 daemon kills", () => {
     const taken = ends.filter(({ took }) => took === "ok").map(({ seq }) => seq);
     await until("all are told", hasNotices(alice, taken.length), 30_000);
     expect((await noticesTo(alice)).map(({ seq }) => seq).toSorted((a, b) => a - b)).toEqual(taken);
-    const store = await world.space.store();
+    const store = await space.store();
     for (const { seq, took } of ends) {
       const there = (await api(store, "STREAM.MSG.GET.TASK_main", { seq })).error === undefined;
       expect(there).toBe(took === "ok");
@@ -278,8 +277,8 @@ describe("W81.16 W81.17 daemon kills", () => {
 describe("W81.08 W81.13 a recreated queue", () => {
   test("W81.13 W81.15 W81.08 old rows do not match new requests, and holders continue", async () => {
     const role = fresh("role");
-    const [alice, bob] = await Promise.all([sender(), world.sessions.minted({ actor: fresh("h"), role })]);
-    const store = await world.space.store();
+    const [alice, bob] = await Promise.all([sender(), space.sessions.minted({ actor: fresh("h"), role })]);
+    const store = await space.store();
     const first = await alice.ask(role, "before");
     expect((await take(bob, 1)).map(({ text }) => text)).toEqual(["before"]);
     const { config } = (await api(store, "STREAM.INFO.TASK_main")) as { config?: object };

@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { RejectReason } from "../../shared/messaging/contract/message.ts";
 import { put } from "../support/raw-jetstream.ts";
-import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
+import { type Sessions, take, texts } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
@@ -24,13 +24,10 @@ describe("in an open space", () => {
   let raw: NatsConnection;
   beforeAll(async () => {
     space = await startSpace({ auth: "open" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
     raw = await space.store();
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
   const say = (channel: string, body: object | string, headers: Record<string, string> = {}) =>
     put(raw, `cotal.main.chat.local.eve.${channel}`, typeof body === "string" ? body : JSON.stringify(body), headers);
 
@@ -228,12 +225,9 @@ describe("in an authenticated space", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "static" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W7.05: a join within the read list is effective, one outside it is refused and leaves nothing behind", async () => {
     const bob = await sessions.minted({ actor: "bob", subscribe: ["team.>"], publish: ["team.>"] });
@@ -272,15 +266,15 @@ describe("in an authenticated space", () => {
       { actor: "bob2", subscribe: ["general", "team.>"] },
       { limits: { readTimeoutMs: 1000 } },
     );
-    await space.delivery?.kill();
+    await space.delivery.kill();
     for (const channel of ["general", "team.>"]) {
       const joined = await bob.join(channel);
       expect(joined).toMatchObject({ state: "joined live", class: "unknown" });
       expect(joined.shortfall).toContain("durable backstop unavailable");
       expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "shortfall", subject: channel }));
     }
-    space.delivery?.restart();
-    await space.delivery?.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
     // Both become durable automatically when the service returns.
     await until("both are durable", () => bob.joined().every(({ state }) => state === "joined durable"), 40_000);
     expect(bob.joined().every(({ shortfall }) => shortfall === undefined)).toBe(true);
@@ -297,12 +291,12 @@ describe("in an authenticated space", () => {
 
   test("W7.05 W7.06: the broker enforces the read list without a daemon", async () => {
     const bob = await sessions.minted({ actor: "alone", subscribe: ["team.>"] }, { limits: { readTimeoutMs: 1000 } });
-    await space.delivery?.kill();
+    await space.delivery.kill();
     await expect(bob.join("secrets")).rejects.toMatchObject({ code: "permission-denied", outcome: "not-executed" });
     expect(bob.joined()).toEqual([]);
     expect(await bob.join("team.one")).toMatchObject({ state: "joined live" });
-    space.delivery?.restart();
-    await space.delivery?.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
   }, 90_000);
 
   test("W7.07: with every daemon stopped a join still works, and the replay follows when one is back", async () => {
@@ -310,14 +304,14 @@ describe("in an authenticated space", () => {
     const alice = await sessions.minted({ actor: "al", ...lists });
     const bob = await sessions.minted({ actor: "bo", ...lists }, { limits: { readTimeoutMs: 1000 } });
     await alice.send("late", "before");
-    await Promise.all([space.provisioner.kill(), space.delivery?.kill()]);
+    await Promise.all([space.provisioner.kill(), space.delivery.kill()]);
     const joined = await bob.join("late");
     expect(joined).toMatchObject({ state: "joined live", class: "unknown" });
     expect(await joined.replayed).toMatchObject({ complete: false });
     await alice.send("late", "live");
     expect(texts(await take(bob, 1))).toEqual(["live"]);
     expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "replay-failed", channel: "late" }));
-    space.delivery?.restart();
+    space.delivery.restart();
     await space.provisioner.restart();
     expect(await take(bob, 1)).toMatchObject([{ text: "before", historical: true }]);
   }, 90_000);

@@ -5,9 +5,9 @@ import { createConnection } from "node:net";
 import { join } from "node:path";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
-import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
+import { type Sessions, take, texts } from "../support/sessions.ts";
 import { nearMiss } from "../support/near-miss.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import type { SessionOptions } from "../../shared/sdk/index.ts";
 import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
@@ -17,6 +17,7 @@ import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/ident
 import { SpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
+import type { Minted } from "../support/clients.ts";
 
 describe("broker outages", () => {
   let space: TestSpace;
@@ -27,7 +28,7 @@ describe("broker outages", () => {
     sessions.own({ credentials: { kind: "static", text: minted.get(actor) ?? "" }, ...more });
   beforeAll(async () => {
     space = await startSpace({ auth: "static" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
     // All before the first fault: a ledger write may well fail while the broker is coming back.
     const channels = ["general", "gap"];
     // An observer takes no durable membership: what it missed, history has.
@@ -37,10 +38,7 @@ describe("broker outages", () => {
     }
     wide = await space.mint({ actor: "narrow", subscribe: ["a", "b"], publish: [] });
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
   // Wait for the provisioner, since an earlier test may have killed the broker.
   beforeEach(() => until("the provisioner answers", () => answers(space)), 60_000);
 
@@ -234,12 +232,9 @@ describe("hostile bytes", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "open" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W5.06: a session survives junk on every input and delivers valid messages", async () => {
     const raw = await space.store();

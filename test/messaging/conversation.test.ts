@@ -1,7 +1,7 @@
 /** The main path: sessions that talk in an open space with a real provisioner, and in an authenticated one. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { dump, waitingPulls } from "../support/raw-jetstream.ts";
-import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
+import { type Sessions, take, texts } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { dmDurable } from "../../shared/core/contract/names.ts";
@@ -11,12 +11,9 @@ describe("an open space", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "open" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W5.01 W4.02: posts, direct messages and role requests return storage receipts", async () => {
     const alice = await sessions.open("alice");
@@ -96,12 +93,9 @@ describe("an authenticated space", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "static" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W6.17 W4.05: messaging works without presence lookups, including to offline peers", async () => {
     const lists = { subscribe: ["general"], publish: ["general"] };
@@ -139,7 +133,7 @@ describe("an authenticated space", () => {
   test("W81.19: without the delivery service, a role request is stored and both sides report why it waits", async () => {
     const alice = await sessions.minted({ actor: "a2", publish: [] });
     const holder = await sessions.minted({ actor: "h2", role: "reviewer" });
-    await space.delivery?.kill();
+    await space.delivery.kill();
     // The broker takes a moment to notice a killed process.
     await expect
       .poll(() => alice.ask("reviewer", "look?"), { timeout: 25_000 })
@@ -149,8 +143,8 @@ describe("an authenticated space", () => {
       expect.objectContaining({ type: "takes-nothing", role: "reviewer", cause: "no-daemon" }),
     );
     expect(holder.inboxState()).toMatchObject({ role: "closed" });
-    space.delivery?.restart();
-    await space.delivery?.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
   }, 60_000);
 
   // Each drain takes two seconds: these two have agents of their own, and wait together.

@@ -3,7 +3,6 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { InboxItem } from "../../shared/sdk/index.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSession, take, texts } from "../support/sessions.ts";
 import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
@@ -11,23 +10,24 @@ import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 import { waitingPulls } from "../support/raw-jetstream.ts";
 import { dlvDurable } from "../../shared/core/contract/names.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 
-let world: DeliveryWorld;
+let space: TestSpace;
 let store: NatsConnection;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  store = await world.space.store();
+  space = await startSpace();
+  store = await space.store();
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 const passed = (seq: number) =>
   until("the fan-out has passed it", async () => ((await markerOf(store))?.sequence ?? 0) >= seq);
 const again = async (credential: { readonly text: string }): Promise<TestSession> =>
-  world.sessions.own({ credentials: { kind: "static", text: credential.text } });
+  space.sessions.own({ credentials: { kind: "static", text: credential.text } });
 const all = { subscribe: [">"], publish: [">"] };
 let speaking: Promise<TestSession> | undefined;
-const speaker = () => (speaking ??= world.sessions.minted({ actor: "speaker", ...all }));
+const speaker = () => (speaking ??= space.sessions.minted({ actor: "speaker", ...all }));
 const settled = (who: TestSession) =>
   until("every copy is acknowledged", async () => {
     const { waiting, unacknowledged } = await backstopOf(store, who.me);
@@ -37,7 +37,7 @@ const chat = (items: readonly InboxItem[]) => items.filter(({ kind }) => kind ==
 
 describe("W4.04 a durable channel", () => {
   test("W7.13 an offline member gets missed posts once, in order", async () => {
-    const credential = await world.space.mint({ actor: "away", ...all });
+    const credential = await space.mint({ actor: "away", ...all });
     const from = await speaker();
     const first = await again(credential);
     expect(await first.join("d1")).toMatchObject({ state: "joined durable", class: "durable" });
@@ -56,7 +56,7 @@ describe("W4.04 a durable channel", () => {
 
   test("W4.09 one message on three paths is shown once, and its copy is acknowledged after it was handled", async () => {
     const from = await speaker();
-    const to = await world.sessions.minted({ actor: "thrice", ...all });
+    const to = await space.sessions.minted({ actor: "thrice", ...all });
     await to.join("d2");
     const inbox = to.inbox();
     const sent = await from.send("d2", "once");
@@ -75,7 +75,7 @@ describe("W4.04 a durable channel", () => {
 
   test("W4.04 redelivers a post after its handler fails", async () => {
     const from = await speaker();
-    const to = await world.sessions.minted({ actor: "failing", ...all });
+    const to = await space.sessions.minted({ actor: "failing", ...all });
     await to.join("d3");
     let seen = 0;
     const handling = to.onItem(() => {
@@ -91,7 +91,7 @@ describe("W4.04 a durable channel", () => {
   }, 30_000);
 
   test("W7.12 after a leave nothing new comes; what was stored before it does", async () => {
-    const credential = await world.space.mint({ actor: "leaving", ...all });
+    const credential = await space.mint({ actor: "leaving", ...all });
     const from = await speaker();
     const first = await again(credential);
     await first.join("d4");
@@ -112,7 +112,7 @@ describe("W4.04 a durable channel", () => {
   }, 30_000);
 
   test("W7.14 W7.15 a family is joined durable; a wildcard and the root say that they are live only", async () => {
-    const to = await world.sessions.minted({ actor: "wide", ...all });
+    const to = await space.sessions.minted({ actor: "wide", ...all });
     expect(await to.join("fam.>")).toMatchObject({ state: "joined durable" });
     for (const wide of ["fam.*", ">"]) {
       const joined = await to.join(wide);
@@ -123,8 +123,8 @@ describe("W4.04 a durable channel", () => {
   });
 
   test("W7.03 a live channel takes no membership", async () => {
-    await world.space.call("channel-set", { channel: "livechan", change: { deliveryClass: "live" } });
-    const to = await world.sessions.minted({ actor: "livejoin", ...all });
+    await space.call("channel-set", { channel: "livechan", change: { deliveryClass: "live" } });
+    const to = await space.sessions.minted({ actor: "livejoin", ...all });
     expect(await to.join("livechan")).toMatchObject({ state: "joined live", class: "live" });
     expect(await rowsOf(store, to.me)).toEqual([]);
     await to.close();
@@ -132,9 +132,9 @@ describe("W4.04 a durable channel", () => {
 
   test("W4.08 W4.06 distinguishes joined from mention-only channels, and delivers mentions without a join", async () => {
     for (const channel of ["w408.in", "w408.out", "w408.no"]) {
-      await world.space.call("channel-set", { channel, change: { deliveryClass: "live" } });
+      await space.call("channel-set", { channel, change: { deliveryClass: "live" } });
     }
-    const to = await world.sessions.minted({ actor: "reached", subscribe: ["w408.in", "w408.out"], publish: [">"] });
+    const to = await space.sessions.minted({ actor: "reached", subscribe: ["w408.in", "w408.out"], publish: [">"] });
     await to.join("w408.in");
     const reach = async () =>
       (await to.channels()).channels
@@ -158,8 +158,8 @@ describe("W4.04 a durable channel", () => {
   }, 30_000);
 
   test("W8.13 W8.14 reports possibly evicted copies", async () => {
-    await world.space.call("limits-set", { store: "delivery", maxPerSubject: 5 });
-    const credential = await world.space.mint({ actor: "late", ...all });
+    await space.call("limits-set", { store: "delivery", maxPerSubject: 5 });
+    const credential = await space.mint({ actor: "late", ...all });
     const from = await speaker();
     const first = await again(credential);
     await first.join("d5");
@@ -169,7 +169,7 @@ describe("W4.04 a durable channel", () => {
     await first.close();
     await until("its last pull has expired", async () => (await pulls()) === 0);
     // The fan-out caches the limit.
-    const probe = await world.sessions.minted({ actor: "probe", ...all });
+    const probe = await space.sessions.minted({ actor: "probe", ...all });
     await probe.join("d5probe");
     await probe.close();
     await until("copies report the new limit", async () => {
@@ -187,16 +187,16 @@ describe("W4.04 a durable channel", () => {
     ]);
     expect((await copiesOf(store, second.me)).every(({ limit }) => limit === "5")).toBe(true);
     await second.close();
-    await world.space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });
+    await space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });
   }, 30_000);
 
   test("a leave that failed can be retried", async () => {
-    const member = await world.sessions.minted({ actor: "retrier", ...all });
+    const member = await space.sessions.minted({ actor: "retrier", ...all });
     await member.join("retried");
-    await world.delivery.kill("SIGTERM");
+    await space.delivery.kill("SIGTERM");
     expect(await failure(member.leave("retried"))).toMatchObject({ code: "unavailable" });
-    world.delivery.restart();
-    await world.delivery.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
     await expect.poll(() => member.leave("retried")).toBe(true);
     const audience = await (await speaker()).audience({ kind: "chat", channel: "retried" });
     expect(audience).toEqual({ state: "unknown", reason: "no-members" });
@@ -205,17 +205,17 @@ describe("W4.04 a durable channel", () => {
   });
 
   test("W7.13 joins live without the delivery service and upgrades when it returns", async () => {
-    await world.delivery.kill();
+    await space.delivery.kill();
     const from = await speaker();
-    const to = await world.sessions.minted({ actor: "early", ...all });
+    const to = await space.sessions.minted({ actor: "early", ...all });
     const joined = await to.join("d6");
     expect(joined.state).toBe("joined live");
     expect(joined.shortfall).toContain("durable backstop unavailable");
     await from.send("d6", "live all the same");
     expect(texts(await take(to, 1))).toEqual(["live all the same"]);
     expect(await failure(to.call("delivery", "durable-list", {}))).toMatchObject({ code: "unavailable" });
-    world.delivery.restart();
-    await world.delivery.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
     await until("it is durable", () => to.joined()[0]?.state === "joined durable", 40_000);
     expect(to.seenEvents).toContainEqual({ type: "joined-durable", channel: "d6" });
     await to.close();
@@ -223,7 +223,7 @@ describe("W4.04 a durable channel", () => {
 });
 
 test("W4.04 an offline member gets every post once, in order, despite daemon and broker kills", async () => {
-  const credential = await world.space.mint({ actor: "patient", ...all });
+  const credential = await space.mint({ actor: "patient", ...all });
   const from = await speaker();
   const first = await again(credential);
   expect(await first.join("d7")).toMatchObject({ state: "joined durable" });
@@ -237,13 +237,13 @@ test("W4.04 an offline member gets every post once, in order, despite daemon and
     }
   };
   await say(5);
-  await world.delivery.kill();
+  await space.delivery.kill();
   await say(5);
-  world.delivery.restart();
-  await world.delivery.ready();
+  space.delivery.restart();
+  await space.delivery.ready();
   await say(5);
-  await world.space.broker.kill();
-  await world.space.broker.restart();
+  await space.broker.kill();
+  await space.broker.restart();
   await until("sends go through again", async () => (await failureOf(say(1))) === undefined);
   const last = (await from.send("d7", "last")).seq;
   sent.push("last");
@@ -276,7 +276,7 @@ async function failureOf(pending: Promise<unknown>): Promise<unknown> {
 }
 
 test("W4.11 W5.10 terminates invalid copies and delivers later ones", async () => {
-  const credential = await world.space.mint({ actor: "poisoned", ...all });
+  const credential = await space.mint({ actor: "poisoned", ...all });
   const from = await speaker();
   const first = await again(credential);
   await first.join("d8");
@@ -302,8 +302,8 @@ test("W4.11 W5.10 terminates invalid copies and delivers later ones", async () =
 }, 60_000);
 
 test("W8.10 only a member can read its copies, and no front client can write them", async () => {
-  const victim = await world.space.mint({ actor: "victim", ...all });
-  const thief = await world.space.connect(await world.space.mint({ actor: "thief", ...all }));
+  const victim = await space.mint({ actor: "victim", ...all });
+  const thief = await space.connect(await space.mint({ actor: "thief", ...all }));
   const { principal, uid } = victim.view;
   const subject = spaceSubjects("main").dlv(principal, uid);
   const denied = thief.closed();
@@ -317,7 +317,7 @@ test("W8.10 only a member can read its copies, and no front client can write the
 });
 
 test("listing skips a malformed membership row", async () => {
-  const member = await world.sessions.minted({ actor: "damaged", ...all });
+  const member = await space.sessions.minted({ actor: "damaged", ...all });
   expect(await member.join("d9")).toMatchObject({ state: "joined durable" });
   const { principal, uid } = member.me;
   const key = `${principal.owner}.${principal.actor}.${uid}.${"f".repeat(64)}`;

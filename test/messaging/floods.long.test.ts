@@ -4,10 +4,11 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Flooder, flooder, subscribeToTheLimit } from "../support/floods.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { heapMiB, residentMiB, sleep, collectUnhandledRejections } from "../support/process-usage.ts";
+import type { Minted } from "../support/clients.ts";
 
 /** Generous: an honest client waits no longer than this for anything, whatever the flood. */
 const PATIENCE_MS = 10_000;
@@ -19,13 +20,10 @@ beforeAll(async () => {
   // The flooder stays connected, which is the worst case for the others.
   const env = { COTAL_FLOOD_RESPONSE: "report" };
   space = await startSpace({ env, deliveryEnv: env });
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   mallory = await space.mint({ actor: "mallory", subscribe: ["general"], publish: ["general"] });
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const honest = (actor: string): Promise<TestSession> =>
   sessions.minted(

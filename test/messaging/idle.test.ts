@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { dlvDurable, spaceNames } from "../../shared/core/contract/names.ts";
 import { api } from "../support/raw-jetstream.ts";
-import { type Sessions, sessionsOf, take } from "../support/sessions.ts";
+import { type Sessions, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
@@ -14,12 +14,9 @@ let space: TestSpace;
 let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 test("W8.11 an online member drains its copies about once a second", async () => {
   const [poster, member] = [

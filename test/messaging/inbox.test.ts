@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { verifyArtifact } from "../../shared/sdk/index.ts";
 import { RejectReason } from "../../shared/messaging/contract/message.ts";
 import { api, makeDurable, put } from "../support/raw-jetstream.ts";
-import { type Sessions, type TestSession, sessionsOf, take, texts } from "../support/sessions.ts";
+import { type Sessions, type TestSession, take, texts } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
@@ -16,13 +16,10 @@ let serial = 0;
 
 beforeAll(async () => {
   space = await startSpace({ auth: "open" });
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   raw = await space.store();
 });
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const durableOf = (session: TestSession) => `dm_local-${session.me.principal.actor}-${session.me.uid}`;
 const fresh = () => `b${(serial += 1)}`;

@@ -6,7 +6,7 @@ import { durableState } from "../../shared/core/broker/consumers/durable-state.t
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
 import { LIVENESS_WINDOW_MS } from "../../shared/messaging/contract/presence.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";
@@ -19,13 +19,10 @@ let sender: TestSession;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   sender = await sessions.minted({ actor: "sender", ...all });
 }, 120_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 /** A session behind its own link. It holds the role `actor` and gets the channel `actor` only as durable copies. */
 async function linked(actor: string) {

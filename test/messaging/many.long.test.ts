@@ -2,10 +2,11 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { daemonCredential, freshHolder } from "../support/holders.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { residentMiB, sleep, collectUnhandledRejections } from "../support/process-usage.ts";
+import type { Minted } from "../support/clients.ts";
 
 const AGENTS = 300;
 const OUT = 60;
@@ -15,12 +16,9 @@ let space: TestSpace;
 let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-}, 60_000);
+afterAll(() => space.stop(), 60_000);
 
 type Agent = { readonly credential: Minted; readonly session: TestSession; readonly heard: string[] };
 

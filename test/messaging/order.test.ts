@@ -1,18 +1,15 @@
 /** Message ordering guarantees (§4). */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Sessions, sessionsOf, take } from "../support/sessions.ts";
+import { type Sessions, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
 let space: TestSpace;
 let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
 });
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 test("W4.12: each sender's posts of a channel keep their order, whatever lies between them", async () => {
   const lists = { subscribe: ["left", "right"], publish: ["left", "right"] };

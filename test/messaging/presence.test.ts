@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { RosterChange } from "../../shared/sdk/index.ts";
 import { api, put, streamFacts } from "../support/raw-jetstream.ts";
-import { type Sessions, sessionsOf, take } from "../support/sessions.ts";
+import { type Sessions, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
@@ -13,12 +13,9 @@ describe("in an open space", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "open" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   // Run concurrently, because both wait for heartbeats.
   test.concurrent("W6.01 W6.02: heartbeats about every two seconds and writes offline only on close", async () => {
@@ -140,12 +137,9 @@ describe("in an authenticated space", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "static" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W6.01: another's key is refused by the broker", async () => {
     const mallory = await space.mint({ actor: "mallory" });
@@ -168,10 +162,10 @@ describe("in an authenticated space", () => {
 
   test("W61.10 W61.09 W61.01: an agent can query liveness but not answer, and an unserved plane is unbound", async () => {
     const bob = await sessions.minted({ actor: "requester" });
-    await space.delivery?.kill();
+    await space.delivery.kill();
     await until("nobody is there", async () => (await bob.liveness("delivery")).responder === "unbound");
-    space.delivery?.restart();
-    await space.delivery?.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
     expect(await bob.liveness("manager")).toEqual({ responder: "unbound" });
     await expect(bob.liveness("auth" as "manager")).rejects.toMatchObject({ code: "bad-request" });
     const nc = await space.connect(await space.mint({ actor: "server" }));

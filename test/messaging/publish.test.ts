@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { api, dump, makeStream } from "../support/raw-jetstream.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { type Sessions, sessionsOf } from "../support/sessions.ts";
+import type { Sessions } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { connect } from "../../shared/sdk/index.ts";
@@ -14,12 +14,9 @@ describe("in an authenticated space", () => {
   let sessions: Sessions;
   beforeAll(async () => {
     space = await startSpace({ auth: "static" });
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
   });
-  afterAll(async () => {
-    await sessions.closeAll();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("W3.07: a channel outside the post list is refused at once as permission-denied, and says nothing ran", async () => {
     const alice = await sessions.minted({ actor: "alice", subscribe: ["general"], publish: ["general"] });

@@ -3,21 +3,21 @@ import { type User, decode, encodeUser } from "@nats-io/jwt";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Audience, type Sent, resolveRecipient } from "../../shared/sdk/index.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../support/delivery-world.ts";
 import { accountKeys } from "../support/holders.ts";
 import { type TestSession, take, texts } from "../support/sessions.ts";
 import { api } from "../support/raw-jetstream.ts";
 import { stopProcess } from "../support/stopped.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
 
-let world: DeliveryWorld;
+let space: TestSpace;
 let alice: TestSession;
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  alice = await world.sessions.minted({ actor: "alice", subscribe: [">"], publish: [">"] });
+  space = await startSpace();
+  alice = await space.sessions.minted({ actor: "alice", subscribe: [">"], publish: [">"] });
 });
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 /** Answers are cached briefly, so this sends until the expected one is reported. */
 async function expectAudience(send: () => Promise<Sent>, audience: Audience): Promise<void> {
@@ -28,7 +28,7 @@ test("a direct message reports a missing, online and offline recipient", async (
   const to = `${alice.me.principal.owner}.bob`;
   await expectAudience(() => alice.dm(to, "hi"), { state: "none" });
   await expect(resolveRecipient(alice, to)).rejects.toMatchObject({ code: "not-found", outcome: "not-executed" });
-  const bob = await world.sessions.minted({ actor: "bob" });
+  const bob = await space.sessions.minted({ actor: "bob" });
   expect(await resolveRecipient(alice, to)).toEqual(bob.me.principal);
   await expectAudience(() => alice.dm(to, "hi"), { state: "online" });
   await bob.drain();
@@ -39,7 +39,7 @@ test("a post counts other members, and is unknown where subscribers cannot be se
   const lookUp = () => alice.audience({ kind: "chat", channel: "#team.a" });
   await alice.join("team.a");
   await expectAudience(() => alice.send("team.a", "hi"), { state: "none" });
-  const dana = await world.sessions.minted({ actor: "dana", subscribe: ["team.>"] });
+  const dana = await space.sessions.minted({ actor: "dana", subscribe: ["team.>"] });
   await dana.join("team.*");
   await poll(lookUp).toEqual({ state: "unknown", reason: "no-members" });
   await dana.join("team.>");
@@ -49,13 +49,13 @@ test("a post counts other members, and is unknown where subscribers cannot be se
   await dana.join("team.a");
   await dana.drain();
   await poll(lookUp).toEqual({ state: "offline" });
-  await world.space.call("channel-set", { channel: "ticker", change: { deliveryClass: "live" } });
+  await space.call("channel-set", { channel: "ticker", change: { deliveryClass: "live" } });
   await expectAudience(() => alice.send("ticker", "hi"), { state: "unknown", reason: "live-only" });
 });
 
 test("a sender that may not read a channel learns nothing about its members", async () => {
   await alice.join("private.used");
-  const poster = await world.sessions.minted({ actor: "poster", subscribe: ["general"], publish: ["private.>"] });
+  const poster = await space.sessions.minted({ actor: "poster", subscribe: ["general"], publish: ["private.>"] });
   for (const channel of ["private.used", "private.empty"]) {
     await expectAudience(() => poster.send(channel, "hi"), { state: "unknown", reason: "not-permitted" });
   }
@@ -64,45 +64,45 @@ test("a sender that may not read a channel learns nothing about its members", as
 test("a role request reports missing, offline and online holders", async () => {
   const lookUp = () => alice.audience({ kind: "ask", role: "review" });
   await expectAudience(() => alice.ask("review", "hi"), { state: "none" });
-  const { text } = await world.space.mint({ actor: "reviewer", role: "review" });
+  const { text } = await space.mint({ actor: "reviewer", role: "review" });
   await poll(lookUp).toEqual({ state: "offline" });
-  await world.sessions.own({ credentials: { kind: "static", text } });
+  await space.sessions.own({ credentials: { kind: "static", text } });
   await poll(lookUp).toEqual({ state: "online" });
 });
 
 test("a name resolves to an own offline actor before another owner's online peer", async () => {
-  const { view } = await world.space.mint({ actor: "carol", name: "Carol" });
+  const { view } = await space.mint({ actor: "carol", name: "Carol" });
   for (const [actor, name] of Object.entries({ x: "carol", y: "Carol" })) {
-    const other = await world.sessions.minted({ owner: "other", actor, name });
+    const other = await space.sessions.minted({ owner: "other", actor, name });
     await poll(async () => (await alice.roster()).map(({ id }) => id)).toContain(other.me.id);
     expect(await alice.resolve(name)).toEqual(view.principal);
   }
-  await world.space.mint({ owner: "other", actor: "hidden" });
+  await space.mint({ owner: "other", actor: "hidden" });
   await expect(alice.resolve("hidden")).rejects.toMatchObject({ code: "not-found" });
-  for (const actor of ["t1", "t2"]) await world.space.mint({ actor, name: "twin" });
+  for (const actor of ["t1", "t2"]) await space.mint({ actor, name: "twin" });
   await expect(alice.resolve("twin")).rejects.toMatchObject({ code: "conflict", next: "use one of: t1, t2" });
 });
 
 test("a persona's name finds its agent, unless an own actor has exactly that name", async () => {
-  const other = await world.sessions.minted({ owner: "other", actor: "x_reviewer", name: "code-reviewer" });
+  const other = await space.sessions.minted({ owner: "other", actor: "x_reviewer", name: "code-reviewer" });
   await poll(() => alice.resolve("code-reviewer")).toEqual(other.me.principal);
-  const { principal } = (await world.space.mint({ actor: "code_reviewer" })).view;
+  const { principal } = (await space.mint({ actor: "code_reviewer" })).view;
   for (const name of ["code-reviewer", `${principal.owner}.code-reviewer`]) {
     expect(await alice.resolve(name)).toEqual(principal);
   }
-  const { view } = await world.space.mint({ actor: "exact", name: "code-reviewer" });
+  const { view } = await space.mint({ actor: "exact", name: "code-reviewer" });
   expect(await alice.resolve("code-reviewer")).toEqual(view.principal);
 });
 
 test("a mention of a persona's name reaches its agent", async () => {
-  await world.space.call("channel-set", { channel: "mentions", change: { deliveryClass: "live" } });
-  const agent = await world.sessions.minted({ actor: "test_writer", subscribe: ["mentions"] });
+  await space.call("channel-set", { channel: "mentions", change: { deliveryClass: "live" } });
+  const agent = await space.sessions.minted({ actor: "test_writer", subscribe: ["mentions"] });
   await alice.send("mentions", "@test-writer please look");
   expect(texts(await take(agent, 1))).toEqual(["@test-writer please look"]);
 });
 
 test("delete markers of retired actors do not count towards the lookup limit", async () => {
-  const store = await world.space.store();
+  const store = await space.store();
   const marker = headers();
   marker.set("KV-Operation", "DEL");
   for (let batch = 0; batch < 21; batch += 1) {
@@ -113,20 +113,20 @@ test("delete markers of retired actors do not count towards the lookup limit", a
   onTestFinished(async () => {
     await api(store, "STREAM.PURGE.KV_cotal_acl_main", { filter: "$KV.cotal_acl_main.retired.>" });
   });
-  const as = await world.space.mint({ actor: "asker" });
-  await world.space.mint({ actor: "auditor", role: "audit" });
-  const lookUp = () => world.space.call("recipients", { kind: "ask", role: "audit" }, { as });
+  const as = await space.mint({ actor: "asker" });
+  await space.mint({ actor: "auditor", role: "audit" });
+  const lookUp = () => space.call("recipients", { kind: "ask", role: "audit" }, { as });
   await expect.poll(lookUp).toMatchObject({ state: "offline" });
 });
 
 test("a credential without the lookup permission sends normally and reports no error", async () => {
-  const minted = await world.space.mint({ actor: "old", publish: ["general"] });
+  const minted = await space.mint({ actor: "old", publish: ["general"] });
   const { name, sub, exp = 0, nats } = decode<User>(minted.jwt);
   const pub = { allow: nats.pub?.allow?.filter((subject) => !subject.includes(".recipients.")) ?? [] };
-  const { signer } = accountKeys(world.space, "main", "front");
+  const { signer } = accountKeys(space, "main", "front");
   const jwt = await encodeUser(name, sub, signer.pair, { ...nats, pub }, { exp });
-  const old = await world.sessions.own({ credentials: { kind: "static", text: minted.text.replace(minted.jwt, jwt) } });
-  const erin = await world.sessions.minted({ actor: "e", name: "erin" });
+  const old = await space.sessions.own({ credentials: { kind: "static", text: minted.text.replace(minted.jwt, jwt) } });
+  const erin = await space.sessions.minted({ actor: "e", name: "erin" });
   await expectAudience(() => old.send("general", "hi"), { state: "unknown", reason: "not-permitted" });
   await poll(() => resolveRecipient(old, "erin")).toEqual(erin.me.principal);
   await old.dm("erin", "still works");
@@ -135,7 +135,7 @@ test("a credential without the lookup permission sends normally and reports no e
 });
 
 test("in a large space, a cached channel audience still checks permissions and expires", async () => {
-  const store = await world.space.store();
+  const store = await space.store();
   const lookUp = async (sender: TestSession): Promise<Audience> => {
     const peers = Array.from({ length: 60 }, (_, n) => `${alice.me.principal.owner}.peer_${n}`);
     const record = (id: string) => ({ card: { id, name: "peer", kind: "agent" }, status: "idle", ts: Date.now() });
@@ -143,7 +143,7 @@ test("in a large space, a cached channel audience still checks permissions and e
     await poll(async () => (await sender.roster()).length).toBeGreaterThan(peers.length);
     return sender.audience({ kind: "chat", channel: "busy" });
   };
-  const open = (actor: string, channel = "busy") => world.sessions.minted({ actor, subscribe: [channel] });
+  const open = (actor: string, channel = "busy") => space.sessions.minted({ actor, subscribe: [channel] });
   const [sender, outsider] = [await open("busy_sender"), await open("busy_outsider", "general")];
   const members = [await open("busy_one"), await open("busy_two")];
   for (const member of members) await member.join("busy");
@@ -155,7 +155,7 @@ test("in a large space, a cached channel audience still checks permissions and e
 
 test("sends succeed while the delivery service is frozen or stopped, and lookups resume afterwards", async () => {
   // A new session, because earlier timeouts lengthen the pause before lookups resume.
-  const sender = await world.sessions.minted({ actor: "patient", publish: [">"] });
+  const sender = await space.sessions.minted({ actor: "patient", publish: [">"] });
   const sendEachKind = async (name: string): Promise<void> => {
     const to = `${sender.me.principal.owner}.${name}`;
     for (const sent of [await sender.send(name, "hi"), await sender.dm(to, "hi"), await sender.ask(name, "hi")]) {
@@ -163,9 +163,9 @@ test("sends succeed while the delivery service is frozen or stopped, and lookups
     }
     expect(await resolveRecipient(sender, to)).toMatchObject({ actor: name });
   };
-  stopProcess(world.delivery.pid());
-  await sendEachKind("frozen").finally(() => process.kill(world.delivery.pid(), "SIGCONT"));
+  stopProcess(space.delivery.pid());
+  await sendEachKind("frozen").finally(() => process.kill(space.delivery.pid(), "SIGCONT"));
   await expectAudience(() => sender.ask("frozen", "hi"), { state: "none" });
-  await world.delivery.kill("SIGTERM");
+  await space.delivery.kill("SIGTERM");
   await sendEachKind("stopped");
 });

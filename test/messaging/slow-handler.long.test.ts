@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { AckBody, jsAck, jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
-import { type Sessions, sessionsOf } from "../support/sessions.ts";
+import type { Sessions } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { sleep } from "../support/process-usage.ts";
@@ -13,12 +13,9 @@ let space: TestSpace;
 let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 type ConsumerInfo = {
   readonly config: { readonly ack_wait: number };

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { CotalError, type InboxItem } from "../../shared/sdk/index.ts";
 import { injectFaults, schedule } from "./support/chaos.ts";
 import { type SeededRandom, randomFor, seeded } from "../support/seeded.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
+import type { Sessions, TestSession } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 import { heapMiB, sleep, collectUnhandledRejections } from "../support/process-usage.ts";
@@ -20,14 +20,11 @@ let space: TestSpace;
 let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   // Each sender makes about as many posts to a channel as the default limit retains.
   await space.call("limits-set", { store: "chat", maxPerSubject: 1_000_000 });
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 /** A participant's session and delivery counts. */
 type Part = { readonly session: TestSession; readonly shown: Map<string, number> };

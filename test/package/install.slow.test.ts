@@ -5,11 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { startClusterWorld } from "../support/cluster-world.ts";
 import { type Project, createGitUrl, installInEmptyProject, packTarball } from "../support/installed-package.ts";
 import { freePort } from "../support/nats-server.ts";
 import { expectServingExample } from "../support/serving/example.ts";
 import { blockWith } from "../support/documented.ts";
+import { startSpace } from "../support/space.ts";
 
 const MODULES = join(import.meta.dirname, "..", "..", "node_modules");
 
@@ -114,7 +114,8 @@ describe.each([
     }, 120_000);
 
     test("on three brokers, with static credentials", async ({ onTestFinished }) => {
-      const { cluster, servers, stop } = await startClusterWorld();
+      const cluster = await startSpace({ cluster: true });
+      const { servers, stop } = cluster;
       onTestFinished(stop);
       const [first = "", second = "", third = ""] = servers;
       const administer = (...args: string[]) =>

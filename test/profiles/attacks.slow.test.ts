@@ -8,7 +8,7 @@ import { frontRoot, personOf } from "../support/holders.ts";
 import { HEADER_TRICKS, baits, patternTargets, targets } from "./support/attacks.ts";
 import { type Tap, createProber, headerBlock, publishOptions, tap } from "../support/probe.ts";
 import { type Answer, api, dump, put } from "../support/raw-jetstream.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import {
   type Difference,
   type Picture,
@@ -18,6 +18,7 @@ import {
 } from "./support/store-snapshot.ts";
 import { type Person, caller, dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 const S = "main";
 /** Concurrent pulls, below the waiting limit. */

@@ -18,10 +18,11 @@ import { type Probe, createProber, publishOptions, tap } from "../support/probe.
 import { frontRoot } from "../support/holders.ts";
 import { dump, put } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, sessionsOf, take, texts } from "../support/sessions.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type Sessions, type TestSession, take, texts } from "../support/sessions.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { backstopOf, markerOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 let space: TestSpace;
 let sessions: Sessions;
@@ -36,7 +37,7 @@ const victims = new Map<string, Victim>();
 
 beforeAll(async () => {
   space = await startSpace({ spaces: [SPACE, LAB] });
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   await putHead(space, echoHead);
   for (const at of [SPACE, LAB]) {
     const lists = { space: at, subscribe: ["general"], publish: ["general"] };
@@ -48,10 +49,7 @@ beforeAll(async () => {
     victims.set(at, { at, session, friend: `${owner}.${actor}`, store: await space.store(at) });
   }
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const victimOf = (at: string): Victim => {
   const found = victims.get(at);

@@ -5,10 +5,11 @@ import { targets, baits } from "./support/attacks.ts";
 import { frontRoot, personOf } from "../support/holders.ts";
 import { createProber, tap } from "../support/probe.ts";
 import { api, put } from "../support/raw-jetstream.ts";
-import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
 import { type Difference, difference, pictureOf, untilDaemonsRegistered } from "./support/store-snapshot.ts";
 import { type Person, caller, dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
+import type { Minted } from "../support/clients.ts";
 
 let space: TestSpace;
 let alice: Minted;

@@ -9,10 +9,9 @@ import { queues } from "../../services/provisioner/check/queues.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { type DeliveryService, startDeliveryService } from "../support/barrier-caller.ts";
 import { api, put } from "../support/raw-jetstream.ts";
-import { type Sessions, sessionsOf } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions } from "../support/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
 
 const MINUTE = 60_000;
@@ -25,7 +24,7 @@ let context: SpaceContext;
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
   store = await space.store();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   context = {
     store,
     space: "main",
@@ -35,11 +34,7 @@ beforeAll(async () => {
     },
   } as unknown as SpaceContext;
 }, 240_000);
-afterAll(async () => {
-  await sessions?.closeAll();
-  await delivery?.kill("SIGTERM");
-  await space?.stop();
-});
+afterAll(() => space?.stop());
 
 /** Simulates a missing gate, since no credential can delete one. */
 const lastButOf = (missing: string) => async (uid: string) =>
@@ -54,7 +49,7 @@ describe("A.08 the space check", () => {
     expect(await check()).toMatchObject([
       { check: "member group", level: "error", next: expect.stringContaining("delivery service") as unknown },
     ]);
-    delivery = startDeliveryService(space);
+    delivery = space.startDelivery();
     await delivery.ready();
     const found = async () => {
       const findings = await check();

@@ -3,13 +3,16 @@ import { cpSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { cli } from "../support/cli.ts";
-import { startClusterWorld } from "../support/cluster-world.ts";
 import { until } from "../support/until.ts";
+import { startSpace } from "../support/space.ts";
+import { liftCountLimits, memberSession } from "../support/traffic.ts";
 
 test("direct messages arrive after every replica lost the newest ones", async () => {
-  const { cluster, servers, session, stop } = await startClusterWorld();
-  onTestFinished(stop);
-  const [alice, bob] = [await session("alice"), await session("bob")];
+  const cluster = await startSpace({ cluster: true });
+  onTestFinished(cluster.stop);
+  await liftCountLimits(cluster);
+  const { servers } = cluster;
+  const [alice, bob] = [await memberSession(cluster, "alice"), await memberSession(cluster, "bob")];
   const received: string[] = [];
   bob.onItem(({ text }) => void received.push(text));
   const arrival = (text: string) => expect.poll(() => received, { timeout: 40_000 }).toContain(text);

@@ -45,11 +45,12 @@ export type AuthServiceOptions = {
 };
 
 /** The broker address, state directory and provisioner that the service needs. */
-export type AuthWorld = Pick<TestSpace, "state" | "url" | "spaces" | "issued"> & {
+type AuthTarget = Pick<TestSpace, "state" | "url" | "spaces" | "issued" | "defer"> & {
   readonly provisioner: Pick<TestSpace["provisioner"], "ready">;
 };
 
-export async function startAuthService(space: AuthWorld, options: AuthServiceOptions = {}): Promise<AuthService> {
+/** It stops with the space. */
+export async function startAuthService(space: AuthTarget, options: AuthServiceOptions = {}): Promise<AuthService> {
   const lines: string[] = [];
   const opened: Connection[] = [];
   const faces = join(space.state, "run", options.name ?? "auth");
@@ -97,7 +98,13 @@ export async function startAuthService(space: AuthWorld, options: AuthServiceOpt
     if (typeof said === "object" && said !== null && "bearer" in said) space.issued(String(said.bearer), name);
     return { status: answer.status, body: said };
   };
+  const stop = async (): Promise<void> => {
+    await Promise.all(opened.map((connection) => connection.close()));
+    await child.stop();
+    recordState(faces);
+  };
   await start();
+  space.defer(stop);
   return {
     face,
     post,
@@ -122,10 +129,6 @@ export async function startAuthService(space: AuthWorld, options: AuthServiceOpt
     pid: () => child.pid,
     kill: (signal) => child.kill(signal),
     restart: start,
-    stop: async () => {
-      await Promise.all(opened.map((connection) => connection.close()));
-      await child.kill("SIGTERM");
-      recordState(faces);
-    },
+    stop,
   };
 }

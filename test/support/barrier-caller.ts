@@ -1,4 +1,4 @@
-/** A test space's delivery service process, and daemon callers minted from the keys in the state directory. */
+/** Calls the delivery service's connection checks as a daemon, with the keys in the state directory. */
 import { randomBytes } from "node:crypto";
 import { type Call, createCaller } from "../../shared/endpoints/client/caller.ts";
 import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
@@ -9,26 +9,8 @@ import {
   PrincipalsAnswer,
 } from "../../shared/messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type DeliveryService, spawnDelivery } from "./delivery-process.ts";
 import { daemonCredential, freshHolder } from "./holders.ts";
 import type { TestSpace } from "./space.ts";
-
-export type { DeliveryService } from "./delivery-process.ts";
-
-/** Spaces whose original delivery service has already been handed to a test. */
-const inHand = new WeakSet<TestSpace>();
-
-/**
- * Returns the space's original delivery service. Later calls, and calls with custom settings, start another process.
- * `more` supplies extra environment variables at each start.
- */
-export function startDeliveryService(space: TestSpace, more?: () => Readonly<Record<string, string>>): DeliveryService {
-  if (space.delivery === undefined || inHand.has(space) || more !== undefined) {
-    return spawnDelivery({ state: space.state, url: space.url, ...(more === undefined ? {} : { more }) });
-  }
-  inHand.add(space);
-  return space.delivery;
-}
 
 export type BarrierCaller = {
   readonly call: Call;

@@ -2,7 +2,8 @@
 import { expect, onTestFinished } from "vitest";
 import { z } from "zod";
 import { defineCluster, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
-import type { Minted, TestSpace } from "./space.ts";
+import type { TestSpace } from "./space.ts";
+import type { Minted } from "./clients.ts";
 
 export const ENDPOINT = "com.example.clock";
 export const CLOCK = defineCluster({

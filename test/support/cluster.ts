@@ -1,70 +1,57 @@
-/** A cluster of real brokers under one operator, with Cotal's accounts for one space. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+/** Three real brokers under one operator. Tests start them with `startSpace({ cluster: true })`. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestBroker, freePort, startBroker } from "./nats-server.ts";
 import { SYNC_INTERVAL } from "../../services/trust/server-config.ts";
-import { recordState } from "./printed.ts";
+import type { Fixture } from "./fixture.ts";
+import { type TestBroker, freePort, startBroker } from "./nats-server.ts";
 import { runTrust } from "./programs.ts";
 
-export type TestCluster = {
-  readonly state: string;
-  readonly brokers: readonly TestBroker[];
-  /** Adds a server without JetStream. */
-  readonly diskless: () => Promise<TestBroker>;
-  /** Runs the trust program and returns its output. Throws, with the output, if it fails. */
-  readonly trust: (command: string, ...args: readonly string[]) => Promise<string>;
-  /** Stops each server cleanly in turn, and starts it with the current keys. */
-  readonly rollingRestart: (afterEach: () => Promise<void>) => Promise<void>;
-  readonly stop: () => Promise<void>;
-};
+type Cluster = Fixture & { readonly brokers: readonly TestBroker[] };
 
-/** Starts it and makes the space `main`. Its JetStream group forms a little later. */
-export async function startCluster(size: number, auth: "static" | "user" = "static"): Promise<TestCluster> {
-  const state = mkdtempSync(join(tmpdir(), "cotal-cluster-"));
-  const trust: TestCluster["trust"] = (command, ...args) => runTrust(state, command, args);
-  const routes = await Promise.all(Array.from({ length: size }, () => freePort()));
-  await trust("init", "--host", "127.0.0.1", "--port", "4222");
-  const base = readFileSync(join(state, "broker", "nats-server.conf"), "utf8");
-  const start = (name: string, route: number, jetstream: boolean): Promise<TestBroker> =>
-    startBroker({
-      configFile: (port) => {
-        const file = join(state, `${name}.conf`);
-        writeFileSync(file, configOf(base, { port, route, routes, name, folder: join(state, name), jetstream }));
-        return Promise.resolve(file);
-      },
-    });
-  const brokers = await Promise.all(routes.map((route, at) => start(`n${at}`, route, true)));
-  const more: TestBroker[] = [];
-  await trust("space", "--space", "main", "--server", brokers[0]?.url ?? "", "--auth", auth);
-  return {
-    state,
-    brokers,
-    diskless: async () => {
-      const one = await start(`d${more.length}`, await freePort(), false);
-      more.push(one);
-      return one;
+/** The JetStream group forms a little later. */
+export async function startCluster(fixture: Fixture): Promise<readonly [TestBroker, TestBroker, TestBroker]> {
+  const routes = [await freePort(), await freePort(), await freePort()] as const;
+  await initialise(fixture.state);
+  const start = (at: 0 | 1 | 2) => startMember(fixture, { name: `n${at}`, route: routes[at], routes, jetstream: true });
+  return Promise.all([start(0), start(1), start(2)]);
+}
+
+/** Adds a server without JetStream. */
+export async function addDisklessBroker(cluster: Fixture): Promise<TestBroker> {
+  const routes = /routes: (\[.*\])/.exec(readFileSync(join(cluster.state, "n0.conf"), "utf8"))?.[1] ?? "[]";
+  const ports = (JSON.parse(routes) as string[]).map((url) => Number(new URL(url).port));
+  const route = await freePort();
+  return startMember(cluster, { name: `d${route}`, route, routes: ports, jetstream: false });
+}
+
+/** Stops each server cleanly in turn, and starts it with the current keys. */
+export async function rollingRestart({ state, brokers }: Cluster, afterEach: () => Promise<void>): Promise<void> {
+  await initialise(state);
+  const operator = /^operator: [^]*^resolver_preload .*$/m;
+  const [current = ""] = operator.exec(baseConfig(state)) ?? [];
+  for (const [at, broker] of brokers.entries()) {
+    const file = join(state, `n${at}.conf`);
+    writeFileSync(file, readFileSync(file, "utf8").replace(operator, current));
+    process.kill(broker.pid(), "SIGTERM");
+    await broker.ended();
+    await broker.restart();
+    await afterEach();
+  }
+}
+
+const initialise = (state: string) => runTrust(state, "init", ["--host", "127.0.0.1", "--port", "4222"]);
+const baseConfig = (state: string): string => readFileSync(join(state, "broker", "nats-server.conf"), "utf8");
+
+async function startMember({ state, defer }: Fixture, place: Omit<Place, "port" | "folder">): Promise<TestBroker> {
+  const broker = await startBroker({
+    configFile: (port) => {
+      const file = join(state, `${place.name}.conf`);
+      writeFileSync(file, configOf(baseConfig(state), { ...place, port, folder: join(state, place.name) }));
+      return Promise.resolve(file);
     },
-    trust,
-    rollingRestart: async (afterEach) => {
-      await trust("init", "--host", "127.0.0.1", "--port", "4222");
-      const operator = /^operator: [^]*^resolver_preload .*$/m;
-      const [current = ""] = operator.exec(readFileSync(join(state, "broker", "nats-server.conf"), "utf8")) ?? [];
-      for (const [at, broker] of brokers.entries()) {
-        const file = join(state, `n${at}.conf`);
-        writeFileSync(file, readFileSync(file, "utf8").replace(operator, current));
-        process.kill(broker.pid(), "SIGTERM");
-        await broker.ended();
-        await broker.restart();
-        await afterEach();
-      }
-    },
-    stop: async () => {
-      await Promise.all([...brokers, ...more].map((broker) => broker.stop()));
-      recordState(state);
-      rmSync(state, { recursive: true, force: true, maxRetries: 3 });
-    },
-  };
+  });
+  defer(broker.stop);
+  return broker;
 }
 
 type Place = {

@@ -13,6 +13,8 @@ export type DaemonProcess = {
   readonly isRunning: () => boolean;
   /** Sends the signal (SIGKILL by default) and waits for the process to exit. */
   readonly kill: (signal?: NodeJS.Signals) => Promise<void>;
+  /** Stops it cleanly, even if it is frozen. */
+  readonly stop: () => Promise<void>;
 };
 
 /** Starts `services/<name>`. Pass the same `chunks` again to continue one log across restarts. */
@@ -51,6 +53,11 @@ export function spawnDaemon(name: string, env: Readonly<Record<string, string>>,
     isRunning: () => child.exitCode === null && child.signalCode === null,
     kill: async (signal = "SIGKILL") => {
       child.kill(signal);
+      await child;
+    },
+    stop: async () => {
+      child.kill("SIGCONT");
+      child.kill("SIGTERM");
       await child;
     },
   };

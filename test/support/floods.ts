@@ -1,6 +1,5 @@
 /** Floods each rail that an agent may use, at full speed and without reading replies. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { servedBy } from "./space.ts";
 import { generateNonce } from "../../shared/core/contract/principals.ts";
 import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
@@ -8,6 +7,7 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
 import { pooledRandom } from "../../shared/core/random.ts";
+import { servedBy } from "./clients.ts";
 
 const CHUNK = 500;
 

@@ -16,7 +16,8 @@ import { compileContract } from "../../shared/endpoints/contract/schema/contract
 import type { TargetBlock } from "../../shared/endpoints/contract/wire/modes.ts";
 import { planeSubject } from "../../shared/endpoints/contract/wire/planes.ts";
 import { type SubmissionRef, submitterOf } from "../../shared/actions/contract/subjects.ts";
-import type { Minted, TestSpace } from "./space.ts";
+import type { TestSpace } from "./space.ts";
+import type { Minted } from "./clients.ts";
 
 const shapes = { input: z.strictObject({ text: z.string() }), output: z.strictObject({ text: z.string() }) };
 

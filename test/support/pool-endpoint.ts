@@ -4,7 +4,8 @@ import { readPools } from "../../shared/pools/client.ts";
 import { defineCluster, definePool, registerVirtualEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
 import type { CommandDeclaration } from "../../shared/endpoints/contract/schema/declare.ts";
 import type { PoolSettings } from "../../shared/endpoints/contract/schema/documents.ts";
-import type { Minted, TestSpace } from "./space.ts";
+import type { TestSpace } from "./space.ts";
+import type { Minted } from "./clients.ts";
 
 export const POOL_ENDPOINT = "com.example.pools";
 

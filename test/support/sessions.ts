@@ -1,7 +1,7 @@
 /** Opens SDK sessions for tests, records their events and closes them afterwards. */
 import { type Session, type SessionEvent, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import type { InboxItem } from "../../shared/sdk/index.ts";
-import type { MintOptions, TestSpace } from "./space.ts";
+import type { MintOptions, Minted } from "./clients.ts";
 
 export type TestSession = Session & { readonly seenEvents: readonly SessionEvent[] };
 
@@ -15,12 +15,18 @@ export type Sessions = {
   readonly closeAll: () => Promise<void>;
 };
 
-export function sessionsOf(space: Pick<TestSpace, "url" | "mint" | "spaces">): Sessions {
+type Target = {
+  readonly servers: readonly string[];
+  readonly spaces: readonly string[];
+  readonly mint: (options: MintOptions) => Promise<Minted>;
+};
+
+export function sessionsOf(space: Target): Sessions {
   const all: Session[] = [];
   const start = async (options: Omit<SessionOptions, "servers">): Promise<TestSession> => {
     const seenEvents: SessionEvent[] = [];
     const session = await connect({
-      servers: [space.url],
+      servers: [...space.servers],
       reconnect: { kind: "endless", baseMs: 50, capMs: 250 },
       ...options,
       onEvent: (event) => {

@@ -5,7 +5,8 @@ import { formatCreds } from "../../shared/identity/keys/creds.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { accountKeys } from "./holders.ts";
-import type { Minted, TestSpace } from "./space.ts";
+import type { TestSpace } from "./space.ts";
+import type { Minted } from "./clients.ts";
 
 export async function shortLivedCreds(space: TestSpace, seconds: number, { view }: Minted): Promise<string> {
   const key = newKey("user");

@@ -14,13 +14,13 @@ import { CLOCK, ENDPOINT } from "./clock-endpoint.ts";
 import { until } from "./until.ts";
 import type { UserCluster } from "./cluster-auth.ts";
 
-type World = Pick<UserCluster, "auth" | "callAuth" | "callProvisioner"> & { readonly url: string };
+type Target = Pick<UserCluster, "auth" | "callAuth" | "call"> & { readonly url: string };
 
 export type SignedInHosts = Awaited<ReturnType<typeof signedInHosts>>;
 
-export async function signedInHosts({ auth, callAuth, callProvisioner, url }: World) {
+export async function signedInHosts({ auth, callAuth, call, url }: Target) {
   const { owner } = await auth.signIn("cli");
-  await callProvisioner("endpoint-assign", { endpoint: ENDPOINT, owner });
+  await call("endpoint-assign", { endpoint: ENDPOINT, owner });
   const idToken = async () => DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body).idToken;
   const grant = async (actor: string, capability: string): Promise<SessionOptions> => {
     await callAuth("actor-grant", { owner, actor, capabilities: [capability] });

@@ -8,6 +8,7 @@ import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { storedMessages } from "../../shared/backup/messages.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { until } from "./until.ts";
+import type { Clients } from "./clients.ts";
 
 export const CHANNEL = "traffic";
 
@@ -113,3 +114,12 @@ export function compare({ sent, shown, stored }: TrafficCounts) {
 }
 
 export const NOTHING_LOST = { lost: [], storedTwice: 0, unseen: [], shownTwice: 0 };
+
+/** Lifts the default limits of 1,000 messages per sender and member, so that all of them can be counted. */
+export async function liftCountLimits({ call }: Pick<Clients, "call">): Promise<void> {
+  for (const store of ["chat", "delivery"]) await call("limits-set", { store, maxPerSubject: null });
+}
+
+/** A session that may read and post everywhere. */
+export const memberSession = ({ sessions }: Pick<Clients, "sessions">, actor: string): Promise<Session> =>
+  sessions.minted({ actor, subscribe: [">"], publish: [">"] });

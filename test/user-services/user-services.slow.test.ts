@@ -69,12 +69,11 @@ async function approver(person: string): Promise<Session> {
 beforeAll(async () => {
   space = await startSpace({ auth: "user" });
   auth = await startAuthService(space);
-  await space.delivery?.ready();
+  await space.delivery.ready();
   [ann, ben] = await Promise.all([approver("ann"), approver("ben")]);
 });
 afterAll(async () => {
   await Promise.all([ann.close(), ben.close()]);
-  await auth.stop();
   await space.stop();
 });
 

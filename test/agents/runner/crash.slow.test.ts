@@ -5,7 +5,7 @@ import { openStore } from "../../../services/manager/runner/turns/store.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { isAlive, signalProcess } from "../../../shared/daemon/process/process-identity.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
+import { type Sessions, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 
@@ -15,12 +15,11 @@ let runners: Runners;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   runners = runnersOf(space);
 });
 afterAll(async () => {
   await runners.stopAll();
-  await sessions.closeAll();
   await space.stop();
 });
 

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
+import { type Sessions, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 
 let space: TestSpace;
@@ -14,13 +14,12 @@ let turns = 0;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   runners = runnersOf(space);
   [agent, ann] = await Promise.all([runners.start("main"), sessions.minted({ owner: OWNER, actor: "ann" })]);
 });
 afterAll(async () => {
   await runners.stopAll();
-  await sessions.closeAll();
   await space.stop();
 });
 

@@ -9,7 +9,7 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, runnersOf } from "../../support/runners.ts";
-import { type Sessions, sessionsOf } from "../../support/sessions.ts";
+import type { Sessions } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 
@@ -26,13 +26,12 @@ const root = mkdtempSync(join(tmpdir(), "cotal-terminal-"));
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   runners = runnersOf(space);
   sender = await sessions.minted({ owner: OWNER, actor: "sender", subscribe: [], publish: [] });
 });
 afterAll(async () => {
   await runners.stopAll();
-  await sessions.closeAll();
   await space.stop();
   rmSync(root, { recursive: true });
 });

@@ -5,7 +5,7 @@ import { readOptional } from "../../../services/manager/runner/files.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { sourceFile } from "../../support/programs.ts";
 import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
+import { type Sessions, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 
@@ -15,12 +15,11 @@ let runners: Runners;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   runners = runnersOf(space, { ...process.env, LISTED_KEY: "listed-value", UNLISTED: "unlisted-value" });
 });
 afterAll(async () => {
   await runners.stopAll();
-  await sessions.closeAll();
   await space.stop();
 });
 

@@ -20,7 +20,6 @@ beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "cotal-audit-"));
 }, 60_000);
 afterAll(async () => {
-  await auth.stop();
   await space.stop();
   rmSync(folder, { recursive: true, force: true });
 });

@@ -13,16 +13,16 @@ import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../sh
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
 import { CLOCK, ENDPOINT, clockService, expectTakenOver } from "../../support/clock-endpoint.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { frontRoot } from "../../support/holders.ts";
 import { tap } from "../../support/probe.ts";
 import type { Sessions } from "../../support/sessions.ts";
-import type { Minted, TestSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 import { hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import { manyCommands } from "../../support/signed-in-hosts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { readUserJwt } from "../../../shared/identity/keys/user-jwt.ts";
+import type { Minted } from "../../support/clients.ts";
 
 // The predecessor's credential must expire.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
@@ -30,19 +30,18 @@ vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 const contract = compileContract([CLOCK], createValidators());
 const buckets = spaceNames("main").bucket;
 
-let world: DeliveryWorld;
 let space: TestSpace;
 let sessions: Sessions;
 let barrier: BarrierCaller;
 let service: Minted;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld({ env: { COTAL_PROVISIONER_SERVE_SECONDS: "5" } });
-  ({ space, sessions } = world);
+  space = await startSpace({ env: { COTAL_PROVISIONER_SERVE_SECONDS: "5" } });
+  ({ sessions } = space);
   barrier = await barrierCaller(space, "auth-server");
   service = await clockService(space);
 });
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 type Stubborn = RegisterAnswer & { readonly userKey: string; readonly nc: NatsConnection; readonly heard: string[] };
 

@@ -8,8 +8,9 @@ import { cli } from "../../support/cli.ts";
 import { failure } from "../../support/refusal.ts";
 import { AuthFile, formerKeyFile, nextKeyFile } from "../../../shared/identity/keys/auth-folder.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
-import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { type JSONWebKeySet, compactVerify, createLocalJWKSet } from "jose";
+import type { Minted } from "../../support/clients.ts";
 
 let space: TestSpace;
 let people: TestSpace;

@@ -10,11 +10,10 @@ import { type AnycastStore, brokerAnycastStore } from "../../../services/deliver
 import { ROW_RETENTION_MS, sweepAnycast } from "../../../services/delivery/anycast/sweep.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { api, dump, put } from "../../support/raw-jetstream.ts";
 import { seeded } from "../../support/seeded.ts";
-import { type Sessions, type TestSession, sessionsOf } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import type { Sessions, TestSession } from "../../support/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 
 let space: TestSpace;
@@ -24,13 +23,10 @@ let serial = 0;
 
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   store = await space.store();
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const fresh = (lead: string) => `${lead}${(serial += 1)}`;
 const sender = () => sessions.minted({ actor: fresh("s") });
@@ -227,7 +223,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
 describe("W81.07 holder crashes", () => {
   let delivery: DeliveryService;
   beforeAll(async () => {
-    delivery = startDeliveryService(space);
+    delivery = space.startDelivery();
     await delivery.ready();
   }, 60_000);
   afterAll(() => delivery.kill("SIGTERM"));

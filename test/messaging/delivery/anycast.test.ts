@@ -1,28 +1,27 @@
 /** Role requests end to end, with real daemons and SDK sessions (§8.1). */
 import { randomUUID } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { frontRoot } from "../../support/holders.ts";
 import { publishOptions, tap } from "../../support/probe.ts";
 import { api, dump, put } from "../../support/raw-jetstream.ts";
-import { type TestSession, sessionsOf, take, texts } from "../../support/sessions.ts";
-import { startSpace } from "../../support/space.ts";
+import { type TestSession, take, texts } from "../../support/sessions.ts";
 import { rawHolder } from "../support/takes.ts";
 import { until } from "../../support/until.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 
-let world: DeliveryWorld;
+let space: TestSpace;
 let serial = 0;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
+  space = await startSpace();
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 /** A role that no other test uses. */
 const freshRole = () => `role${(serial += 1)}`;
-const sender = () => world.sessions.minted({ actor: `s${(serial += 1)}` });
+const sender = () => space.sessions.minted({ actor: `s${(serial += 1)}` });
 const holder = (role: string, limits: object = {}) =>
-  world.sessions.minted({ actor: `h${(serial += 1)}`, role }, { limits });
+  space.sessions.minted({ actor: `h${(serial += 1)}`, role }, { limits });
 
 const notices = async (session: TestSession, count: number) =>
   (await take(session, count)).map((item) => (item.kind === "dm" ? item.notice : undefined));
@@ -49,7 +48,7 @@ describe("W81.06 W81.15 W81.17 from request to reply", () => {
 
   test("W81.02 a take carries the holder's role, principal, delivery and a fresh reply subject", async () => {
     const role = freshRole();
-    const [alice, bob, root] = await Promise.all([sender(), holder(role), frontRoot(world.space, "main")]);
+    const [alice, bob, root] = await Promise.all([sender(), holder(role), frontRoot(space, "main")]);
     const seen: { subject: string; reply: string; body: unknown }[] = [];
     const takes = root.subscribe(`cotal.main.take.${role}.*.*`, {
       callback: (_, message) => {
@@ -96,7 +95,7 @@ describe("W81.06 W81.15 W81.17 from request to reply", () => {
 describe("W81.01 an open space", () => {
   test("W81.01 delivers without takes, and the client rejects status and cancel", async () => {
     const open = await startSpace({ auth: "open" });
-    const own = sessionsOf(open);
+    const own = open.sessions;
     try {
       const [alice, bob] = await Promise.all([own.open("alice"), own.open("bob", { role: "reviewer" })]);
       await bob.listen();
@@ -119,7 +118,7 @@ describe("W81.18 real and forged notices", () => {
       cotalAnycastNotice: { seq: 1, role: "r", event: "taken" as const, taker: { id: "x", name: "x" } },
     };
     for (const actor of ["delivery", "mallory"]) {
-      const peer = await world.sessions.minted({ actor, owner: "others" });
+      const peer = await space.sessions.minted({ actor, owner: "others" });
       await peer.dm(alice.me.id, [{ kind: "data", data }]);
     }
     const items = await take(alice, 2);
@@ -137,9 +136,9 @@ describe("W81.18 real and forged notices", () => {
     const inbox = bob.inbox();
     await inbox.next();
     expect(await notices(alice, 1)).toMatchObject([{ event: "taken", taker: { id: bob.me.id } }]);
-    await world.delivery.kill("SIGKILL");
-    world.delivery.restart();
-    await world.delivery.ready();
+    await space.delivery.kill("SIGKILL");
+    space.delivery.restart();
+    await space.delivery.ready();
     // Leaving returns unacknowledged requests.
     await bob.drain();
     const carol = await holder(role);
@@ -160,15 +159,15 @@ describe("W81.09 W81.19 outages", () => {
     const role = freshRole();
     const [alice, bob] = await Promise.all([sender(), holder(role)]);
     await bob.listen();
-    await world.delivery.kill("SIGKILL");
+    await space.delivery.kill("SIGKILL");
     const asked = await alice.ask(role, "patience");
     await until("bob holds it", () => bob.waiting().length === 1);
     const shown = take(bob, 1);
     await until("bob says why", () => bob.seenEvents.some(({ type }) => type === "takes-nothing"));
     expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "takes-nothing", role, cause: "no-daemon" }));
     await bob.dm(bob.me.id, "note to self");
-    world.delivery.restart();
-    await world.delivery.ready();
+    space.delivery.restart();
+    await space.delivery.ready();
     expect(texts(await shown)).toHaveLength(1);
     const rest = texts(await take(bob, 1));
     expect([...texts(await shown), ...rest].toSorted()).toEqual(["note to self", "patience"]);
@@ -182,9 +181,9 @@ describe("W81.09 W81.19 outages", () => {
     await bob.listen();
     const asked = await alice.ask(role, "hold on");
     await until("bob holds it", () => bob.waiting().length === 1);
-    await world.space.broker.kill();
+    await space.broker.kill();
     const shown = take(bob, 1);
-    await world.space.broker.restart();
+    await space.broker.restart();
     expect(texts(await shown)).toEqual(["hold on"]);
     await until("it is told", async () => {
       const status = await alice.asked.status(asked).catch(() => undefined);
@@ -203,9 +202,9 @@ describe("W81.09 W81.19 outages", () => {
   test("W81.06 a request that breaks the contract is terminated before any take", async () => {
     const role = freshRole();
     const [alice, bob] = await Promise.all([sender(), holder(role)]);
-    const store = await world.space.store();
-    const forged = await world.space.mint({ actor: `poison${(serial += 1)}` });
-    const nc = await world.space.connect(forged);
+    const store = await space.store();
+    const forged = await space.mint({ actor: `poison${(serial += 1)}` });
+    const nc = await space.connect(forged);
     const { owner, actor } = forged.view.principal;
     const { seq } = await put(nc, `cotal.main.svc.${role}.${owner}.${actor}`, "{not json");
     await alice.ask(role, "good");
@@ -223,9 +222,9 @@ describe("W81.09 W81.19 outages", () => {
 
 test("W5.10 W3.09 ignores takes, queries and deliveries that carry stored-message headers", async () => {
   const role = freshRole();
-  const [alice, root] = await Promise.all([sender(), frontRoot(world.space, "main")]);
-  const minted = await world.space.mint({ actor: `copy${(serial += 1)}`, role });
-  const bob = await rawHolder(world.space, minted, role);
+  const [alice, root] = await Promise.all([sender(), frontRoot(space, "main")]);
+  const minted = await space.mint({ actor: `copy${(serial += 1)}`, role });
+  const bob = await rawHolder(space, minted, role);
   const { seq, id } = await alice.ask(role, "x");
   const body = await bob.body(seq, id);
   const me = `${bob.me.owner}.${bob.me.actor}`;
@@ -249,7 +248,7 @@ test("W5.10 W3.09 ignores takes, queries and deliveries that carry stored-messag
   // The observer has its own connection, which may receive that reply later.
   await root.flush();
   await expect.poll(() => heard.map(({ messages }) => messages.length)).toEqual([2, 1]);
-  const store = await world.space.store();
+  const store = await space.store();
   const stored = (await Promise.all(["CHAT_main", "DM_main", "TASK_main"].map((name) => dump(store, name)))).flat();
   expect(stored.filter(({ subject }) => /^cotal\.main\.(take|live)\./.test(subject))).toEqual([]);
 }, 30_000);

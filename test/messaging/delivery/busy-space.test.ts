@@ -6,7 +6,7 @@ import { compareVersions } from "../../../shared/core/broker/connection/minimum-
 import { DurablePageAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { failure } from "../../support/refusal.ts";
-import { type Sessions, type TestSession, sessionsOf, take, texts } from "../../support/sessions.ts";
+import { type Sessions, type TestSession, take, texts } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { backstopOf, copiesOf, markerOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
@@ -19,15 +19,12 @@ let speaker: TestSession;
 
 beforeAll(async () => {
   space = await startSpace();
-  sessions = sessionsOf(space);
+  sessions = space.sessions;
   store = await space.store();
   speaker = await sessions.minted({ actor: "speaker", ...ALL }, { limits: { publishTimeoutMs: 60_000 } });
   for (const name of ["chat", "delivery"]) await space.call("limits-set", { store: name, maxPerSubject: 100_000 });
 }, 60_000);
-afterAll(async () => {
-  await sessions.closeAll();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const copied = (seq: number) =>
   until("the post is copied", async () => ((await markerOf(store))?.sequence ?? 0) >= seq);

@@ -4,26 +4,32 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { cli } from "../../support/cli.ts";
-import { type ClusterWorld, startClusterWorld } from "../../support/cluster-world.ts";
 import { api } from "../../support/raw-jetstream.ts";
 import { connectStoreObserver } from "../../support/store-observer.ts";
-import { NOTHING_LOST, compare, startTraffic, storedIds } from "../../support/traffic.ts";
+import {
+  NOTHING_LOST,
+  compare,
+  liftCountLimits,
+  memberSession,
+  startTraffic,
+  storedIds,
+} from "../../support/traffic.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 
 type Listed = {
   readonly config: { readonly name: string; readonly num_replicas: number };
   readonly cluster: { readonly replicas?: readonly object[] };
 };
 
-let world: ClusterWorld;
+let space: TestSpace;
 beforeAll(async () => {
-  world = await startClusterWorld();
+  space = await startSpace({ cluster: true });
+  await liftCountLimits(space);
 }, 300_000);
-afterAll(async () => {
-  await world?.stop();
-}, 60_000);
+afterAll(() => space?.stop(), 60_000);
 
 test("A.06 every store has replicas on three servers", async () => {
-  const looking = await connectStoreObserver(world.cluster.state, world.servers[0] ?? "");
+  const looking = await connectStoreObserver(space.state, space.url);
   const listed = (await api(looking.nc, "STREAM.LIST"))["streams"] as readonly Listed[];
   await looking.close();
   expect(listed.length).toBeGreaterThan(10);
@@ -34,15 +40,15 @@ test("A.06 every store has replicas on three servers", async () => {
 });
 
 test("A.06 every acknowledged message is stored and delivered across a broker restart", async () => {
-  const senders = await Promise.all([world.session("sender_a"), world.session("sender_b")]);
-  const traffic = await startTraffic(senders, await world.session("member"));
+  const senders = await Promise.all([memberSession(space, "sender_a"), memberSession(space, "sender_b")]);
+  const traffic = await startTraffic(senders, await memberSession(space, "member"));
   await traffic.waitForAcks(50);
-  const [, second] = world.cluster.brokers;
+  const [, second] = space.brokers;
   await second?.kill();
   await traffic.waitForAcks(50);
   await second?.restart();
   await traffic.waitForAcks(50);
-  const looking = await connectStoreObserver(world.cluster.state, world.servers[0] ?? "");
+  const looking = await connectStoreObserver(space.state, space.url);
   const counted = await traffic.settle(() => storedIds(looking.nc));
   await looking.close();
   expect(counted.sent.length).toBeGreaterThanOrEqual(150);
@@ -50,8 +56,8 @@ test("A.06 every acknowledged message is stored and delivered across a broker re
 }, 600_000);
 
 test("PH.01 A.08 a missing server is a finding and blocks minting", async () => {
-  const where = ["--state", world.cluster.state, "--server", world.servers[0] ?? "", "--json"];
-  const [, , third] = world.cluster.brokers;
+  const where = ["--state", space.state, "--server", space.url, "--json"];
+  const [, , third] = space.brokers;
   await third?.kill();
   const doctor = await cli(["doctor", ...where]);
   expect(doctor.items().map(({ check }) => check)).toContain("broker servers");

@@ -24,11 +24,11 @@ import { type Principal, dotForm } from "../../../shared/core/contract/principal
 import { type Credential, readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
 import { readTrustFile, trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { type TestCluster, startCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/cli.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";
+import { type TestBrokers, startBrokers } from "../../support/space.ts";
 
-let cluster: TestCluster;
+let cluster: TestBrokers;
 let system: Connection;
 let front: Connection;
 let oracle: ConnectionChecker;
@@ -67,7 +67,7 @@ async function comes(actor: string, server: number): Promise<NatsConnection> {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster(3);
+  cluster = await startBrokers({ cluster: true });
   const folder = trustPaths(cluster.state).delivery("main");
   const accounts = readTrustFile(join(folder, DeliveryFile.Space), (text) => DaemonSpaceFile.parse(JSON.parse(text)));
   system = await dial(0, readCredsFile(join(folder, DeliveryFile.Evictor)));
@@ -187,7 +187,7 @@ describe("while one does not answer", () => {
     const comes = sleep(2000).then(() => cluster.brokers[2]?.thaw());
     await expect(
       cluster.trust("space", "--space", "lab", "--server", cluster.brokers[0]?.url ?? ""),
-    ).resolves.toContain('"space":"lab"');
+    ).resolves.toMatchObject({ space: "lab" });
     await comes;
   });
 

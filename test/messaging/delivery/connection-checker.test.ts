@@ -16,28 +16,27 @@ import { readDescriptor } from "../../../shared/endpoints/contract/schema/descri
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type BarrierCaller, type DeliveryService, barrierCaller } from "../../support/barrier-caller.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import type { Minted, TestSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
 import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
 import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import type { Minted } from "../../support/clients.ts";
 
 useProductionTimings();
 
-let world: DeliveryWorld;
 let space: TestSpace;
 let delivery: DeliveryService;
 let barrier: BarrierCaller;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  ({ space, delivery } = world);
+  space = await startSpace();
+  ({ delivery } = space);
   barrier = await barrierCaller(space, "auth-server");
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 /** An agent connection that does not reconnect by default. */
 async function connected(

@@ -11,13 +11,13 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts
 import { type FeedMember, MembersAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Credential } from "../../../shared/identity/keys/creds.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { accountKeys, daemonCredential, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { copiesOf, markerOf } from "../../support/stored-copies.ts";
 import { until as untilWithin } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import type { Minted } from "../../support/clients.ts";
 
 const BUCKET = "cotal_membership_main";
 
@@ -28,15 +28,12 @@ let watcher: Minted;
 
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
-  delivery = startDeliveryService(space, () => ({ COTAL_DELIVERY_MEMBERSHIP_SECONDS: "1" }));
+  delivery = space.startDelivery(() => ({ COTAL_DELIVERY_MEMBERSHIP_SECONDS: "1" }));
   await delivery.ready();
   store = await space.store();
   watcher = await space.mint({ actor: "watcher", profile: "observer" });
 }, 180_000);
-afterAll(async () => {
-  await delivery.kill("SIGTERM");
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 /** Scans run every few seconds, or less often on a busy machine. */
 const until = (what: string, holds: () => Promise<boolean>) => untilWithin(what, holds, 45_000);

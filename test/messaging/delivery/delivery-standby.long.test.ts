@@ -4,12 +4,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { readLease } from "../../../shared/core/broker/leases/lease.ts";
 import { joining, startFanoutRig } from "../../support/fanout.ts";
 import { inGroups } from "../../support/member-groups.ts";
-import { type Sessions, type TestSession, sessionsOf, take, texts } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type Sessions, type TestSession, take, texts } from "../../support/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { stopProcess } from "../../support/stopped.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
@@ -31,13 +30,13 @@ describe("A.03 two processes of the delivery service", () => {
 
   beforeAll(async () => {
     space = await startSpace();
-    daemons.push(startDeliveryService(space));
+    daemons.push(space.delivery);
     await daemons[0]?.ready();
     store = await space.store();
-    sessions = sessionsOf(space);
+    sessions = space.sessions;
     speaker = await sessions.minted({ actor: "speaker", subscribe: [">"], publish: [">"] });
     await until("a writer is there", async () => (await markerOf(store)) !== undefined);
-    daemons.push(startDeliveryService(space));
+    daemons.push(space.startDelivery());
     await daemons[1]?.ready();
     await settled(daemons[1]);
   }, 120_000);
@@ -129,7 +128,7 @@ test("A.03 member groups are shared: a process that comes later takes its share,
   const space = await startSpace({ delivery: false });
   const store = await space.store();
   await inGroups(store, 4);
-  const first = startDeliveryService(space);
+  const first = space.startDelivery();
   await first.ready();
   const holders = async (): Promise<string[]> => {
     const rows = await Promise.all([0, 1, 2, 3].map((n) => readLease(store, { ...FANOUT, n })));
@@ -144,7 +143,7 @@ test("A.03 member groups are shared: a process that comes later takes its share,
     await until("one has them all", async () => (await counts()).includes(4), TAKEOVER_MS);
     const alone = new Set(await holders());
     expect(alone.size).toBe(1);
-    const second = startDeliveryService(space);
+    const second = space.startDelivery();
     daemons.push(second);
     await second.ready();
     await until("each has two", async () => (await counts()).join() === "2,2", TAKEOVER_MS);

@@ -3,23 +3,21 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { failure } from "../../support/refusal.ts";
-import type { Minted, TestSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import type { Minted } from "../../support/clients.ts";
 
-let world: DeliveryWorld;
 let space: TestSpace;
 let store: NatsConnection;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  ({ space } = world);
+  space = await startSpace();
   store = await space.store();
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 const ask = (who: Minted, command: string, args: object) =>
   space.call(command, args, { as: who, endpoint: EndpointName.Delivery });

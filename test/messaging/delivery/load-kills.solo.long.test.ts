@@ -11,9 +11,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { startCluster } from "../../support/cluster.ts";
 import { runInProcess } from "../../support/cli-in-process.ts";
-import { startDaemon } from "../../support/cluster-world.ts";
 import type { LoadPlan } from "../support/load-child.ts";
 import type { TestBroker } from "../../support/nats-server.ts";
 import { randomFor } from "../../support/seeded.ts";
@@ -36,26 +34,10 @@ function killable(start: () => Pick<Killable, "kill">): Killable {
   return { kill: () => current.kill(), restart: () => (current = start()) };
 }
 
-async function oneBroker(): Promise<Deployment> {
-  const { state, broker, provisioner, delivery, stop } = await startSpace();
+async function deploy(cluster: boolean): Promise<Deployment> {
+  const { state, brokers, provisioner, delivery, stop } = await startSpace({ cluster });
   onTestFinished(stop);
-  return { state, brokers: [broker], daemons: delivery === undefined ? [] : [provisioner, delivery] };
-}
-
-async function threeBrokers(): Promise<Deployment> {
-  const cluster = await startCluster(3);
-  onTestFinished(cluster.stop);
-  const servers = cluster.brokers.map(({ url }) => url);
-  const starts: Promise<void>[] = [];
-  const daemons = (["provisioner", "delivery"] as const).map((name) =>
-    killable(() => {
-      const daemon = startDaemon(cluster, servers, name);
-      starts.push(daemon.ready);
-      return daemon;
-    }),
-  );
-  await Promise.all(starts);
-  return { ...cluster, daemons };
+  return { state, brokers, daemons: [provisioner, delivery] };
 }
 
 async function prepare({ state, brokers }: Deployment, agents: number): Promise<LoadPlan> {
@@ -102,8 +84,8 @@ async function hasSkippedCopies({ state, brokers }: Deployment): Promise<boolean
 }
 
 test.each([
-  ["one broker", oneBroker, 500],
-  ["three brokers", threeBrokers, 100],
+  ["one broker", () => deploy(false), 500],
+  ["three brokers", () => deploy(true), 100],
 ])("no acknowledged message is lost on %s", { timeout: 1_800_000 }, async (name, deploy, defaultAgents) => {
   const random = randomFor(name);
   const agents = Number(process.env["COTAL_TEST_AGENTS"] ?? defaultAgents);

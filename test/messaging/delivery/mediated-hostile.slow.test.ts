@@ -13,8 +13,9 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import type { Minted } from "../../support/clients.ts";
 
 type History = z.infer<typeof HistoryAnswer>;
 
@@ -55,14 +56,14 @@ async function counted<T>(
 
 describe("presence", () => {
   test("a deeply nested record hides only its writer", async () => {
-    const pid = space.delivery?.pid();
+    const pid = space.delivery.pid();
     const deep = `${"[".repeat(20_000)}${"]".repeat(20_000)}`;
     await nc.request(kvKey(names.bucket.presence, dotForm(mallory.view.principal)), deep, LONG_TIMEOUT);
     const { records } = (await space.call("roster", {}, { as: mallory })) as { records: unknown[] };
     expect(records).toContainEqual({ key: dotForm(mallory.view.principal), value: null });
     await space.call("channels", {});
-    expect(space.delivery?.pid()).toBe(pid);
-    expect(space.delivery?.log()).not.toContain("Uncaught exception");
+    expect(space.delivery.pid()).toBe(pid);
+    expect(space.delivery.log()).not.toContain("Uncaught exception");
   });
 
   test("records that grow when re-encoded are all paged", async () => {

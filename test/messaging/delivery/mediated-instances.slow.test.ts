@@ -10,12 +10,12 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
 import { daemonInstance, isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
 import { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
-import { type DeliveryService, startDeliveryService } from "../../support/barrier-caller.ts";
 import { failure } from "../../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { stopProcess } from "../../support/stopped.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import type { Minted } from "../../support/clients.ts";
 
 const POSTS = 60;
 const PAGE = 7;
@@ -27,7 +27,7 @@ let call: Call;
 
 beforeAll(async () => {
   space = await startSpace();
-  daemons = [startDeliveryService(space), startDeliveryService(space)];
+  daemons = [space.delivery, space.startDelivery()];
   reader = await space.mint({ actor: "reader", subscribe: ["news"], publish: ["news"] });
   const connection = await space.open(reader);
   const { principal, uid } = reader.view;

@@ -13,8 +13,9 @@ import { type HistoryAnswer, RecordsAnswer } from "../../../shared/messaging/con
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
-import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import type { Minted } from "../../support/clients.ts";
 
 /** A KV delete marker. */
 const deleted = headers();

@@ -3,11 +3,11 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { until } from "../../support/until.ts";
 import { type UserCluster, startUserCluster } from "../../support/cluster-auth.ts";
 
-let world: UserCluster;
+let space: UserCluster;
 beforeAll(async () => {
-  world = await startUserCluster();
+  space = await startUserCluster();
 }, 240_000);
-afterAll(() => world?.stop(), 60_000);
+afterAll(() => space?.stop(), 60_000);
 
 test.each([
   { actor: "endless_pull", server: 2, subject: () => "$JS.API.CONSUMER.MSG.NEXT.TASK_main.svc_builder", reply: "x" },
@@ -16,11 +16,11 @@ test.each([
   "$actor is disconnected, and its owner's other actor is not",
   { timeout: 120_000 },
   async ({ actor, server, subject, reply }) => {
-    const login = await world.auth.signIn("honest");
-    const honest = await world.connectAt(server, login);
+    const login = await space.auth.signIn("honest");
+    const honest = await space.connectAt(server, login);
     const { owner } = login;
-    await world.callAuth("actor-grant", { owner, actor, role: "builder", allowPublish: [">"] });
-    const nc = await world.connectAt(server, await world.auth.signIn(actor));
+    await space.callAuth("actor-grant", { owner, actor, role: "builder", allowPublish: [">"] });
+    const nc = await space.connectAt(server, await space.auth.signIn(actor));
     await until("it is disconnected", () => {
       if (!nc.isClosed()) nc.publish(subject(`${owner}.${actor}`), "{}", { reply });
       return nc.isClosed();

@@ -2,12 +2,12 @@
 import { type NatsConnection, connect, credsAuthenticator } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { spawnDelivery } from "../../support/delivery-process.ts";
 import { flooder } from "../../support/floods.ts";
 import { tap } from "../../support/probe.ts";
 import { api, dump } from "../../support/raw-jetstream.ts";
-import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
+import type { Minted } from "../../support/clients.ts";
 
 const WAIT_MS = 40_000;
 const OPTIONS = { timeout: 90_000 };
@@ -43,7 +43,7 @@ async function repeatUntilClosed(nc: NatsConnection, act: () => unknown): Promis
 }
 
 function reported(reason: string, id: string): Promise<unknown> {
-  const lines = (): string[] => `${space.delivery?.log()}\n${space.provisioner.log()}`.split("\n");
+  const lines = (): string[] => `${space.delivery.log()}\n${space.provisioner.log()}`.split("\n");
   return until(
     `${reason} is logged`,
     () => lines().some((line) => line.includes(reason) && line.includes(id)),
@@ -95,7 +95,7 @@ test.each(["delivery", "provisioner"])(
 
 test("a client that publishes faster than the limit is disconnected", OPTIONS, async () => {
   const more = () => ({ COTAL_DELIVERY_MAX_MESSAGE_RATE: "100" });
-  const strict = spawnDelivery({ state: space.state, url: space.url, more });
+  const strict = space.startDelivery(more);
   onTestFinished(() => strict.kill());
   await strict.ready();
   const { credential, nc } = await member("fast");
@@ -105,7 +105,7 @@ test("a client that publishes faster than the limit is disconnected", OPTIONS, a
 
 test("a client that keeps using a wildcard reply subject is disconnected", OPTIONS, async () => {
   const [wild, honest] = [await member("wild"), await member("honest")];
-  expect(space.delivery?.log()).not.toContain("dropped pending replies");
+  expect(space.delivery.log()).not.toContain("dropped pending replies");
   await repeatUntilClosed(wild.nc, () => {
     honest.nc.publish(`cotal.main.chat.${honest.id}.general`, "{}", { reply: "literal" });
     wild.nc.publish(`cotal.main.chat.${wild.id}.general`, "{}", { reply: ">" });

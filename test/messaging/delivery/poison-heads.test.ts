@@ -4,20 +4,20 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { api, dump, put } from "../../support/raw-jetstream.ts";
 import { take, texts } from "../../support/sessions.ts";
 import { markerOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 
-let world: DeliveryWorld;
+let space: TestSpace;
 let store: NatsConnection;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  store = await world.space.store();
+  space = await startSpace();
+  store = await space.store();
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 const ROLE = "poisoned";
 
@@ -56,13 +56,13 @@ function longest(message: object): string[] {
 
 test("W4.11 W5.09 W81.06 W8.11 invalid messages in CHAT, DLV, DM and TASK cause no stall, duplicate or crash", async () => {
   const role = { role: ROLE, subscribe: ["poisoned.>"], publish: ["poisoned.>"] };
-  const credential = await world.space.mint({ actor: "member", ...role });
-  const open = () => world.sessions.own({ credentials: { kind: "static", text: credential.text } });
-  const from = await world.sessions.minted({ actor: "sender", ...role });
+  const credential = await space.mint({ actor: "member", ...role });
+  const open = () => space.sessions.own({ credentials: { kind: "static", text: credential.text } });
+  const from = await space.sessions.minted({ actor: "sender", ...role });
   const first = await open();
   expect(await first.join("poisoned.room")).toMatchObject({ state: "joined durable" });
   await first.close();
-  const pid = world.delivery.pid();
+  const pid = space.delivery.pid();
 
   const [me, it] = [from.me.id, first.me.id];
   const dlv = `cotal.main.dlv.${it}.${first.me.uid}`;
@@ -157,5 +157,5 @@ test("W4.11 W5.09 W81.06 W8.11 invalid messages in CHAT, DLV, DM and TASK cause 
   expect(texts(await second.history("poisoned.room")).at(-1)).toBe("the post behind it");
   const forwards = await second.history("poisoned.room", { fromSeq: 1, limit: 1000 });
   expect(texts(forwards).at(-1)).toBe("the post behind it");
-  expect(world.delivery.pid()).toBe(pid);
+  expect(space.delivery.pid()).toBe(pid);
 }, 60_000);

@@ -7,9 +7,7 @@ import { expect, test, vi } from "vitest";
 import { GroupsShowAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import { startDeliveryService } from "../../support/barrier-caller.ts";
 import { failure } from "../../support/refusal.ts";
-import { sessionsOf } from "../../support/sessions.ts";
 import { startSpace } from "../../support/space.ts";
 import { copiesOf, markerOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
@@ -22,18 +20,18 @@ const MEMBERS = 8;
 
 test("A.03 from one group to four to two while posts flow, one of two processes killed: each member has each post once", async () => {
   const space = await startSpace({ delivery: false });
-  const sessions = sessionsOf(space);
+  const { sessions } = space;
   const endpoint = EndpointName.Delivery;
   const shown = async () => GroupsShowAnswer.parse(await space.call("groups-show", {}, { endpoint }));
   const isChanged = (groups: number) => async (): Promise<boolean> => {
     const now = await shown().catch(() => undefined);
     return now?.state === "changed" && now.inForce === groups;
   };
-  const first = startDeliveryService(space);
+  const first = space.startDelivery();
   const daemons = [first];
   try {
     await first.ready();
-    const second = startDeliveryService(space);
+    const second = space.startDelivery();
     daemons.push(second);
     await second.ready();
     const store = await space.store();

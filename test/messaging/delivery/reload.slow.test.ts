@@ -12,15 +12,10 @@ import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import {
-  type BarrierCaller,
-  type DeliveryService,
-  barrierCaller,
-  startDeliveryService,
-} from "../../support/barrier-caller.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
 import { accountKeys, freshHolder } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 let space: TestSpace;
@@ -29,14 +24,11 @@ let barrier: BarrierCaller;
 
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
-  delivery = startDeliveryService(space, () => ({ COTAL_DELIVERY_MEMBERSHIP_SECONDS: "1" }));
+  delivery = space.startDelivery(() => ({ COTAL_DELIVERY_MEMBERSHIP_SECONDS: "1" }));
   await delivery.ready();
   barrier = await barrierCaller(space, "auth-server");
 }, 180_000);
-afterAll(async () => {
-  await delivery.kill("SIGTERM");
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 const pathOf = (file: string): string => join(trustPaths(space.state).delivery("main"), file);

@@ -6,12 +6,12 @@ import { SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
 import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
 import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { startDeliveryWorld } from "../../support/delivery-world.ts";
 import { joining, leaving, startFanoutRig } from "../../support/fanout.ts";
 import { preparePowerCut } from "../support/power-cut.ts";
 import { take, texts } from "../../support/sessions.ts";
 import { copiesOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
+import { startSpace } from "../../support/space.ts";
 
 const range = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, n) => first + n);
 
@@ -118,7 +118,8 @@ test("a read list narrowed at a reused revision is swept and reaches followers",
 });
 
 test("when only the broker restarts, new messages arrive, and trace, the log and doctor are accurate", async () => {
-  const { space, delivery, sessions, stop } = await startDeliveryWorld();
+  const space = await startSpace();
+  const { delivery, sessions, stop } = space;
   onTestFinished(stop);
   const all = { subscribe: [">"], publish: [">"] };
   const alice = await sessions.minted({ actor: "alice", ...all });

@@ -5,27 +5,25 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { PendingAnswer, DeliveryStatusAnswer } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { cli } from "../../support/cli.ts";
-import { type DeliveryService } from "../../support/barrier-caller.ts";
-import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { api, waitingPulls } from "../../support/raw-jetstream.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, type TestSession, take } from "../../support/sessions.ts";
-import type { Minted, TestSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 import { dlvDurable, dmDurable } from "../../../shared/core/contract/names.ts";
+import type { Minted } from "../../support/clients.ts";
 
-let world: DeliveryWorld;
 let space: TestSpace;
 let delivery: DeliveryService;
 let sessions: Sessions;
 
 beforeAll(async () => {
-  world = await startDeliveryWorld();
-  ({ space, delivery, sessions } = world);
+  space = await startSpace();
+  ({ delivery, sessions } = space);
   at = ["--state", space.state, "--server", space.url];
 }, 60_000);
-afterAll(() => world.stop());
+afterAll(() => space.stop());
 
 /** The operator's command line on this space. */
 let at: readonly string[];

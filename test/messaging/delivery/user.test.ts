@@ -11,14 +11,9 @@ import { ActorRevokeAnswer } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
-import {
-  type BarrierCaller,
-  type DeliveryService,
-  barrierCaller,
-  startDeliveryService,
-} from "../../support/barrier-caller.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
 
 // An evicted user must be able to reconnect within the settle time.
@@ -32,16 +27,12 @@ let barrier: BarrierCaller;
 beforeAll(async () => {
   space = await startSpace({ auth: "user" });
   // It starts first and waits for the auth service.
-  delivery = startDeliveryService(space);
+  delivery = space.delivery;
   auth = await startAuthService(space);
   await delivery.ready();
   barrier = await barrierCaller(space, "auth-server");
 }, 60_000);
-afterAll(async () => {
-  await delivery.kill("SIGTERM");
-  await auth.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 async function signedIn(actor: string): Promise<{ readonly who: Principal; readonly connection: Connection }> {
   const answer = await auth.signIn(actor);

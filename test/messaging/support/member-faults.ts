@@ -4,8 +4,8 @@ import { AckBody } from "../../../shared/core/contract/broker-subjects.ts";
 import { dlvDurable } from "../../../shared/core/contract/names.ts";
 import type { ShownMessage } from "./member-process.ts";
 import { dump } from "../../support/raw-jetstream.ts";
-import type { Minted } from "../../support/space.ts";
 import { copiesOf, rowsOf } from "../../support/stored-copies.ts";
+import type { Minted } from "../../support/clients.ts";
 
 export type StoredPost = { readonly seq: number; readonly channel: string; readonly id: string };
 

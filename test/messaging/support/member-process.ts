@@ -5,7 +5,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { printed } from "../../support/printed.ts";
-import type { Minted, TestSpace } from "../../support/space.ts";
+import type { TestSpace } from "../../support/space.ts";
+import type { Minted } from "../../support/clients.ts";
 
 export const MEMBER_ACK_WAIT_MS = 10_000;
 

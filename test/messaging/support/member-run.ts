@@ -6,12 +6,10 @@
  * reaches its post and kill counts, so it does not depend on speed.
  */
 import { join } from "node:path";
-import { startDeliveryService } from "../../support/barrier-caller.ts";
 import { faultsOf, postsOf, watchAcks } from "./member-faults.ts";
 import { type Death, MEMBER_ACK_WAIT_MS, startMember } from "./member-process.ts";
 import { api } from "../../support/raw-jetstream.ts";
 import type { SeededRandom } from "../../support/seeded.ts";
-import { sessionsOf } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { backstopOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
@@ -56,7 +54,7 @@ async function run(
   draw: SeededRandom,
   running: (() => Promise<unknown>)[],
 ): Promise<MemberRunResult> {
-  const sessions = sessionsOf(space);
+  const { sessions } = space;
   running.push(sessions.closeAll);
   const store = await space.store();
   const channels = Array.from({ length: size.channels }, (_, n) => `run.c${n}`);
@@ -67,7 +65,7 @@ async function run(
   for (const which of ["chat", "delivery"]) {
     await space.call("limits-set", { store: which, maxPerSubject: 1_000_000 });
   }
-  const daemon = startDeliveryService(space, () =>
+  const daemon = space.startDelivery(() =>
     isOver || isCalm
       ? {}
       : {
