@@ -12,7 +12,7 @@ const SHORT_TIMINGS = { settleMs: 500, leaseTtlMs: 6000, pollSpeedup: 3 };
 
 /** Saves start-up time in the projects that need no outside host. */
 const LOCAL_ENV = {
-  // Lets `plane.run` use test/support/cli-in-process.ts.
+  // Lets `space.run` use test/support/cli-in-process.ts.
   COTAL_TEST_CLI_IN_PROCESS: "1",
   // Every Node process would otherwise parse the machine's certificates.
   NODE_EXTRA_CA_CERTS: "",

@@ -41,31 +41,29 @@ afterAll(() => space.stop());
 
 /** Connects with the credentials that the manager gave to `lead`. */
 function openAsLead(): Promise<Session> {
-  const all = globSync(join(space.plane.state, "spaces/main/managed/agents/*/access.json")).map((file) =>
-    managedAgent(file),
-  );
+  const all = globSync(join(space.state, "spaces/main/managed/agents/*/access.json")).map((file) => managedAgent(file));
   const credentials = all.find(({ name }) => name === lead.name)?.credentials;
   if (credentials === undefined) throw new Error("the agent has no access file");
-  return space.open(credentials);
+  return space.openSession(credentials);
 }
 
 describe("a running agent", () => {
   test("A.10 answers a message, and appears in ps and logs", async () => {
-    await space.plane.json("dm", "team_lead", "good morning");
+    await space.json("dm", "team_lead", "good morning");
     await space.untilReceived("good morning");
     await untilAgent(agents, "team-lead", { state: "idle", turns: 1 });
-    expect(await space.plane.json("ps")).toMatchObject([
+    expect(await space.json("ps")).toMatchObject([
       { kind: "agent", name: "team_lead", role: "lead", pid: lead.pid, restarts: 0 },
     ]);
-    expect((await space.plane.run("logs", "team_lead")).out).toMatch(/prompt .*good morning/s);
+    expect((await space.run("logs", "team_lead")).out).toMatch(/prompt .*good morning/s);
     expect(await space.session.liveness(Plane.Manager)).toMatchObject({ responder: "bound" });
   });
 
   test("keeps messages while it is paused", async () => {
-    await space.plane.json("agent", "pause", "team_lead");
+    await space.json("agent", "pause", "team_lead");
     await untilAgent(agents, lead.name, { state: "paused", detail: "paused by cli" });
     await space.session.dm(lead.name, "sent while paused");
-    await space.plane.json("agent", "resume", "team_lead");
+    await space.json("agent", "resume", "team_lead");
     await expect(space.untilReceived("sent while paused")).resolves.toBeUndefined();
   });
 
@@ -127,23 +125,23 @@ describe("a running agent", () => {
     const denied = agents.turn({ agent: builder, prompt: "make\nmake all" });
     const { id, approval } = await nextRequest();
     expect(approval.details).toEqual({ command: "make\nmake all" });
-    expect((await space.plane.run("approvals")).out).toMatch(/Run a command\n {4}\$ make\n {4}> make all\n$/);
-    await space.plane.json("deny", id, "--note", "use npm");
+    expect((await space.run("approvals")).out).toMatch(/Run a command\n {4}\$ make\n {4}> make all\n$/);
+    await space.json("deny", id, "--note", "use npm");
     expect(await denied).toMatchObject({ status: "done", note: "I was told: use npm" });
 
     const approved = agents.turn({ agent: builder, prompt: "npm test" });
-    await space.plane.json("approve", (await nextRequest()).id, "--always");
+    await space.json("approve", (await nextRequest()).id, "--always");
     expect((await approved).note).toBe("allow_once");
     expect((await agents.turn({ agent: builder, prompt: "npm test" })).note).toBe("allow_once");
     await expect.poll(async () => (await agents.get(builder)).cost).toEqual({ amount: 1, currency: "USD" });
-    const { out } = await space.plane.run("ps");
+    const { out } = await space.run("ps");
     expect([/^builder .* 1\.00 USD /m.test(out), /^team_lead .* unknown /m.test(out)]).toEqual([true, true]);
   });
 
   test("withdraws its request for permission when it is interrupted", async () => {
     await space.session.dm(lead.name, "run make");
     await expect.poll(() => approvalsOf(space.session).list(), POLL).toHaveLength(1);
-    await space.plane.json("agent", "interrupt", lead.name);
+    await space.json("agent", "interrupt", lead.name);
     await expect.poll(() => approvalsOf(space.session).list(), POLL).toEqual([]);
   });
 });
@@ -178,7 +176,7 @@ describe("access", () => {
   });
 
   test("spawning needs the capability, and only a run can claim to be one", async () => {
-    const bob = agentsOf(await space.open(signedIn({ actor: "bob", state: space.plane.state })));
+    const bob = agentsOf(await space.openSession(signedIn({ actor: "bob", state: space.state })));
     await expect(bob.spawn({ persona: "helper" })).rejects.toMatchObject(DENIED);
     await expect(agents.spawn({ persona: "helper", run: "other" })).rejects.toMatchObject(DENIED);
   });
@@ -190,7 +188,7 @@ describe("access", () => {
     await expect(itself.control(lead, "resume")).rejects.toMatchObject(DENIED);
     const child = await itself.spawn({ persona: "helper", name: "child" });
     await itself.control(child, "pause");
-    await space.plane.json("despawn", lead.name, "--reason", "finished");
+    await space.json("despawn", lead.name, "--reason", "finished");
     expect(await agents.waitUntilDown(lead)).toMatchObject({ by: `${lead.owner}.cli`, reason: "finished" });
     expect(await agents.waitUntilDown(child)).toMatchObject({ reason: "its parent team_lead ended" });
     expect(await agents.turn({ agent: lead, prompt: "hello?" }).catch(agentFailure)).toBe("down");
@@ -216,7 +214,7 @@ describe("spawning", () => {
     [["agent: program", "command: [sh, -c, exit 7]"], /code 7/],
   ])("a persona with %j fails and leaves no agent", async (fields, message) => {
     space.writePersona("broken", ...fields);
-    const { code, err } = await space.plane.run("spawn", "broken", "--name", "reused");
+    const { code, err } = await space.run("spawn", "broken", "--name", "reused");
     expect({ code, err }).toEqual({ code: 1, err: matching(message) });
     expect((await agents.list()).agents).toEqual([]);
     await expectOnlyListedRunners(space);
@@ -254,8 +252,8 @@ describe("spawning", () => {
 
   test("a refused turn uses no permit", async () => {
     space.writePersona("selective", "agent: scripted", "acceptFrom: [cli]");
-    await space.plane.json("actor", "grant", "unwanted", "--capability", "spawn");
-    const unwanted = agentsOf(await space.open(signedIn({ actor: "unwanted", state: space.plane.state })));
+    await space.json("actor", "grant", "unwanted", "--capability", "spawn");
+    const unwanted = agentsOf(await space.openSession(signedIn({ actor: "unwanted", state: space.state })));
     const agent = await agents.spawn({ persona: "selective", permits: { turns: 1 } });
     await expect(unwanted.turn({ agent, prompt: "first" })).rejects.toThrow("does not accept prompts");
     expect(await agents.turn({ agent, prompt: "second" })).toMatchObject({ status: "done" });
@@ -366,15 +364,13 @@ describe("personas that a client defines", () => {
   test("are added, shown and removed with the CLI", async () => {
     const file = join(space.root, "writer.md");
     writeFileSync(file, `\uFEFF${personaText("agent: gemini", "model: small").replaceAll("\n", "\r\n")}`);
-    await space.plane.json("persona", "add", file);
-    expect(await space.plane.json("persona", "show", "writer")).toMatchObject([
-      { source: "defined", instructions: "Help." },
-    ]);
+    await space.json("persona", "add", file);
+    expect(await space.json("persona", "show", "writer")).toMatchObject([{ source: "defined", instructions: "Help." }]);
     expect((await space.session.call("manager", "models", {})).data).toEqual({
       models: [{ agent: "gemini", model: "small" }],
     });
-    await space.plane.json("persona", "remove", "writer");
-    expect((await space.plane.run("persona", "show", "writer")).err).toContain("no persona is named writer");
+    await space.json("persona", "remove", "writer");
+    expect((await space.run("persona", "show", "writer")).err).toContain("no persona is named writer");
   });
 
   test("W133.13 report an unknown outcome if the reply is lost", async () => {
@@ -389,7 +385,7 @@ describe("personas that a client defines", () => {
 });
 
 test("PB.04 a launch is settled once its spawn has a result", async () => {
-  const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
+  const { nc, close } = await connectStoreObserver(space.state, space.url);
   onTestFinished(close);
   const launches = async () =>
     (await collect(allRows(nc, "cotal_records_main", { filter: "goaleff.>", limit: 100 }))).map(({ data }) =>
@@ -412,7 +408,7 @@ test("W61.05 W61.06 W61.08 W61.11 a manager answers probes only while connected,
     );
   await untilInstances(1);
   const [first] = seen;
-  const link = await startLink(space.plane.port);
+  const link = await startLink(space.port);
   const second = space.startManager("second", { COTAL_SERVERS: link.url });
   await second.ready;
   await untilInstances(2);

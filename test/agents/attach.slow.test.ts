@@ -69,7 +69,7 @@ function view(attachment: Attachment) {
 
 function cotalAttach(...args: string[]) {
   const screen = emulator();
-  const pty = spawn(process.execPath, [programFile("cli/main"), "attach", ...args, "--state", space.plane.state], {
+  const pty = spawn(process.execPath, [programFile("cli/main"), "attach", ...args, "--state", space.state], {
     cols: 100,
     rows: 30,
   });
@@ -88,7 +88,7 @@ test("PC.08 cotal attach replays the screen, passes keys and its size, reconnect
   const other = view(await attach(space.session, "shell"));
   other.write("echo früher-$((6*7))\r");
   await other.shows("früher-42");
-  const link = await startLink(space.plane.port);
+  const link = await startLink(space.port);
   const cli = cotalAttach("shell", "--server", link.url);
   await cli.shows("früher-42");
   cli.pty.write("stty size\r");
@@ -132,8 +132,8 @@ test("PC.08 W136H.11 a viewer that does not read delays nobody, and gets a count
 
 test("only the owner with approve, or an admin, may attach, and losing the capability ends the session", async () => {
   const agent = await space.agents.get("helper");
-  await space.plane.json("actor", "grant", "spawner", "--capability", "spawn");
-  const spawner = await space.open(signedIn({ actor: "spawner", state: space.plane.state }));
+  await space.json("actor", "grant", "spawner", "--capability", "spawn");
+  const spawner = await space.openSession(signedIn({ actor: "spawner", state: space.state }));
   await expect(attach(spawner, agent)).rejects.toMatchObject(DENIED);
   await expect(attach(await space.openStranger("eve", "spawn,approve"), agent)).rejects.toMatchObject(DENIED);
   await expect(attach(space.session, "nobody")).rejects.toMatchObject({ code: "not-found" });
@@ -142,12 +142,12 @@ test("only the owner with approve, or an admin, may attach, and losing the capab
   const viewer = view(await attach(admin, agent));
   viewer.prompt("hello");
   await viewer.receives('"rejected"');
-  await space.plane.json("actor", "grant", admin.me.id, "--capability", "approve");
+  await space.json("actor", "grant", admin.me.id, "--capability", "approve");
   expect(await viewer.ended).toMatchObject({ type: "end", reason: "disconnected" });
 });
 
 test("W136H.07 W136H.10 a session's credential reaches only its two subjects, until a party closes the session", async () => {
-  const { session, plane } = space;
+  const { session } = space;
   addBuiltinEndpoint("manager", ATTACH_CLUSTER);
   addBuiltinEndpoint("auth", DELEGATION_CLUSTER);
   const stranger = await space.openStranger("mallory", "approve");
@@ -156,7 +156,7 @@ test("W136H.07 W136H.10 a session's credential reaches only its two subjects, un
     (await session.call("manager", "attach", { agent: { name: "helper" }, userKey: key.publicKey })).data,
   );
   const { subjects, sessionId } = grant;
-  const once = { servers: [plane.server], reconnect: { kind: "single", attempts: 1 } } as const;
+  const once = { servers: [space.url], reconnect: { kind: "single", attempts: 1 } } as const;
   const open = (signer = key) => openConnection({ ...once, ...delegatedLogin(session.me.uid, signer, sentinel) });
   const connection = await open();
   // Its heartbeats keep the manager from closing the session.
@@ -168,7 +168,7 @@ test("W136H.07 W136H.10 a session's credential reaches only its two subjects, un
     incoming: AgentFrame,
   });
   const credentials = {
-    ...signedIn({ actor: "cli", state: plane.state }),
+    ...signedIn({ actor: "cli", state: space.state }),
     asks: { view: "session-caller", sessionGrant: grant },
   } as const;
   const exchanged = await connect({ ...once, credentials, presence: false });
@@ -196,7 +196,7 @@ test("W136H.12 viewers continue after their manager is killed, and are told why 
   const [shell, helper] = [view(await attach(space.session, "shell")), view(await attach(space.session, "helper"))];
   helper.prompt("before");
   await helper.receives('You said: \\"before');
-  sigkill(space.plane.pid("manager"));
+  sigkill(space.pid("manager"));
   await Promise.all([shell.receives("reconnected"), helper.receives("reconnected")]);
   helper.prompt("after");
   await helper.receives('You said: \\"after');

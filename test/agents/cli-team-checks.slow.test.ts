@@ -37,12 +37,12 @@ afterAll(async () => {
 /** Runs in a shell whose PATH and variables differ from the manager's. */
 function teamUp(agents: string, state: string, ...flags: string[]) {
   writeFileSync(file, `apiVersion: cotal/v1\nkind: Mesh\nagents: {${agents}}\n`);
-  const where = ["--state", state, "--server", space.plane.server];
+  const where = ["--state", state, "--server", space.url];
   return cli(["team", "up", file, ...where, ...flags], { env: { PATH: shellBin, SHELL_ONLY: "1" } });
 }
 
 async function snapshot() {
-  const installed = planePaths(space.plane.state).installedPersonas("main");
+  const installed = planePaths(space.state).installedPersonas("main");
   const [{ agents }, { personas }] = await Promise.all([space.agents.list(), space.agents.personas()]);
   return {
     agents: agents.map(({ name, pid }) => ({ name, pid })),
@@ -64,10 +64,10 @@ const CHANGED = "code-reviewer: {agent: scripted, instructions: Changed.}";
 describe("with a local manager", () => {
   test("a variable that only the manager has is enough, and the persona's name reaches the agent", async () => {
     const team = "code-reviewer: {agent: scripted, env: MANAGER_ONLY, subscribe: general, allowPublish: general}";
-    expect(await teamUp(team, space.plane.state)).toMatchObject({ code: 0, err: "" });
-    expect(await space.plane.run("dm", "code-reviewer", "hello")).toMatchObject({ code: 0 });
+    expect(await teamUp(team, space.state)).toMatchObject({ code: 0, err: "" });
+    expect(await space.run("dm", "code-reviewer", "hello")).toMatchObject({ code: 0 });
     await space.untilReceived("hello");
-    expect((await space.plane.run("logs", "code-reviewer")).out).toContain("hello");
+    expect((await space.run("logs", "code-reviewer")).out).toContain("hello");
     expect(await space.agents.turn({ agent: { name: "code-reviewer" }, prompt: "Go." })).toMatchObject({
       status: "done",
     });
@@ -75,7 +75,7 @@ describe("with a local manager", () => {
     await space.session.send("general", "@code-reviewer look");
     const posts = async () => (await space.session.history("general")).map(({ from }) => from.name);
     await expect.poll(posts, POLL).toContain("code_reviewer");
-    await space.plane.json("actor", "grant", `${space.session.me.principal.owner}.taken`);
+    await space.json("actor", "grant", `${space.session.me.principal.owner}.taken`);
   });
 
   test.each([
@@ -88,34 +88,30 @@ describe("with a local manager", () => {
     ["taken: {agent: scripted}", "the name taken is in use"],
     ["b: {agent: scripted, capabilities: approve}", "the capability approve is for people"],
     ["b: {agent: scripted, owner: u_other}", "reserved for another owner"],
-  ])("%s is refused, and nothing changes", (agents, expected) => expectRefusal(agents, space.plane.state, expected));
+  ])("%s is refused, and nothing changes", (agents, expected) => expectRefusal(agents, space.state, expected));
 
   test("--dry-run makes the same checks, and counts the capacity that stopping frees", async () => {
-    await expectRefusal("b: {agent: claude}", space.plane.state, "was not found", "--dry-run");
+    await expectRefusal("b: {agent: claude}", space.state, "was not found", "--dry-run");
     const before = await snapshot();
-    const { code, err } = await teamUp(
-      "b: &b {agent: scripted}, c: *b, d: {agent: codex}",
-      space.plane.state,
-      "--dry-run",
-    );
+    const { code, err } = await teamUp("b: &b {agent: scripted}, c: *b, d: {agent: codex}", space.state, "--dry-run");
     expect(err).toContain("Warning: d: codex-acp has no API key");
     expect([code, await snapshot()]).toEqual([0, before]);
   });
 
   test("a team cannot have more rights than the actor that starts it", async () => {
     const actor = `${space.session.me.principal.owner}.limited`;
-    await space.plane.json("actor", "grant", actor, "--capability", "spawn");
+    await space.json("actor", "grant", actor, "--capability", "spawn");
     const team = "b: {agent: scripted, role: review}";
-    await expectRefusal(team, space.plane.state, "it holds the role review", "--as", "limited");
-    expect(await teamUp(team, space.plane.state, "--dry-run")).toMatchObject({ code: 0 });
+    await expectRefusal(team, space.state, "it holds the role review", "--as", "limited");
+    expect(await teamUp(team, space.state, "--dry-run")).toMatchObject({ code: 0 });
   });
 });
 
 test("with a manager elsewhere, a refused team keeps its agents and stored personas", async () => {
-  expect(await teamUp("", space.plane.state)).toMatchObject({ code: 0 });
+  expect(await teamUp("", space.state)).toMatchObject({ code: 0 });
   // Without the manager's data directory, the CLI sends personas as it does to a manager on another machine.
   const state = join(folder, "state");
-  cpSync(space.plane.state, state, { recursive: true, filter: (path) => !/\/managed$|\.sock$/.test(path) });
+  cpSync(space.state, state, { recursive: true, filter: (path) => !/\/managed$|\.sock$/.test(path) });
   expect(await teamUp("code-reviewer: {agent: scripted}", state)).toMatchObject({ code: 0 });
   expect((await space.agents.personas("code-reviewer")).personas).toMatchObject([{ source: "defined" }]);
 
@@ -127,7 +123,7 @@ test("with a manager elsewhere, a refused team keeps its agents and stored perso
 });
 
 describe("doctor", () => {
-  const doctor = (...flags: string[]) => cli(["doctor", "--state", space.plane.state, ...flags]);
+  const doctor = (...flags: string[]) => cli(["doctor", "--state", space.state, ...flags]);
 
   test("finds nothing for an agent that a person paused", async () => {
     await space.agents.spawn({ persona: "helper" });

@@ -7,24 +7,25 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { operatorCredentials, withClient } from "../../cli/core/connection/operator.ts";
 import { withDaemon } from "../../cli/spaces/doctor/silent-daemons.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
+import { cli, withDaemons } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
+import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/local-space.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-"));
 const file = join(folder, "cotal.yaml");
-let plane: TestPlane;
+let space: LocalSpace;
 
 beforeAll(async () => {
-  plane = await startPlane(withDaemons("manager"));
+  space = await startLocalSpace(withDaemons("manager"));
 });
 afterAll(async () => {
-  await plane.stop();
+  await space.stop();
   rmSync(folder, { recursive: true });
 });
 
 const init = async (directory: string) => (await cli(["init", directory, "--json"], { env: { PATH: folder } })).items();
 const byName = async (field: string, ...args: string[]) =>
-  Object.fromEntries((await plane.json(...args)).map((item) => [String(item["name"]), item[field]]));
+  Object.fromEntries((await space.json(...args)).map((item) => [String(item["name"]), item[field]]));
 const team = (...args: string[]) => byName("action", "team", ...args, file);
 
 test("init uses an agent on PATH, or else the scripted one, and keeps existing files", async () => {
@@ -44,7 +45,7 @@ test("team up starts the agents in the team's folder, and repeating it changes n
 });
 
 test("another team cannot take the names", async () => {
-  expect((await plane.run("team", "up", "-f", join(folder, "other", "cotal.yaml"))).err).toContain("already running");
+  expect((await space.run("team", "up", "-f", join(folder, "other", "cotal.yaml"))).err).toContain("already running");
 });
 
 test("a changed agent is replaced and a removed one is stopped", async () => {
@@ -53,11 +54,11 @@ test("a changed agent is replaced and a removed one is stopped", async () => {
   expect(await team("up", "--dry-run")).toEqual({ coder: "replace", reviewer: "stop" });
   expect(await team("up")).toEqual({ coder: "replace", reviewer: "stop" });
   expect(await team("down")).toEqual({ coder: "stop" });
-  expect(await plane.json("ps")).toEqual([]);
+  expect(await space.json("ps")).toEqual([]);
 });
 
 test("doctor repeats a check that is unavailable because a launched daemon has not registered yet", async () => {
-  const target = resolveTarget({ state: plane.state, server: plane.server, space: "main" });
+  const target = resolveTarget({ state: space.state, server: space.url, space: "main" });
   let attempts = 0;
   const check = async () => {
     attempts += 1;
@@ -75,7 +76,7 @@ test("doctor checks the personas although the manager has only just been started
   mkdirSync(personas);
   writeFileSync(join(personas, "lost.md"), "---\ncommand: [no-such-agent]\n---\n");
   const state = join(folder, "state");
-  const fresh = planeOn(state, await freePort());
+  const fresh = localSpaceAt(state, await freePort());
   onTestFinished(() => fresh.run("down"));
   await cli([
     "up",

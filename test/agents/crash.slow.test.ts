@@ -66,8 +66,8 @@ test("down stops the agents, and up brings them back with their unread messages"
   await space.session.dm("helper", "run tests");
   await expect.poll(() => approvalsOf(space.session).list(), POLL).toHaveLength(1);
   await space.session.dm("helper", "sent before the shutdown");
-  await space.plane.json("down");
-  await expect.poll(() => processesUsing(space.plane.state), POLL).toEqual([]);
+  await space.json("down");
+  await expect.poll(() => processesUsing(space.state), POLL).toEqual([]);
   await space.up();
   await untilAgent(agents, "helper", { state: "waiting", uid });
   await approveNext();
@@ -86,8 +86,8 @@ test("PC.07 one crash too many retires the agent, and its senders and the operat
   });
   expect(await turn).toBe("down");
   await space.untilReceived("it was retired");
-  expect((await space.plane.run("logs", "helper")).out).toContain("sent before the shutdown");
-  expect((await space.plane.run("doctor")).out).toContain("1 agent retired after repeated crashes");
+  expect((await space.run("logs", "helper")).out).toContain("sent before the shutdown");
+  expect((await space.run("doctor")).out).toContain("1 agent retired after repeated crashes");
 });
 
 test("PB.05 two managers share names, capacity and commands, and a missing one is reported", async () => {

@@ -33,7 +33,7 @@ test("500 spawns and despawns leak no process, consumer or file", async () => {
 
 test("spawns and despawns complete when the manager is killed part-way", async () => {
   const space = await start();
-  const { agents, plane } = space;
+  const { agents } = space;
   // Staggered, so that one kill interrupts each operation at a different step.
   const interrupt = async <T>(operation: (name: string) => Promise<T>): Promise<T[]> => {
     const started: Promise<T>[] = [];
@@ -41,7 +41,7 @@ test("spawns and despawns complete when the manager is killed part-way", async (
       started.push(operation(`racer${gapMs}`));
       await sleep(gapMs);
     }
-    sigkill(plane.pid("manager"));
+    sigkill(space.pid("manager"));
     return Promise.all(started);
   };
   expect(await interrupt((name) => agents.spawn({ persona: "helper", name }))).toHaveLength(8);
@@ -61,20 +61,21 @@ test("W136A.06 a slow start ends as uncertain, and stays listed until it is desp
 });
 
 test("W61.06 agents outlast a broker outage, and down stops them even without their manager", async () => {
-  const { agents, plane, session } = await start();
+  const space = await start();
+  const { agents, session } = space;
   const spawned = await agents.spawn({ persona: "helper" });
   const agent = await agents.control(spawned, "restart-fresh");
   expect(agent.pid).not.toBe(spawned.pid);
-  sigkill(plane.pid("broker"));
+  sigkill(space.pid("broker"));
   await untilAgent(agents, "helper", { state: "idle", pid: agent.pid, uid: spawned.uid });
   await expect.poll(() => session.liveness(Plane.Manager), POLL).toMatchObject({ responder: "bound" });
-  const launcher = plane.pid("launcher");
+  const launcher = space.pid("launcher");
   process.kill(launcher, "SIGSTOP");
-  sigkill(plane.pid("manager"));
+  sigkill(space.pid("manager"));
   await expect.poll(() => session.liveness(Plane.Manager), POLL).toMatchObject({ responder: "unbound" });
   sigkill(launcher);
-  await plane.json("down");
-  await expect.poll(() => processesUsing(plane.state), POLL).toEqual([]);
+  await space.json("down");
+  await expect.poll(() => processesUsing(space.state), POLL).toEqual([]);
 });
 
 test.each(["kept", "lost"])("a restore brings agents back when the manager's data is %s", async (data) => {
@@ -83,13 +84,13 @@ test.each(["kept", "lost"])("a restore brings agents back when the manager's dat
   const before = await original.agents.spawn({ persona: "writer" });
   await original.agents.turn({ agent: before, prompt: "before the backup" });
   const backup = join(original.root, "backup");
-  await original.plane.json("backup", "main", backup);
-  await original.plane.json("down");
+  await original.json("backup", "main", backup);
+  await original.json("down");
 
   const { agents } = await start({}, async (state, port) => {
     expect(await cli(["restore", backup, "--state", state, "--port", String(port)])).toMatchObject({ code: 0 });
     if (data === "kept")
-      cpSync(planePaths(original.plane.state).managed("main"), planePaths(state).managed("main"), { recursive: true });
+      cpSync(planePaths(original.state).managed("main"), planePaths(state).managed("main"), { recursive: true });
   });
   const after = await untilAgent(agents, "writer", { state: "idle" });
   expect(after.uid).not.toBe(before.uid);

@@ -122,7 +122,7 @@ async function shareSpace(): Promise<Laptop["session"]> {
   for (const [name, text] of Object.entries({ "ca.pem": authority.ca, cert, key, token: idToken }))
     writeFileSync(file(name), text, { mode: 0o600 });
   const edge = spawnDaemon("auth", {
-    ...daemonEnv("auth", space.plane.state, space.plane.server, { auth: "user", spaces: [] }),
+    ...daemonEnv("auth", space.state, space.url, { auth: "user", spaces: [] }),
     COTAL_SPACES: "main",
     COTAL_HEALTH_PORT: "0",
     COTAL_AUTH_ROLES: "edge",
@@ -140,14 +140,8 @@ async function shareSpace(): Promise<Laptop["session"]> {
   const face = LocalExchangeFile.parse(JSON.parse(readFileSync(file("face.json"), "utf8")));
   await Promise.all([forward(PORTS.exchange, publicPort), forward(PORTS.loopback, Number(new URL(face.url).port))]);
   const open = (actor: string) =>
-    space.open({ kind: "user", space: "main", actor, exchange: () => face, idToken: async () => idToken });
-  await space.plane.json(
-    "actor",
-    "grant",
-    `${(await open("first")).me.principal.owner}.cli`,
-    "--capability",
-    CAPABILITIES,
-  );
+    space.openSession({ kind: "user", space: "main", actor, exchange: () => face, idToken: async () => idToken });
+  await space.json("actor", "grant", `${(await open("first")).me.principal.owner}.cli`, "--capability", CAPABILITIES);
   return open("cli");
 }
 
@@ -157,7 +151,7 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
     beforeAll(async () => {
       space = cleanup.adopt(await startManagedSpace({}, undefined, ["workflow"]), ({ stop }) => stop());
       const session = await shareSpace();
-      const connections = await forward(PORTS.broker, space.plane.port, (text) => onBrokerData?.(text));
+      const connections = await forward(PORTS.broker, space.port, (text) => onBrokerData?.(text));
       const forwarder = execa("unshare", ["--net", process.execPath, "-e", FORWARDER, space.root], { reject: false });
       cleanup.defer(() => void forwarder.kill());
       await once(forwarder.stdout, "data");
@@ -220,39 +214,29 @@ test("after a restore, a remote manager registers again and its agent returns", 
   await using resources = new AsyncDisposableStack();
   const original = resources.adopt(await startManagedSpace(), ({ stop }) => stop());
   const { workspace } = createWorkspace(join(original.root, "laptop"));
-  const run = async ({ plane }: ManagedSpace): Promise<() => Promise<unknown>> => {
-    const command = startCli(["manager", "--name", "laptop", "--workspace", workspace, "--state", plane.state]);
+  const run = async ({ state }: ManagedSpace): Promise<() => Promise<unknown>> => {
+    const command = startCli(["manager", "--name", "laptop", "--workspace", workspace, "--state", state]);
     const stop = () => (command.process.kill("SIGINT"), command.ended);
     resources.defer(async () => void (await stop()));
     await command.waitForOutput("Ready", POLL.timeout);
     return stop;
   };
-  await original.plane.json(
-    "actor",
-    "grant",
-    "cli",
-    "--subscribe",
-    ">",
-    "--publish",
-    ">",
-    "--capability",
-    CAPABILITIES,
-  );
+  await original.json("actor", "grant", "cli", "--subscribe", ">", "--publish", ">", "--capability", CAPABILITIES);
   const stopManager = await run(original);
   const before = await original.agents.spawn({ persona: "coder" });
   await original.agents.turn({ agent: before, prompt: "work 0" });
   const backup = join(original.root, "backup");
-  await original.plane.json("backup", "main", backup);
+  await original.json("backup", "main", backup);
   expect(await stopManager()).toMatchObject({ code: 0 });
-  await original.plane.json("down");
+  await original.json("down");
 
   const dataIn = (state: string): string => planePaths(state).remoteManager("main", "laptop");
   const restored = await startManagedSpace({}, async (state, port) => {
     expect(await cli(["restore", backup, "--state", state, "--port", String(port)])).toMatchObject({ code: 0 });
-    cpSync(dataIn(original.plane.state), dataIn(state), { recursive: true });
+    cpSync(dataIn(original.state), dataIn(state), { recursive: true });
   });
   resources.defer(restored.stop);
-  expect(await restored.plane.json("manager", "list")).toMatchObject([{ instanceId: before.manager }]);
+  expect(await restored.json("manager", "list")).toMatchObject([{ instanceId: before.manager }]);
   await run(restored);
   const after = await untilAgent(restored.agents, "coder", { state: "idle", manager: before.manager, turns: 1 });
   expect(after.uid).not.toBe(before.uid);

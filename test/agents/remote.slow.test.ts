@@ -55,12 +55,12 @@ let agents: Agents;
 let resident: AgentInfo;
 let isSignedOut = false;
 
-const target = () => resolveTarget({ state: space.plane.state });
+const target = () => resolveTarget({ state: space.state });
 /** Without the access secret, which a remote user does not have. */
 const exchange = () => ({ url: exchangeAt(target(), undefined).url });
 
 function asPerson(subject: string, name: string): Register {
-  const user = credentialsOf(space.plane.state, subject, "cli") as UserCredentials;
+  const user = credentialsOf(space.state, subject, "cli") as UserCredentials;
   return registerAsPerson(user, exchange, { name, installation: name.padEnd(26, "0") });
 }
 
@@ -74,7 +74,7 @@ async function startRemote(options: Pick<RemoteOptions, "register"> & Partial<Re
   let isDegraded = false;
   const running = runRemoteManager({
     space: "main",
-    server: space.plane.server,
+    server: space.url,
     log: createLog({ service: "manager", level: "silent" }),
     signal: stopping.signal,
     onReady: ready.resolve,
@@ -92,7 +92,7 @@ beforeAll(async () => {
   space = await startManagedSpace({ COTAL_MANAGER_EXECUTION: "none" }, undefined, ["workflow"]);
   cleanup.defer(space.stop);
   const session = await space.openStranger("ana", CAPABILITIES);
-  const link = await startLink(space.plane.port, (close) => cleanup.defer(close));
+  const link = await startLink(space.port, (close) => cleanup.defer(close));
   const register: Register = (step) =>
     isSignedOut
       ? Promise.reject(notExecuted("unauthenticated", "your sign-in expired"))
@@ -120,7 +120,7 @@ test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and r
   await expect(space.agents.spawn({ persona: "helper" })).rejects.toMatchObject(refusal);
   for (const cwd of [".", "missing"])
     await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
-  expect(readdirSync(planePaths(space.plane.state).managed("main"))).not.toContain("agents");
+  expect(readdirSync(planePaths(space.state).managed("main"))).not.toContain("agents");
 });
 
 test("a workflow runs a command and lands its change on its owner's remote manager", async () => {
@@ -171,8 +171,8 @@ test("its owner attaches to it and approves its request", async () => {
 test("W136R.04 a manager that cannot renew reports it, keeps its agents and starts none", async () => {
   isSignedOut = true;
   await expect.poll(laptop.isDegraded, POLL).toBe(true);
-  expect((await space.plane.run("manager", "list")).out).toContain("degraded: your sign-in expired");
-  expect((await space.plane.run("doctor")).out).toMatch(/warning remote managers: laptop .* is degraded: your sign-in/);
+  expect((await space.run("manager", "list")).out).toContain("degraded: your sign-in expired");
+  expect((await space.run("doctor")).out).toMatch(/warning remote managers: laptop .* is degraded: your sign-in/);
   await expect(agents.spawn({ persona: "coder" })).rejects.toThrow("degraded");
   await expect(agents.control(resident, "restart")).rejects.toThrow("degraded");
   expect(await agents.turn({ agent: resident, prompt: "work 0" })).toMatchObject({ status: "done" });
@@ -194,7 +194,7 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
   const launched = Promise.withResolvers<{ goal: SpawnGoal; relay: Relay; manager: string }>();
   const answer = Promise.withResolvers<AgentInfo>();
   const link = new Link({
-    broker: { servers: [space.plane.server] },
+    broker: { servers: [space.url] },
     register: asPerson("ben", "faulty"),
     onProblem: () => undefined,
     onConnection: (connection, registration) =>
@@ -247,7 +247,7 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
   await expect(enrol("one", { capabilities: [] })).rejects.toMatchObject({ code: "conflict" });
   // The name is still `claimed`, so its row does not show that this actor is an agent.
   const login = { kind: "agent", space: "main", owner, actor: "one", secret } as const;
-  const agent = await space.open({ ...login, exchange: agentExchange(exchange().url) });
+  const agent = await space.openSession({ ...login, exchange: agentExchange(exchange().url) });
   const setPersona = (caller: typeof agent) => caller.call("manager", "persona-set", { name: "any", text: null });
   await expect(setPersona(agent)).rejects.toThrow("a managed agent cannot change personas");
   await agent.close();
@@ -287,7 +287,7 @@ test("W131.19 a retirement-only manager ends its own agents, but only once their
 });
 
 test("the operator sees how many managers are registered, and which are offline", async () => {
-  expect(await space.plane.run("doctor")).toMatchObject({
+  expect(await space.run("doctor")).toMatchObject({
     code: 0,
     err: matching(/note remote managers: faulty .* is offline/),
   });
@@ -308,7 +308,7 @@ test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing i
   const consume = () => consumeBootstrapFile(file, hosting.data);
   const content = {
     space: "main",
-    server: space.plane.server,
+    server: space.url,
     exchange: hosting.exchange,
     ...environment,
     bootstrapSecret,
@@ -326,7 +326,7 @@ test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing i
   const agent = await space.agents.spawn({ persona: "coder", on: "box" });
   await expect(attach(space.session, agent)).rejects.toMatchObject({ code: "unimplemented" });
   await expect(space.agents.control(agent, "restart")).rejects.toMatchObject({ code: "failed-precondition" });
-  expect(await space.plane.json("manager", "remove", "box")).toMatchObject([{ agents: ["boxed"] }]);
+  expect(await space.json("manager", "remove", "box")).toMatchObject([{ agents: ["boxed"] }]);
   await expect(running).rejects.toThrow("removed from the space");
   await expect(space.agents.get("boxed")).rejects.toMatchObject(NOT_FOUND);
 });
@@ -335,9 +335,9 @@ test.concurrent("W131M.11 a platform's manager registers through the operator, a
   expect,
 }) => {
   const { instanceId, running } = await startRemote({ register: await registerAsPlatform(target()) });
-  const listed = (await space.plane.json("manager", "list")).find(({ name }) => name === "platform");
+  const listed = (await space.json("manager", "list")).find(({ name }) => name === "platform");
   expect(listed).toMatchObject({ instanceId, family: "platform-control", status: { execution: "none" } });
-  await space.plane.json("manager", "remove", instanceId);
+  await space.json("manager", "remove", instanceId);
   await expect(running).rejects.toThrow("removed from the space");
 });
 

@@ -32,16 +32,16 @@ let admin: Session;
 let store: Connection;
 let second: ReturnType<ManagedSpace["startManager"]>;
 let to: string;
-const connectStore = () => connectStoreObserver(space.plane.state, space.plane.server);
-const credentials = () => signedIn({ actor: "mover", state: space.plane.state });
+const connectStore = () => connectStoreObserver(space.state, space.url);
+const credentials = () => signedIn({ actor: "mover", state: space.state });
 
 beforeAll(async () => {
   addBuiltinEndpoint("manager", TRANSFER_CLUSTER);
   space = await startManagedSpace();
   await space.agents.spawn({ persona: "helper" });
   second = space.startManager("second");
-  await space.plane.json("actor", "grant", "mover", "--capability", "admin,approve,spawn");
-  [admin, store] = [await space.open(credentials()), await connectStore()];
+  await space.json("actor", "grant", "mover", "--capability", "admin,approve,spawn");
+  [admin, store] = [await space.openSession(credentials()), await connectStore()];
   await until("both managers answer", async () => (await space.agents.managers()).managers.length === 2, 80_000);
   to = readFileSync(join(space.root, "second", "instance"), "utf8").trim();
 });
@@ -53,7 +53,7 @@ const stagingDirectory = (): string => join(space.root, "second", "transcripts")
 /** Prepares a transcript of two chunks that no other test uses. */
 async function newTransfer(seq = 1) {
   const entries = [{ seq, at: 0, kind: "text", text: crypto.randomUUID() + "é".repeat(CHUNK_BYTES / 2) }];
-  const options = { servers: [space.plane.server], credentials: credentials(), to, entries };
+  const options = { servers: [space.url], credentials: credentials(), to, entries };
   const upload = transfer.prepareUpload("main", options);
   const receive = async (caller = admin) =>
     ReceiveAnswer.parse((await caller.call("manager", "transcript-receive", { instanceId: to, hex: upload.hex })).data);
@@ -73,7 +73,7 @@ test("cotal spawn --resume continues an agent's log and conversation on another 
   await space.agents.turn({ agent: { name: "helper" }, prompt: "remember the word quince" });
   const command = ["sh", "-c", 'tee prompts.log | "$0" "$1"', process.execPath, runnerProgram("scripted/main")];
   space.writePersona("recorded", `command: ${JSON.stringify(command)}`);
-  const [next] = await space.plane.json(
+  const [next] = await space.json(
     "spawn",
     "recorded",
     "--name",

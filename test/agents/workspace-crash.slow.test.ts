@@ -137,7 +137,7 @@ test(
     const names = Object.keys(commands);
     await expect.poll(() => names.flatMap(pidsOf).filter(identify), POLL).toHaveLength(3);
     const interrupted = names.flatMap(pidsOf);
-    sigkill(readPlane(space.plane.state)?.children.find(({ name }) => name === "manager")?.process?.pid);
+    sigkill(readPlane(space.state)?.children.find(({ name }) => name === "manager")?.process?.pid);
 
     const output = { once: { outcome: "unknown" }, again: { ok: true }, land: { landed: true } };
     expect(await runs.result(runId)).toMatchObject({ output });

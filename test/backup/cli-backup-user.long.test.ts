@@ -3,26 +3,19 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import {
-  type Item,
-  type CliResult,
-  type TestPlane,
-  stopAllProcesses,
-  eventually,
-  startPlane,
-  textsOf,
-} from "../support/cli.ts";
+import { type Item, type CliResult, stopAllProcesses, eventually, textsOf } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 240_000 });
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-backup-user-"));
 const backup = join(folder, "backup");
-let plane: TestPlane;
+let space: LocalSpace;
 let was: Item | undefined;
 let restored: CliResult;
 
 beforeAll(async () => {
-  const first = await startPlane();
+  const first = await startLocalSpace();
   try {
     await first.json("actor", "grant", "alice", "--subscribe", "general");
     await first.json("actor", "grant", "gone", "--subscribe", "general");
@@ -36,11 +29,11 @@ beforeAll(async () => {
   } finally {
     await first.stop();
   }
-  plane = await startPlane("--space", "other");
-  restored = await plane.run("restore", backup, "--json");
+  space = await startLocalSpace("--space", "other");
+  restored = await space.run("restore", backup, "--json");
 });
 afterAll(async () => {
-  await plane?.stop();
+  await space?.stop();
   stopAllProcesses();
   rmSync(folder, { recursive: true, force: true });
 });
@@ -52,11 +45,11 @@ test("A.07 running daemons load a restored space, with no doctor findings", () =
 });
 
 test("A.07 a user keeps their principal and messages in a new lifecycle", async () => {
-  const [alice] = await plane.json("whoami", "--as", "alice", "--space", "main");
+  const [alice] = await space.json("whoami", "--as", "alice", "--space", "main");
   expect(alice?.["principal"]).toBe(was?.["principal"]);
   expect(alice?.["uid"]).not.toBe(was?.["uid"]);
-  expect(textsOf(await plane.json("history", "general", "--as", "alice", "--space", "main"))).toContain("kept");
-  const tail = plane.start("tail", "--as", "alice", "--space", "main", "--json");
+  expect(textsOf(await space.json("history", "general", "--as", "alice", "--space", "main"))).toContain("kept");
+  const tail = space.start("tail", "--as", "alice", "--space", "main", "--json");
   const shown = await eventually(
     () => textsOf(tail.items().filter(({ parts }) => parts !== undefined)),
     (texts) => texts.includes("unread"),
@@ -67,10 +60,10 @@ test("A.07 a user keeps their principal and messages in a new lifecycle", async 
 });
 
 test("A.07 revoked actors stay revoked", async () => {
-  const refused = await plane.run("whoami", "--as", "gone", "--space", "main");
+  const refused = await space.run("whoami", "--as", "gone", "--space", "main");
   expect(refused.code).toBe(1);
   expect(refused.err).toContain("revoked");
-  const actors = await plane.json("actor", "list", "--space", "main");
+  const actors = await space.json("actor", "list", "--space", "main");
   const states = actors.map(({ principal, state }) => [String(principal).split(".")[1], state]);
   expect(states).toEqual(
     expect.arrayContaining([
@@ -82,7 +75,7 @@ test("A.07 revoked actors stay revoked", async () => {
 });
 
 test("A.07 a backup of an open space is refused with what to do instead", async () => {
-  const open = await startPlane("--auth", "open");
+  const open = await startLocalSpace("--auth", "open");
   try {
     const refused = await open.run("backup", "main", join(folder, "open"));
     expect(refused).toMatchObject({ code: 1 });

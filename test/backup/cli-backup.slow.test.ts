@@ -12,7 +12,7 @@ import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { type InboxItem, connect } from "../../shared/sdk/index.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { parseCreds } from "../../shared/identity/keys/creds.ts";
-import { type CliResult, type TestPlane, cli, stopAllProcesses, eventually, planeOn } from "../support/cli.ts";
+import { type CliResult, cli, stopAllProcesses, eventually } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { api, dump } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
@@ -22,6 +22,7 @@ import { connectStoreObserver } from "../support/store-observer.ts";
 import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
 import type { Minted } from "../support/clients.ts";
+import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 240_000 });
 
@@ -44,7 +45,7 @@ type Before = {
   readonly owed: readonly string[];
 };
 let before: Before;
-let plane: TestPlane;
+let local: LocalSpace;
 let store: Connection;
 
 beforeAll(async () => {
@@ -52,12 +53,12 @@ beforeAll(async () => {
   const port = await freePort();
   expectDone(await cli(["restore", backup, "--state", fresh, "--port", String(port), "--json"]));
   expectDone(await cli(["up", "--detach", "--state", fresh, "--json"]));
-  plane = planeOn(fresh, port);
-  store = await connectStoreObserver(fresh, plane.server);
+  local = localSpaceAt(fresh, port);
+  store = await connectStoreObserver(fresh, local.url);
 });
 afterAll(async () => {
   await store?.close();
-  await plane?.stop();
+  await local?.stop();
   stopAllProcesses();
   rmSync(folder, { recursive: true, force: true });
 });
@@ -184,13 +185,13 @@ async function mintAgain(actor: string, ...more: string[]): Promise<string> {
   if (known !== undefined) return known;
   const file = join(folder, `${actor}.creds`);
   const lists = ["--subscribe", ">", "--publish", ">"];
-  await plane.json("mint", "--owner", "acme", "--actor", actor, ...lists, "--out", file, ...more);
+  await local.json("mint", "--owner", "acme", "--actor", actor, ...lists, "--out", file, ...more);
   const text = readFileSync(file, "utf8");
   mintedFile.set(actor, text);
   return text;
 }
 
-const sessionOf = (text: string) => connect({ servers: [plane.server], credentials: { kind: "static", text } });
+const sessionOf = (text: string) => connect({ servers: [local.url], credentials: { kind: "static", text } });
 
 async function store2(): Promise<NatsConnection> {
   await store.up(10_000);
@@ -209,10 +210,10 @@ describe("A.07 a restored space", () => {
   });
 
   test("keeps its limits, and cotal doctor finds nothing", async () => {
-    const [limits] = await plane.json("limits", "show");
+    const [limits] = await local.json("limits", "show");
     expect(limits).toMatchObject(before.limits);
     const doctor = await eventually(
-      () => plane.run("doctor"),
+      () => local.run("doctor"),
       ({ code }) => code === 0,
       60_000,
     );
@@ -223,7 +224,7 @@ describe("A.07 a restored space", () => {
     for (const text of before.credentials) {
       const refused = await failure(
         connect({
-          servers: [plane.server],
+          servers: [local.url],
           credentials: { kind: "static", text },
           reconnect: { kind: "bounded", attempts: 1 },
         }),
@@ -296,13 +297,13 @@ describe("A.07 a restored space", () => {
   });
 
   test("--replicas 2 is rejected before the backup is read", async () => {
-    const ran = await plane.run("restore", "no-such-folder", "--replicas", "2");
+    const ran = await local.run("restore", "no-such-folder", "--replicas", "2");
     expect([ran.code, ran.err]).toEqual([2, expect.stringContaining("--replicas must be 1 or 3")]);
   });
 
   test("a second restore of that space is refused, and changes nothing", async () => {
     const held = await messagesOf(await store2());
-    const again = await plane.run("restore", backup);
+    const again = await local.run("restore", backup);
     expect(again).toMatchObject({ code: 1 });
     expect(again.err).toContain("already-exists");
     expect(await messagesOf(await store2())).toEqual(held);
@@ -338,7 +339,7 @@ describe("A.07 an incomplete backup", () => {
   });
 
   test("backup rejects a non-empty directory", async () => {
-    const refused = await plane.run("backup", "main", backup);
+    const refused = await local.run("backup", "main", backup);
     expect(refused.code).toBe(1);
     expect(refused.err).toContain("already contains a backup");
   });

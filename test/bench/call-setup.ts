@@ -34,7 +34,7 @@ const SERVERS = 4;
 const CROWD = "crowd";
 const FLOOR_USER = "floor";
 
-export type CallWorld = {
+export type CallSetup = {
   /** The caller's connection, with an agent's permissions. */
   readonly nc: NatsConnection;
   readonly caller: Caller;
@@ -53,7 +53,7 @@ export type CallWorld = {
 const PROGRAM = join(import.meta.dirname, "call-server.ts");
 const draw = (): string => generateLifecycleUid(randomBytes);
 
-export async function openCallWorld(crowd: number): Promise<CallWorld> {
+export async function openCallSetup(crowd: number): Promise<CallSetup> {
   const caller = { principal: principal(OPEN_OWNER, "bench"), uid: draw() };
   const inboxNonce = generateNonce(randomBytes);
   const ids = { servers: Array.from({ length: SERVERS }, draw), crowd: Array.from({ length: crowd }, draw) };

@@ -11,7 +11,7 @@ import { runInNewContext } from "node:vm";
 import { Route, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { bareCall, floorCaller, gatherBare } from "./call-bare.ts";
 import { BARE_SILENT, COMMAND, ENDPOINT, SILENT, SPACE, TEXT } from "./call-contract.ts";
-import { type CallWorld, openCallWorld } from "./call-setup.ts";
+import { type CallSetup, openCallSetup } from "./call-setup.ts";
 import { complete, perSecond, pipelined } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import { type Both, inTurn } from "./rounds.ts";
@@ -76,13 +76,13 @@ const METRICS = {
 type Job = () => Promise<unknown>;
 
 export async function call(report: Report, sizes: CallSizes = CALL_SIZES): Promise<void> {
-  const world = await openCallWorld(sizes.instances);
-  const { open } = world;
+  const setup = await openCallSetup(sizes.instances);
+  const { open } = setup;
   const told = (metric: Metric, { ours, bare }: Both<number>): void =>
     report(benchLine(BENCH, metric, ours, bare), metric);
-  const client = world.newClient();
+  const client = setup.newClient();
   const ours: Job = () => client.call(ENDPOINT, COMMAND, ARGS);
-  const floor: Job = floorCaller(world.nc, world.caller, world.inboxPrefix);
+  const floor: Job = floorCaller(setup.nc, setup.caller, setup.inboxPrefix);
   const bare: Job = () => bareCall(open);
   const rounds = (measure: (job: Job) => Promise<number>, one: Job, other: Job): Promise<Both<number>> =>
     inTurn(
@@ -94,32 +94,32 @@ export async function call(report: Report, sizes: CallSizes = CALL_SIZES): Promi
   const many = (job: Job): Promise<number> => rate(sizes.rate, job);
   const resolves = (job: Job): Promise<number> => p50(sizes.resolves, job);
   try {
-    await world.addServer();
+    await setup.addServer();
     for (const job of [floor, ours, bare]) await pipelined(sizes.warm, IN_FLIGHT, job);
     told(METRICS.floorP50, await rounds(latency, floor, bare));
     told(METRICS.p50, await rounds(latency, ours, bare));
     told(METRICS.floorRate, await rounds(many, floor, bare));
     told(METRICS.rate, await rounds(many, ours, bare));
-    for (let more = 1; more < 4; more += 1) await world.addServer();
+    for (let more = 1; more < 4; more += 1) await setup.addServer();
     told(METRICS.rate4, await rounds(many, ours, bare));
     told(METRICS.describe, await rounds(resolves, () => client.describe(ENDPOINT), bare));
-    told(METRICS.resolve, await rounds(resolves, () => world.newClient().resolve(ENDPOINT, COMMAND), bare));
+    told(METRICS.resolve, await rounds(resolves, () => setup.newClient().resolve(ENDPOINT, COMMAND), bare));
     const { ours: cached } = await rounds(
       resolves,
       () => client.resolve(ENDPOINT, COMMAND),
       () => Promise.resolve(),
     );
     report(benchLine(BENCH, METRICS.cached, cached), METRICS.cached);
-    await world.startCrowd();
+    await setup.startCrowd();
     const all: Job = async () => {
       const { answers } = await client.scatter(ENDPOINT, COMMAND, ARGS);
       complete("scatter", answers.length, sizes.instances);
     };
     const gathered = (job: Job): Promise<number> => p50(sizes.scatters, job);
     told(METRICS.scatter, await rounds(gathered, all, () => gatherBare(open, sizes.instances)));
-    told(METRICS.flight, await flights(world, sizes));
+    told(METRICS.flight, await flights(setup, sizes));
   } finally {
-    await world.close();
+    await setup.close();
   }
 }
 
@@ -141,7 +141,7 @@ async function rate(count: number, one: Job): Promise<number> {
 
 /** Measures the memory of unanswered calls and checks the pending limit. */
 async function flights(
-  { open, newTransport }: CallWorld,
+  { open, newTransport }: CallSetup,
   { flight, flights: count }: CallSizes,
 ): Promise<Both<number>> {
   // Without a subscriber the broker would immediately report no responders.

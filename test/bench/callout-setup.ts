@@ -33,7 +33,7 @@ type Side = { readonly sentinel: string; readonly faces: Face[] };
 
 type Order = { readonly count: number; readonly inFlight: number };
 
-export type CalloutWorld = {
+export type CalloutSetup = {
   /** Auth service processes, in start order. */
   readonly services: readonly AuthService[];
   readonly connects: (side: SideName, order: Order & { readonly again?: number }) => Promise<Taken>;
@@ -43,10 +43,10 @@ export type CalloutWorld = {
   readonly close: () => Promise<void>;
 };
 
-export async function openCalloutWorld(
+export async function openCalloutSetup(
   crowd: Crowd,
   env: Readonly<Record<string, string>> = {},
-): Promise<CalloutWorld> {
+): Promise<CalloutSetup> {
   const undo: (() => Promise<unknown>)[] = [];
   const close = async (): Promise<void> => {
     for (const back of undo.splice(0).toReversed()) await back();

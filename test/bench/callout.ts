@@ -4,7 +4,7 @@
  * Both sides share one broker and run with one process, then two. Cotal makes leader reads of the ledger before and
  * after signing. The baseline only decodes, signs and replies.
  */
-import { type CalloutWorld, type Crowd, openCalloutWorld } from "./callout-setup.ts";
+import { type CalloutSetup, type Crowd, openCalloutSetup } from "./callout-setup.ts";
 import type { Taken } from "./callout-load.ts";
 import type { SideName } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
@@ -50,17 +50,17 @@ const METRICS = {
 } as const satisfies Record<string, Metric>;
 
 export async function callout(report: Report, sizes: CalloutSizes = CALLOUT_SIZES): Promise<void> {
-  const world = await openCalloutWorld(sizes.crowd);
+  const setup = await openCalloutSetup(sizes.crowd);
   try {
-    await measure(world, sizes, report, "");
-    await world.addResponder();
-    await measure(world, sizes, report, "_two");
+    await measure(setup, sizes, report, "");
+    await setup.addResponder();
+    await measure(setup, sizes, report, "_two");
   } finally {
-    await world.close();
+    await setup.close();
   }
 }
 
-async function measure(world: CalloutWorld, sizes: CalloutSizes, report: Report, suffix: string): Promise<void> {
+async function measure(setup: CalloutSetup, sizes: CalloutSizes, report: Report, suffix: string): Promise<void> {
   const { rounds, connects, latency, exchanges } = sizes;
   const both = (run: (side: SideName) => Promise<Taken>): Promise<Both<Taken>> =>
     inTurn(
@@ -78,9 +78,9 @@ async function measure(world: CalloutWorld, sizes: CalloutSizes, report: Report,
     ({ each }: Taken): number =>
       percentile(each, share);
 
-  tell(METRICS.rate, await both((side) => world.connects(side, { count: connects, inFlight: CROWDED })), rate);
-  const calm = await both((side) => world.connects(side, { count: latency, inFlight: CALM }));
+  tell(METRICS.rate, await both((side) => setup.connects(side, { count: connects, inFlight: CROWDED })), rate);
+  const calm = await both((side) => setup.connects(side, { count: latency, inFlight: CALM }));
   tell(METRICS.p50, calm, at(0.5));
   tell(METRICS.p99, calm, at(0.99));
-  tell(METRICS.exchange, await both((side) => world.exchanges(side, { count: exchanges, inFlight: EXCHANGES })), rate);
+  tell(METRICS.exchange, await both((side) => setup.exchanges(side, { count: exchanges, inFlight: EXCHANGES })), rate);
 }

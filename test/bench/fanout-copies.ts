@@ -12,7 +12,7 @@ import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import type { Lifecycle } from "../../shared/messaging/rows.ts";
-import { type FanoutRig, joining, startFanoutRig } from "../support/fanout.ts";
+import { type TestFanout, joining, startFanout } from "../support/fanout.ts";
 import { markerOf } from "../support/stored-copies.ts";
 import { BENCH, type FanoutSizes, IN_FLIGHT, TEXT } from "./fanout-sizes.ts";
 import { pause, perSecond, pipelined } from "./jobs.ts";
@@ -26,12 +26,12 @@ const WRITER = joinPath(import.meta.dirname, "..", "support", "fanout-child.ts")
 const NOTE = "a backlog, from the moment at which the writer claims it; bare: pipelined publishes";
 
 export async function copies(report: Report, sizes: FanoutSizes): Promise<void> {
-  const rig = await startFanoutRig();
+  const fanout = await startFanout();
   try {
     for (const members of sizes.members) {
       const channel = `rate${members}`;
-      const joined = await membersOf(rig, [channel], members);
-      await rateOf(rig, sizes, report, {
+      const joined = await membersOf(fanout, [channel], members);
+      await rateOf(fanout, sizes, report, {
         about: { metric: `copies_rate_${members}`, unit: "1/s", aim: ">= 2.00", note: NOTE },
         channels: [channel],
         joined,
@@ -39,28 +39,28 @@ export async function copies(report: Report, sizes: FanoutSizes): Promise<void> 
     }
     for (const count of sizes.channels) {
       const channels = Array.from({ length: count }, (_, n) => `of${count}.n${n}`);
-      const joined = await membersOf(rig, channels, FEW);
-      await rateOf(rig, sizes, report, {
+      const joined = await membersOf(fanout, channels, FEW);
+      await rateOf(fanout, sizes, report, {
         about: { metric: `copies_rate_channels_${count}`, unit: "1/s", note: `${FEW} members in each channel` },
         channels,
         joined,
       });
     }
   } finally {
-    await rig.stop();
+    await fanout.stop();
   }
   await lostOnKill(report, sizes);
 }
 
 /** Adds members to each channel, starting at the current position. */
-async function membersOf(rig: FanoutRig, channels: readonly string[], each: number): Promise<Lifecycle[]> {
-  const running = rig.run();
-  const cursor = await rig.frontier();
+async function membersOf(fanout: TestFanout, channels: readonly string[], each: number): Promise<Lifecycle[]> {
+  const running = fanout.run();
+  const cursor = await fanout.frontier();
   const joined: Lifecycle[] = [];
   const count = channels.length * each;
   await pipelined(count, IN_FLIGHT, async (n) => {
     const channel = channels[n % channels.length] ?? "";
-    const who = await rig.member(`m${count}_${channels.length}_${n}`);
+    const who = await fanout.member(`m${count}_${channels.length}_${n}`);
     joined.push(who);
     await running.ask(joining(who, channel, cursor));
   });
@@ -75,7 +75,7 @@ type Rate = {
 };
 
 async function rateOf(
-  rig: FanoutRig,
+  fanout: TestFanout,
   { rounds, copies: count }: FanoutSizes,
   report: Report,
   { about, channels, joined }: Rate,
@@ -83,22 +83,22 @@ async function rateOf(
   const subjects = joined.map(({ principal, uid }) => spaceSubjects(SPACE).dlv(principal, uid));
   const posts = Math.max(1, Math.floor((count * channels.length) / joined.length));
   const written = (posts * joined.length) / channels.length;
-  const js = jetstream(rig.nc);
+  const js = jetstream(fanout.nc);
   const ours = async (): Promise<number> => {
     let last = 0;
     await pipelined(posts, IN_FLIGHT, async (n) => {
-      last = Math.max(last, await rig.post(channels[n % channels.length] ?? "", TEXT));
+      last = Math.max(last, await fanout.post(channels[n % channels.length] ?? "", TEXT));
     });
-    const writer = fork(WRITER, [rig.broker.url, "0", "before"]);
-    await claimedBy(rig, writer);
+    const writer = fork(WRITER, [fanout.broker.url, "0", "before"]);
+    await claimedBy(fanout, writer);
     const began = performance.now();
-    await rig.passed(last);
+    await fanout.passed(last);
     const rate = perSecond(written, began);
     await endOf(writer);
     return rate;
   };
   const bare = async (): Promise<number> => {
-    const body = await bodyOf(rig, channels[0] ?? "");
+    const body = await bodyOf(fanout, channels[0] ?? "");
     const began = performance.now();
     await pipelined(written, IN_FLIGHT, (n) => js.publish(subjects[n % subjects.length] ?? "", body));
     return perSecond(written, began);
@@ -109,22 +109,22 @@ async function rateOf(
 
 /** Counts acknowledged copies that are missing after the broker is killed. */
 async function lostOnKill(report: Report, { copies: count }: FanoutSizes): Promise<void> {
-  const rig = await startFanoutRig();
+  const fanout = await startFanout();
   try {
     const channel = "kept";
-    await membersOf(rig, [channel], FEW);
+    await membersOf(fanout, [channel], FEW);
     const { dlv } = spaceNames(SPACE);
-    const stored = async (): Promise<number> => (await streamState(rig.nc, dlv)).messages;
-    const running = rig.run();
+    const stored = async (): Promise<number> => (await streamState(fanout.nc, dlv)).messages;
+    const running = fanout.run();
     let last = 0;
     await pipelined(count / FEW, IN_FLIGHT, async () => {
-      last = Math.max(last, await rig.post(channel, TEXT));
+      last = Math.max(last, await fanout.post(channel, TEXT));
     });
-    await rig.passed(last);
+    await fanout.passed(last);
     await running.stop();
     const before = await stored();
-    await rig.broker.kill();
-    await rig.broker.restart();
+    await fanout.broker.kill();
+    await fanout.broker.restart();
     let after: number | undefined;
     while (after === undefined) {
       after = await stored().catch(() => undefined);
@@ -133,19 +133,19 @@ async function lostOnKill(report: Report, { copies: count }: FanoutSizes): Promi
     const about = { metric: "lost_on_kill", unit: "%", aim: "0", note: "of the confirmed, by a kill -9 of the broker" };
     report(benchLine(BENCH, about, [(100 * (before - after)) / before]), about);
   } finally {
-    await rig.stop();
+    await fanout.stop();
   }
 }
 
 /** The process has started but has not begun writing. */
-async function claimedBy({ nc }: FanoutRig, { pid }: ChildProcess): Promise<void> {
+async function claimedBy({ nc }: TestFanout, { pid }: ChildProcess): Promise<void> {
   while ((await markerOf(nc))?.by !== `child${pid}`) await pause(2);
 }
 
 /** The post's bytes, which are the size of a copy. */
-async function bodyOf(rig: FanoutRig, channel: string): Promise<Uint8Array> {
+async function bodyOf(fanout: TestFanout, channel: string): Promise<Uint8Array> {
   const { chat } = spaceNames(SPACE);
-  const entry = await leaderLast(rig.nc, chat, rig.posterSubject(channel));
+  const entry = await leaderLast(fanout.nc, chat, fanout.posterSubject(channel));
   return entry?.data ?? new Uint8Array();
 }
 

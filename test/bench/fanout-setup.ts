@@ -16,7 +16,7 @@ import type { Minted } from "../support/clients.ts";
 export const SPACE = "main";
 export const ALL = "bench.>";
 
-export type FanoutWorld = {
+export type FanoutSetup = {
   readonly space: TestSpace;
   readonly delivery: DeliveryService;
   /** May read and post in every channel of the bench. */
@@ -34,7 +34,7 @@ export type FanoutWorld = {
 
 const AT_ONCE = 1000;
 
-export async function openFanoutWorld(text: string): Promise<FanoutWorld> {
+export async function openFanoutSetup(text: string): Promise<FanoutSetup> {
   const space = await startSpace({ delivery: false });
   // As the launcher starts it.
   const { env, flags } = daemonMemory("delivery");

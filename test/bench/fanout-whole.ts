@@ -10,7 +10,7 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { ask, endChild } from "./child.ts";
 import type { Return } from "./fanout-reader.ts";
 import { BENCH, type FanoutSizes, TEXT } from "./fanout-sizes.ts";
-import { type FanoutWorld, SPACE, openFanoutWorld } from "./fanout-setup.ts";
+import { type FanoutSetup, SPACE, openFanoutSetup } from "./fanout-setup.ts";
 import { type SideName, pause } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import { peakMiB, residentMiB } from "./resident.ts";
@@ -38,30 +38,30 @@ const METRICS = {
 export async function whole(report: Report, sizes: FanoutSizes): Promise<void> {
   // Measure memory on a fresh service.
   for (const parts of [[latency, catchUp], [memory]]) {
-    const world = await openFanoutWorld(TEXT);
+    const setup = await openFanoutSetup(TEXT);
     try {
-      for (const part of parts) await part(world, sizes, report);
+      for (const part of parts) await part(setup, sizes, report);
     } finally {
-      await world.close();
+      await setup.close();
     }
   }
 }
 
-async function latency(world: FanoutWorld, { rounds, latency: count }: FanoutSizes, report: Report): Promise<void> {
+async function latency(setup: FanoutSetup, { rounds, latency: count }: FanoutSizes, report: Report): Promise<void> {
   const channel = "bench.soon";
-  const member = await world.member("soon");
-  await world.join(member, channel);
-  const [from, to] = [await world.space.connect(world.poster), await world.space.connect(member)];
+  const member = await setup.member("soon");
+  await setup.join(member, channel);
+  const [from, to] = [await setup.space.connect(setup.poster), await setup.space.connect(member)];
   const [names, subjects] = [spaceNames(SPACE), spaceSubjects(SPACE)];
   const { principal, uid } = member.view;
-  const me = world.poster.view.principal;
+  const me = setup.poster.view.principal;
   const ways: Readonly<Record<SideName, Way>> = {
     ours: { next: jsApi.next(names.dlv, dlvDurable(principal, uid)), subject: subjects.chat(me, channel) },
     bare: { next: jsApi.next(names.dm, dmDurable(principal, uid)), subject: subjects.inst(principal, me) },
   };
   const reply = `${inboxPrefix(uid, member.view.inboxNonce)}.bench`;
   const round = (side: SideName) => () =>
-    onTheWay({ from, to, reply, count, body: () => world.body(channel) }, ways[side]);
+    onTheWay({ from, to, reply, count, body: () => setup.body(channel) }, ways[side]);
   const both = await inTurn(rounds, round("ours"), round("bare"));
   for (const [about, share] of [
     [METRICS.p50, 0.5],
@@ -104,13 +104,13 @@ async function onTheWay({ from, to, reply, count, body }: Trip, { next, subject 
   return taken;
 }
 
-async function catchUp(world: FanoutWorld, { returns, away }: FanoutSizes, report: Report): Promise<void> {
+async function catchUp(setup: FanoutSetup, { returns, away }: FanoutSizes, report: Report): Promise<void> {
   const start = async (side: SideName) => {
-    const who = await world.member(`away_${side}`);
+    const who = await setup.member(`away_${side}`);
     const channel = `bench.away.${side}`;
-    await world.join(who, channel);
+    await setup.join(who, channel);
     const child = fork(READER, { serialization: "advanced" });
-    return { child, run: () => comeBack(world, child, { side, who, channel, count: away }) };
+    return { child, run: () => comeBack(setup, child, { side, who, channel, count: away }) };
   };
   const sides = { ours: await start("ours"), bare: await start("bare") };
   try {
@@ -123,22 +123,22 @@ async function catchUp(world: FanoutWorld, { returns, away }: FanoutSizes, repor
 
 type Coming = { readonly side: SideName; readonly who: Minted; readonly channel: string; readonly count: number };
 
-async function comeBack(world: FanoutWorld, child: ChildProcess, coming: Coming): Promise<number> {
+async function comeBack(setup: FanoutSetup, child: ChildProcess, coming: Coming): Promise<number> {
   const { side, who, channel, count } = coming;
-  await world.post(channel, count);
-  const order: Return = { side, url: world.space.url, space: SPACE, creds: who.text, channel, count };
+  await setup.post(channel, count);
+  const order: Return = { side, url: setup.space.url, space: SPACE, creds: who.text, channel, count };
   return (await ask(child, "catch-up", order)) as number;
 }
 
-async function memory(world: FanoutWorld, { backlog }: FanoutSizes, report: Report): Promise<void> {
+async function memory(setup: FanoutSetup, { backlog }: FanoutSizes, report: Report): Promise<void> {
   const channel = "bench.many";
-  for (let n = 0; n < CROWD; n += 1) await world.join(await world.member(`crowd${n}`), channel);
-  const pid = world.delivery.pid();
+  for (let n = 0; n < CROWD; n += 1) await setup.join(await setup.member(`crowd${n}`), channel);
+  const pid = setup.delivery.pid();
   const rest = residentMiB(pid);
   report(benchLine(BENCH, METRICS.rest, [rest]), METRICS.rest);
   let written = 0;
   for (const copies of backlog) {
-    await world.post(channel, Math.ceil((copies - written) / CROWD));
+    await setup.post(channel, Math.ceil((copies - written) / CROWD));
     written = copies;
     const about: Metric = { metric: `rss_delivery_${copies}`, unit: "MiB", note: `${copies} copies wait; bare: none` };
     report(benchLine(BENCH, about, [residentMiB(pid)], [rest]), about);

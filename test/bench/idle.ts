@@ -9,11 +9,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
-import { type TestPlane, cli, planeOn } from "../support/cli.ts";
+import { cli } from "../support/cli.ts";
 import { freePort, startBroker } from "../support/nats-server.ts";
 import { type Metric, type Report, benchLine } from "./line.ts";
 import { pause } from "./jobs.ts";
 import { residentMiB } from "./resident.ts";
+import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
 
 export type IdleSizes = {
   readonly starts: number;
@@ -50,24 +51,24 @@ const RECOVER = {
 
 export async function idle(report: Report, sizes: IdleSizes = IDLE_SIZES): Promise<void> {
   const took: number[] = [];
-  const start = async (): Promise<TestPlane> => {
-    const { plane, ms } = await coldStart();
+  const start = async (): Promise<LocalSpace> => {
+    const { space, ms } = await coldStart();
     took.push(ms);
-    return plane;
+    return space;
   };
   for (let more = sizes.starts; more > 1; more -= 1) await (await start()).stop();
-  const plane = await start();
+  const space = await start();
   try {
     report(benchLine(BENCH, START, took), START);
-    await memory(plane, sizes, report);
-    await recovery(plane, sizes, report);
+    await memory(space, sizes, report);
+    await recovery(space, sizes, report);
   } finally {
-    await plane.stop();
+    await space.stop();
   }
 }
 
 /** Times `cotal up` on a new state directory, including CLI startup. */
-async function coldStart(): Promise<{ readonly plane: TestPlane; readonly ms: number }> {
+async function coldStart(): Promise<{ readonly space: LocalSpace; readonly ms: number }> {
   const state = mkdtempSync(join(tmpdir(), "cotal-bench-"));
   const port = await freePort();
   const began = performance.now();
@@ -77,18 +78,18 @@ async function coldStart(): Promise<{ readonly plane: TestPlane; readonly ms: nu
     rmSync(state, { recursive: true, force: true });
     throw new Error(`up ended with ${up.code}: ${up.out} ${up.err}`);
   }
-  return { plane: planeOn(state, port), ms };
+  return { space: localSpaceAt(state, port), ms };
 }
 
-async function memory(plane: TestPlane, { restMs }: IdleSizes, report: Report): Promise<void> {
+async function memory(space: LocalSpace, { restMs }: IdleSizes, report: Report): Promise<void> {
   const beside = await startBareProcesses();
   try {
-    await untilWhole(plane);
+    await untilWhole(space);
     await pause(restMs);
     for (const [daemon, about] of DAEMONS) {
       const metric: Metric = { ...about, metric: `rss_${daemon}`, unit: "MiB" };
       const bare = daemon === "broker" ? beside.broker : beside.client;
-      report(benchLine(BENCH, metric, [residentMiB(plane.pid(daemon))], [residentMiB(bare)]), metric);
+      report(benchLine(BENCH, metric, [residentMiB(space.pid(daemon))], [residentMiB(bare)]), metric);
     }
   } finally {
     await beside.stop();
@@ -96,14 +97,14 @@ async function memory(plane: TestPlane, { restMs }: IdleSizes, report: Report): 
 }
 
 /** Waits for the delivery service, which starts in the background. */
-async function untilWhole(plane: TestPlane): Promise<void> {
-  while (plane.pid("delivery") === 0) await pause(20);
+async function untilWhole(space: LocalSpace): Promise<void> {
+  while (space.pid("delivery") === 0) await pause(20);
 }
 
-async function recovery(plane: TestPlane, { kills }: IdleSizes, report: Report): Promise<void> {
+async function recovery(space: LocalSpace, { kills }: IdleSizes, report: Report): Promise<void> {
   const session = await connect({
-    servers: [plane.server],
-    credentials: userCredentials({ state: plane.state, space: "main" }, "bench"),
+    servers: [space.url],
+    credentials: userCredentials({ state: space.state, space: "main" }, "bench"),
     limits: { readTimeoutMs: READ_TIMEOUT_MS },
   });
   const work = async (): Promise<void> => {
@@ -116,7 +117,7 @@ async function recovery(plane: TestPlane, { kills }: IdleSizes, report: Report):
       for (let kill = 0; kill < kills; kill += 1) {
         await work();
         await pause(CALM_MS);
-        took.push(await untilBack(plane.pid(daemon), work));
+        took.push(await untilBack(space.pid(daemon), work));
       }
       report(benchLine(BENCH, RECOVER[daemon], took), RECOVER[daemon]);
     }

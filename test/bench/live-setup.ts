@@ -28,7 +28,7 @@ const PER_SENDER = 1000;
 
 export type Pair = { readonly sender: Peer; readonly receiver: Peer };
 
-export type World = {
+export type LiveSetup = {
   readonly sides: Readonly<Record<SideName, Pair>>;
   readonly past: string;
   /** Stores messages of several senders in the channel `past`. */
@@ -40,7 +40,7 @@ export type World = {
   readonly close: () => Promise<void>;
 };
 
-export async function openWorld(): Promise<World> {
+export async function openLiveSetup(): Promise<LiveSetup> {
   const space = await startSpace();
   const peers: Peer[] = [];
   try {
@@ -92,7 +92,7 @@ export async function openWorld(): Promise<World> {
 function fillers(
   store: NatsConnection,
   receiver: (side: SideName) => Principal,
-): Pick<World, "fillPast" | "fillInbox" | "fillRoster"> {
+): Pick<LiveSetup, "fillPast" | "fillInbox" | "fillRoster"> {
   const subjects = spaceSubjects(SPACE);
   const names = spaceNames(SPACE);
   const js = jetstream(store);

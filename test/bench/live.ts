@@ -7,7 +7,7 @@ import { DEFAULT_LIMITS } from "../../shared/sdk/index.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import type { SideName } from "./jobs.ts";
 import { type Both, inTurn } from "./rounds.ts";
-import { type World, openWorld } from "./live-setup.ts";
+import { type LiveSetup, openLiveSetup } from "./live-setup.ts";
 
 export type LiveSizes = {
   readonly rounds: number;
@@ -60,10 +60,10 @@ const METRICS = {
 } as const satisfies Record<string, Metric>;
 
 export async function live(report: Report, sizes: LiveSizes = LIVE_SIZES): Promise<void> {
-  const world = await openWorld();
+  const setup = await openLiveSetup();
   try {
-    await latency(world, sizes, report);
-    for (const [about, measure] of rates(world, sizes)) {
+    await latency(setup, sizes, report);
+    for (const [about, measure] of rates(setup, sizes)) {
       const rounds = about === METRICS.roster ? sizes.rosterRounds : sizes.rounds;
       tell(
         report,
@@ -76,11 +76,11 @@ export async function live(report: Report, sizes: LiveSizes = LIVE_SIZES): Promi
       );
     }
   } finally {
-    await world.close();
+    await setup.close();
   }
 }
 
-async function latency({ sides }: World, sizes: LiveSizes, report: Report): Promise<void> {
+async function latency({ sides }: LiveSetup, sizes: LiveSizes, report: Report): Promise<void> {
   const measure = async (side: SideName, count: number, pauseMs: number): Promise<number[]> => {
     const { sender, receiver } = sides[side];
     const [taken] = await Promise.all([receiver.run("receive", { count }), sender.run("pace", { count, pauseMs })]);
@@ -103,22 +103,22 @@ async function latency({ sides }: World, sizes: LiveSizes, report: Report): Prom
 
 type Measure = (side: SideName) => Promise<number>;
 
-function rates(world: World, sizes: LiveSizes): readonly (readonly [Metric, Measure])[] {
-  const { sides, past } = world;
+function rates(setup: LiveSetup, sizes: LiveSizes): readonly (readonly [Metric, Measure])[] {
+  const { sides, past } = setup;
   let isFilled = false;
   return [
     [METRICS.publish, (side) => sides[side].sender.run("flood", { count: sizes.publish, inFlight: IN_FLIGHT })],
     [
       METRICS.inbox,
       async (side) => {
-        await world.fillInbox(side, sizes.inbox);
+        await setup.fillInbox(side, sizes.inbox);
         return sides[side].receiver.run("drain", { count: sizes.inbox, pulls: PULLS });
       },
     ],
     [
       METRICS.history,
       async (side) => {
-        if (!isFilled) await world.fillPast(sizes.history);
+        if (!isFilled) await setup.fillPast(sizes.history);
         isFilled = true;
         return sides[side].receiver.run("history", { channel: past, count: sizes.history });
       },
@@ -127,7 +127,7 @@ function rates(world: World, sizes: LiveSizes): readonly (readonly [Metric, Meas
       METRICS.roster,
       async (side) => {
         // Records live for six seconds (§6).
-        await world.fillRoster(sizes.members);
+        await setup.fillRoster(sizes.members);
         return sides[side].receiver.run("roster", { members: sizes.members });
       },
     ],

@@ -52,8 +52,8 @@ async function buildPackage(directory: string): Promise<string> {
 }
 
 /** Starts the SDK program without a manager. Resolves, once it has connected, with a function that stops it. */
-async function startBare({ space: { plane }, directory }: Bench): Promise<() => Promise<unknown>> {
-  const child = execa(process.execPath, [join(directory, "manager-program.mjs"), plane.server, plane.state], {
+async function startBare({ space, directory }: Bench): Promise<() => Promise<unknown>> {
+  const child = execa(process.execPath, [join(directory, "manager-program.mjs"), space.url, space.state], {
     extendEnv: false,
     env: {},
   });
@@ -90,8 +90,8 @@ async function measureSpawn(bench: Bench, emit: Emit): Promise<void> {
 }
 
 async function measureWake(bench: Bench, emit: Emit): Promise<void> {
-  const { agents, open, plane } = bench.space;
-  const session = await open(signedIn({ actor: "sender", state: plane.state }));
+  const { agents, openSession, state } = bench.space;
+  const session = await openSession(signedIn({ actor: "sender", state }));
   const replies = session.inbox()[Symbol.asyncIterator]();
   const agent = await agents.spawn({ persona: "clock" });
   const stopBare = await startBare(bench);

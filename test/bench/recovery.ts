@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { signedIn } from "../../cli/signed-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
-import { type TestPlane, startPlane } from "../support/cli.ts";
 import { until } from "../support/until.ts";
 import { type Report, benchLine } from "./line.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
-type Victim = Parameters<TestPlane["pid"]>[0];
+type Victim = Parameters<LocalSpace["pid"]>[0];
 
 /** Each round kills every one of its groups in turn. */
 const ROUNDS: Readonly<Record<string, readonly (readonly Victim[])[]>> = {
@@ -17,13 +17,13 @@ const ROUNDS: Readonly<Record<string, readonly (readonly Victim[])[]>> = {
 const UPTIME_MS = 1200;
 
 /** Returns when the launcher has spawned the last replacement, before that is ready. */
-async function killRepeatedly(plane: TestPlane, groups: readonly (readonly Victim[])[]): Promise<void> {
+async function killRepeatedly(space: LocalSpace, groups: readonly (readonly Victim[])[]): Promise<void> {
   for (const group of groups) {
     await sleep(UPTIME_MS);
-    const pids = group.map(plane.pid);
+    const pids = group.map(space.pid);
     if (pids.includes(0)) throw new Error("a process exited by itself");
     for (const pid of pids) process.kill(pid, "SIGKILL");
-    await until("all are restarted", () => group.map(plane.pid).every((pid) => pid !== 0 && !pids.includes(pid)));
+    await until("all are restarted", () => group.map(space.pid).every((pid) => pid !== 0 && !pids.includes(pid)));
   }
 }
 
@@ -35,10 +35,10 @@ async function msUntilSuccess(attempt: () => Promise<unknown>): Promise<number> 
 
 export async function recovery(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
-  const plane = cleanup.adopt(await startPlane(), ({ stop }) => stop());
+  const space = cleanup.adopt(await startLocalSpace(), ({ stop }) => stop());
   const open = async (actor: string) =>
     cleanup.adopt(
-      await connect({ servers: [plane.server], credentials: signedIn({ actor, state: plane.state }) }),
+      await connect({ servers: [space.url], credentials: signedIn({ actor, state: space.state }) }),
       (session) => session.close(),
     );
   const senders = await Promise.all(["a", "b", "c", "d"].map(open));
@@ -46,9 +46,9 @@ export async function recovery(report: Report): Promise<void> {
   const line = (metric: string, ms: number, aim: string): void =>
     report(benchLine("recovery", { metric, unit: "ms" }, [ms]), { metric, unit: "ms", aim });
   for (const [name, groups] of Object.entries(ROUNDS)) {
-    await killRepeatedly(plane, groups);
+    await killRepeatedly(space, groups);
     const [takeover, ...sends] = await Promise.all([
-      msUntilSuccess(() => plane.json("actor", "rotate", "replaced")),
+      msUntilSuccess(() => space.json("actor", "rotate", "replaced")),
       ...senders.map((sender) => msUntilSuccess(() => sender.send("general", name))),
     ]);
     line(`send.${name}`, Math.max(...sends), "at most 3000");

@@ -9,12 +9,13 @@ import { join } from "node:path";
 import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { ServingRoute } from "../../shared/serving/contract/http-shapes.ts";
 import { commandRequest, signRead, signSend } from "../../shared/serving/client/signing.ts";
-import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
+import { withDaemons } from "../support/cli.ts";
 import { enrolCaller, publishJobs } from "../support/serving/published.ts";
 import { ask, endChild } from "./child.ts";
 import { type Report, benchLine, median } from "./line.ts";
 import { residentMiB } from "./resident.ts";
 import { inTurn } from "./rounds.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 const LARGE = Number(process.env["COTAL_BENCH_OPERATIONS"] ?? 100_000);
 const SMALL = LARGE / 10;
@@ -26,32 +27,32 @@ const IN_FLIGHT = 8;
 const agent = new Agent({ keepAlive: true, timeout: 2000 });
 
 export async function serving(report: Report): Promise<void> {
-  const plane = await startPlane(withDaemons("serving"));
+  const space = await startLocalSpace(withDaemons("serving"));
   const baseline = fork(join(import.meta.dirname, "serving-bare.ts"));
   let host: Host | undefined;
   try {
-    host = await publishJobs(plane, ({ payload }) => payload);
-    const caller = await enrolCaller(plane, "ci", plane.state);
+    host = await publishJobs(space, ({ payload }) => payload);
+    const caller = await enrolCaller(space, "ci", space.state);
     const pem = createPublicKey(caller.key).export({ format: "pem", type: "spki" });
-    const bareUrl = String(await ask(baseline, "start", { state: plane.state, server: plane.server, pem }));
-    await measure(plane, createLoad(caller, bareUrl), report);
+    const bareUrl = String(await ask(baseline, "start", { state: space.state, server: space.url, pem }));
+    await measure(space, createLoad(caller, bareUrl), report);
   } finally {
     agent.destroy();
     await host?.drain();
     await endChild(baseline);
-    await plane.stop();
+    await space.stop();
   }
 }
 
-async function measure(plane: TestPlane, load: ReturnType<typeof createLoad>, report: Report): Promise<void> {
+async function measure(space: LocalSpace, load: ReturnType<typeof createLoad>, report: Report): Promise<void> {
   const sampleAt = async (operations: number) => {
     while (load.stored() < operations) await load.ours();
     const reads: number[] = [];
     for (let round = 0; round <= ROUNDS; round += 1) reads.push(await load.read());
     return {
       read: reads.slice(1),
-      gateway: [residentMiB(plane.pid("serving"))],
-      broker: [residentMiB(plane.pid("broker"))],
+      gateway: [residentMiB(space.pid("serving"))],
+      broker: [residentMiB(space.pid("broker"))],
     };
   };
   const small = await sampleAt(SMALL);

@@ -28,7 +28,7 @@ const LARGE_RUN = `await ${callStep("job", "build")}; await checkpoint("go", "Sh
 
 async function open(cleanup: AsyncDisposableStack, report: Report, ...daemons: ("manager" | "workflow")[]) {
   const space = cleanup.adopt(await startWorkflowSpace(...daemons), (started) => started.stop());
-  const { nc } = cleanup.adopt(await connectStoreObserver(space.plane.state, space.plane.server), (it) => it.close());
+  const { nc } = cleanup.adopt(await connectStoreObserver(space.state, space.url), (it) => it.close());
   const measure: Measure = (metric, unit, value) =>
     report(benchLine("storage", { metric, unit }, [value]), { metric, unit });
   return { space, nc, measure };
@@ -46,7 +46,7 @@ export async function storageRun(report: Report): Promise<void> {
 export async function storage(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const { space, nc, measure } = await open(cleanup, report, "workflow");
-  await space.plane.json("limits", "set", "work", "--age", RETENTION);
+  await space.json("limits", "set", "work", "--age", RETENTION);
   const before = await storedBytes(nc);
   let [started, failed] = [0, 0];
   const finishNext = async (): Promise<void> => {
@@ -64,19 +64,19 @@ export async function storage(report: Report): Promise<void> {
     await mapConcurrent(Array.from({ length: runs - started }), CONCURRENCY, finishNext);
     measure(`failed_${runs}`, "runs", failed);
     for (const name of ["workflow", "provisioner", "auth", "broker"] as const) {
-      measure(`${name}_${runs}`, "MiB", residentMiB(space.plane.pid(name)));
+      measure(`${name}_${runs}`, "MiB", residentMiB(space.pid(name)));
     }
     await until("every run is pruned", () => isPruned(space), 1_800_000);
     await sleep(SETTLE_MS);
     measure(`stored_${runs}`, "MB", ((await storedBytes(nc)) - before) / 1e6);
-    measure(`disk_${runs}`, "MB", diskBytes(space.plane.state) / 1e6);
+    measure(`disk_${runs}`, "MB", diskBytes(space.state) / 1e6);
   }
 }
 
 /** A run that calls one action and waits at one checkpoint, which a person answers. */
 async function finishActionRun(space: WorkflowSpace): Promise<void> {
   const { runs } = space;
-  const runId = await space.start(`await ${callStep("job", "build")}; await checkpoint("go", "Ship it?");`);
+  const runId = await space.startRun(`await ${callStep("job", "build")}; await checkpoint("go", "Ship it?");`);
   for (let isAnswered = false; !isAnswered;) {
     await sleep(400);
     isAnswered = await runs.answer(runId).then(Boolean, ({ code }: { code: string }) => {
@@ -97,7 +97,7 @@ async function measureRun(
   { name, count, run }: { readonly name: string; readonly count: number; readonly run: () => Promise<unknown> },
 ): Promise<void> {
   const settledBytes = async (): Promise<number> => sleep(SETTLE_MS).then(() => storedBytes(store));
-  const prune = () => space.plane.json("run", "prune", "--older-than", "0s");
+  const prune = () => space.json("run", "prune", "--older-than", "0s");
   // The first run also creates consumers and records daemons' credentials.
   await run();
   await settledBytes();

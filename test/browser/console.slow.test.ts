@@ -19,7 +19,7 @@ let space: ConsoleSpace;
 let page: Page;
 let alice: Session;
 
-const connectAs = (actor: string): Promise<Session> => space.open(signedIn({ actor, state: space.plane.state }));
+const connectAs = (actor: string): Promise<Session> => space.openSession(signedIn({ actor, state: space.state }));
 const assertNoProblems = (): void => expect(space.problems.splice(0)).toEqual([]);
 
 beforeAll(async () => {
@@ -144,7 +144,7 @@ describe("agents", () => {
 
   test("lists agents, and types into a terminal", async () => {
     space.writePersona("shell", "agent: terminal", "command: [sh]");
-    await space.plane.json("actor", "grant", "named", "--name", MARKUP);
+    await space.json("actor", "grant", "named", "--name", MARKUP);
     (await connectAs("named")).setPresence({ activity: MARKUP });
     await space.agents.spawn({ persona: "shell" });
     await page.goto("/agents");
@@ -221,11 +221,11 @@ test("health shows daemons, findings, backlogs and role queues", async () => {
 });
 
 test("a user's health view shows a check that fails, and leaves out one that is not permitted", async () => {
-  await space.plane.json("actor", "grant", "spawner", "--capability", "spawn");
+  await space.json("actor", "grant", "spawner", "--capability", "spawn");
   const { page: spawner, command } = await space.signInAs("spawner");
   await spawner.goto("/health");
   await expectText(spawner, ".finding", "1 persona file with errors");
-  const [launcher, manager] = [space.plane.pid("launcher"), space.plane.pid("manager")];
+  const [launcher, manager] = [space.pid("launcher"), space.pid("manager")];
   expect(launcher).toBeGreaterThan(0);
   // The launcher would restart the manager before the page noticed.
   process.kill(launcher, "SIGSTOP");
@@ -277,8 +277,8 @@ describe("access", () => {
   });
 
   test("a user sees only what is granted, and revocation clears an open page", async () => {
-    await space.plane.json("actor", "grant", "guest", "--subscribe", "lobby");
-    await space.plane.json("channel", "set", "lobby", "--description", MARKUP);
+    await space.json("actor", "grant", "guest", "--subscribe", "lobby");
+    await space.json("channel", "set", "lobby", "--description", MARKUP);
     await alice.send("lobby", "welcome");
     const { page: guest, command } = await space.signInAs("guest");
     const headers = await headersOf(guest);
@@ -291,14 +291,14 @@ describe("access", () => {
     await guest.getByRole("link", { name: "#lobby" }).click();
     await expectText(guest, ".header", MARKUP);
     // This makes the server ask the command for a new bearer token.
-    await space.plane.run("actor", "rotate", "guest");
+    await space.run("actor", "rotate", "guest");
     await alice.dm(`${alice.me.principal.owner}.guest`, "hello guest");
     await expectText(guest, "nav", "@alice");
     await expectText(guest, ".message", "welcome");
     const reader = await connectAs("guest");
     expect((await readDirectMessages(reader)).messages.map(({ text }) => text)).toEqual(["hello guest"]);
 
-    await space.plane.run("actor", "revoke", "guest");
+    await space.run("actor", "revoke", "guest");
     await expectText(guest, ".sign-in", "your access was removed");
     expect(await guest.content()).not.toContain("welcome");
     expect(await statusOf("/api/me", headers)).toBe(401);
@@ -316,11 +316,11 @@ test("shows that it is stale during a broker restart, and recovers with no gap o
   await expectText(page, ".message", "message 9");
   await post(10, 20);
   // The launcher would restart the broker before the page noticed.
-  const launcher = space.plane.pid("launcher");
+  const launcher = space.pid("launcher");
   expect(launcher).toBeGreaterThan(0);
   process.kill(launcher, "SIGSTOP");
   try {
-    sigkill(space.plane.pid("broker"));
+    sigkill(space.pid("broker"));
     await expectText(page, ".stale", "out of date");
   } finally {
     process.kill(launcher, "SIGCONT");

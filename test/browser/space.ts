@@ -17,7 +17,7 @@ export async function startConsoleSpace(env: Readonly<Record<string, string>> = 
   const browser = cleanup.use(await launchBrowser());
   const space = cleanup.adopt(await startManagedSpace(env, undefined, ["workflow"]), ({ stop }) => stop());
   // The test build has no console server, and `node` makes the command run from source.
-  const link = await linkOf(startCli(["console", "--json", "--state", space.plane.state], { node: process.execPath }));
+  const link = await linkOf(startCli(["console", "--json", "--state", space.state], { node: process.execPath }));
   const url = new URL(link).origin;
   const problems: string[] = [];
   const visit = (address: string): Promise<Page> => openPage(browser, address, problems);
@@ -33,7 +33,7 @@ export async function startConsoleSpace(env: Readonly<Record<string, string>> = 
     visit,
     /** Signs another actor in to the same server. */
     signInAs: async (actor: string): Promise<{ page: Page; command: Running }> => {
-      const command = space.plane.start("console", "--json", "--url", url, "--as", actor);
+      const command = space.start("console", "--json", "--url", url, "--as", actor);
       return { page: await visit(await linkOf(command)), command };
     },
     stop: () => owned.disposeAsync(),

@@ -4,29 +4,30 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { approvalId, connect } from "../../shared/sdk/index.ts";
 import type { CheckpointRequest, Host } from "../../shared/sdk/endpoint/index.ts";
-import { type TestPlane, cli, startPlane } from "../support/cli.ts";
+import { cli } from "../support/cli.ts";
 import { DEPLOY, deployed, hostDeploy, release } from "../support/deploy-endpoint.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-let plane: TestPlane;
+let space: LocalSpace;
 let host: Host;
 let owner: string;
 
-async function serve({ json, server, state }: TestPlane): Promise<Host> {
+async function serve({ json, url, state }: LocalSpace): Promise<Host> {
   await json("endpoint", "assign", DEPLOY, "--owner", owner, "--space", "main");
-  return hostDeploy({ servers: [server], credentials: signedIn({ actor: "deploy", state, space: "main" }) });
+  return hostDeploy({ servers: [url], credentials: signedIn({ actor: "deploy", state, space: "main" }) });
 }
 
 beforeAll(async () => {
-  plane = await startPlane();
-  [owner = ""] = String((await plane.json("whoami"))[0]?.["principal"]).split(".");
-  await plane.json("actor", "grant", "deploy", "--capability", "serve");
-  host = await serve(plane);
+  space = await startLocalSpace();
+  [owner = ""] = String((await space.json("whoami"))[0]?.["principal"]).split(".");
+  await space.json("actor", "grant", "deploy", "--capability", "serve");
+  host = await serve(space);
 });
 afterAll(async () => {
   await host.drain();
-  await plane.stop();
+  await space.stop();
 });
 
 async function ask(token: string, terms: Partial<CheckpointRequest> = {}): Promise<string> {
@@ -34,30 +35,30 @@ async function ask(token: string, terms: Partial<CheckpointRequest> = {}): Promi
   return approvalId(await host.checkpoints.create({ token, deadline: Date.now() + 3_600_000, approval, ...terms }));
 }
 
-async function currentLifecycle({ server, state }: TestPlane) {
-  const session = await connect({ servers: [server], credentials: signedIn({ actor: "cli", state, space: "main" }) });
+async function currentLifecycle({ url, state }: LocalSpace) {
+  const session = await connect({ servers: [url], credentials: signedIn({ actor: "cli", state, space: "main" }) });
   const { principal, uid } = session.me;
   await session.close();
   return { principal, uid };
 }
 
-const watch = (...args: string[]) => cli(["watch", DEPLOY, ...args, "--as", "deploy", "--state", plane.state]);
+const watch = (...args: string[]) => cli(["watch", DEPLOY, ...args, "--as", "deploy", "--state", space.state]);
 
 test("the user lists, approves and denies requests, and their other actors cannot", async () => {
   const [first, second] = [await ask("first", { schema: { type: "integer" } }), await ask("second")];
-  expect(await plane.json("approvals")).toMatchObject([{ id: first }, { id: second }]);
-  expect((await plane.run("approvals", first)).out).toContain("Deploy\\u{1b}[2J now?");
-  expect((await plane.run("approve", second, "--as", "agent")).err).toContain("approve capability");
-  expect((await plane.run("approve", first)).err).toContain("pass --value");
-  expect((await plane.run("approve", second, "--always")).err).toContain("only be approved once");
-  await plane.json("approve", first, "--value", "3");
-  await plane.json("deny", second, "--note", "later");
+  expect(await space.json("approvals")).toMatchObject([{ id: first }, { id: second }]);
+  expect((await space.run("approvals", first)).out).toContain("Deploy\\u{1b}[2J now?");
+  expect((await space.run("approve", second, "--as", "agent")).err).toContain("approve capability");
+  expect((await space.run("approve", first)).err).toContain("pass --value");
+  expect((await space.run("approve", second, "--always")).err).toContain("only be approved once");
+  await space.json("approve", first, "--value", "3");
+  await space.json("deny", second, "--note", "later");
   expect(await host.checkpoints.wait("first")).toMatchObject({
     state: "resumed",
     answer: { value: 3, by: `${owner}.cli` },
   });
   expect(await host.checkpoints.wait("second")).toMatchObject({ state: "denied", answer: { note: "later" } });
-  expect((await plane.run("approve", second)).code).toBe(1);
+  expect((await space.run("approve", second)).code).toBe(1);
 });
 
 test("watch prints records and events, and exits with 4 if too few arrive", async () => {
@@ -72,14 +73,14 @@ test("watch prints records and events, and exits with 4 if too few arrive", asyn
 test("a restore keeps records, answers, waiting approvals and their holders", async () => {
   const releases = host.records(release);
   await releases.setStatus(await releases.create("kept", { image: "1" }), "running");
-  await plane.json("deny", await ask("answered"));
+  await space.json("deny", await ask("answered"));
   const open = await ask("open");
-  const before = await currentLifecycle(plane);
+  const before = await currentLifecycle(space);
   const holder = { id: `${owner}.cli`, lifecycleUid: before.uid };
   await host.checkpoints.create({ token: "held", deadline: Date.now() + 3_600_000, holder });
-  const backup = join(plane.state, "backup");
-  await plane.json("backup", "main", backup);
-  const restored = await startPlane("--space", "other");
+  const backup = join(space.state, "backup");
+  await space.json("backup", "main", backup);
+  const restored = await startLocalSpace("--space", "other");
   let successor: Host | undefined;
   try {
     await restored.json("restore", backup);

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
-import { describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { findBroker } from "../../launcher/broker-binary.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { connect } from "../../shared/sdk/session/session.ts";
@@ -17,21 +17,25 @@ import { mintUser } from "../../shared/profiles/jwt.ts";
 import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { type Item, cli, eventually, including, processesUsing, matching, startCli, textsOf } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
-import { ctrlC, planeRig } from "../support/foreground.ts";
+import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/foreground.ts";
 import { stopProcess } from "../support/stopped.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-const rig = planeRig(["--auth", "static"]);
+let space: ForegroundSpace;
+beforeEach(async () => {
+  space = await createForegroundSpace("--auth", "static");
+});
+afterEach(() => space.stop());
 
 describe("recovery", () => {
   /** Sends as fast as receipts come until told to stop; the texts that were acknowledged. */
   async function traffic(run: () => Promise<void>): Promise<{ readonly acked: string[]; readonly failed: number }> {
-    await rig.plane.json("history", "general", "--as", "alice");
-    const file = join(rig.state, "spaces", "main", "agents", "alice.creds");
-    const session = await connect({ servers: [`127.0.0.1:${rig.port}`], credentials: { kind: "static", file } });
+    await space.json("history", "general", "--as", "alice");
+    const file = join(space.state, "spaces", "main", "agents", "alice.creds");
+    const session = await connect({ servers: [`127.0.0.1:${space.port}`], credentials: { kind: "static", file } });
     const acked: string[] = [];
     let failed = 0;
     let n = 0;
@@ -63,16 +67,16 @@ describe("recovery", () => {
   }
 
   test("kill -9 of the broker during traffic: it comes back, one line says so, and nothing acknowledged is lost", async () => {
-    const running = await rig.foreground();
-    const tail = rig.plane.start("tail", "--as", "bob", "--channel", "general", "--json", "--timeout", "120");
+    const running = await space.foreground();
+    const tail = space.start("tail", "--as", "bob", "--channel", "general", "--json", "--timeout", "120");
     await tail.waitForOutput('"kind":"joined"');
-    const first = rig.plane.pid("broker");
+    const first = space.pid("broker");
     const { acked } = await traffic(async () => {
       await sleep(500);
       process.kill(first, "SIGKILL");
       await running.waitForOutput('"kind":"restarted","child":"broker"');
     });
-    const kept = textsOf(await rig.plane.json("history", "general", "--limit", "10000", "--as", "alice"));
+    const kept = textsOf(await space.json("history", "general", "--limit", "10000", "--as", "alice"));
     expect(acked.filter((text) => !kept.includes(text))).toEqual([]);
     expect(new Set(kept).size).toBe(kept.length);
     // The channel is durable, so missed posts arrive after recovery.
@@ -89,35 +93,35 @@ describe("recovery", () => {
     tail.process.kill("SIGINT");
     await tail.ended;
     expect(running.err().match(/"kind":"died","child":"broker"/g)).toHaveLength(1);
-    expect(rig.plane.pid("broker")).not.toBe(first);
-    const [status] = await rig.plane.json("status");
+    expect(space.pid("broker")).not.toBe(first);
+    const [status] = await space.json("status");
     expect((status?.["parts"] as Item[] | undefined)?.[0]).toMatchObject({ name: "broker", health: "ok", restarts: 1 });
     ctrlC(running);
     expect((await running.ended).code).toBe(0);
-    await rig.expectNothingLeft();
+    await space.expectNothingLeft();
   });
 
   test("a slow reader gets the complete output", async () => {
-    const running = await rig.foreground();
-    await rig.plane.json("history", "general", "--as", "alice");
-    const file = join(rig.state, "spaces", "main", "agents", "alice.creds");
-    const session = await connect({ servers: [`127.0.0.1:${rig.port}`], credentials: { kind: "static", file } });
+    const running = await space.foreground();
+    await space.json("history", "general", "--as", "alice");
+    const file = join(space.state, "spaces", "main", "agents", "alice.creds");
+    const session = await connect({ servers: [`127.0.0.1:${space.port}`], credentials: { kind: "static", file } });
     const texts = Array.from({ length: 100 }, (_, n) => `${n} ${"x".repeat(2000)}`);
     await Promise.all(texts.map((text) => session.send("general", text)));
     await session.drain();
     const bin = join(import.meta.dirname, "..", "..", "cli", "bin.js");
-    const command = `"${process.execPath}" "${bin}" history general --limit 1000 --as alice --json --state "${rig.state}"`;
+    const command = `"${process.execPath}" "${bin}" history general --limit 1000 --as alice --json --state "${space.state}"`;
     const { stdout } = await execa("sh", ["-c", `${command} | (sleep 3; cat)`]);
     const lines = stdout.split("\n").filter((line) => line.includes("xxxx"));
     expect(lines.length).toBe(texts.length);
     ctrlC(running);
     await running.ended;
-    await rig.expectNothingLeft();
+    await space.expectNothingLeft();
   });
 
   test("kill -9 of the provisioner during traffic: sends go on, it comes back, and mint works again", async () => {
-    const running = await rig.foreground();
-    const first = rig.plane.pid("provisioner");
+    const running = await space.foreground();
+    const first = space.pid("provisioner");
     const { acked, failed } = await traffic(async () => {
       await sleep(200);
       process.kill(first, "SIGKILL");
@@ -125,71 +129,71 @@ describe("recovery", () => {
     });
     expect(failed).toBe(0);
     expect(acked.length).toBeGreaterThan(20);
-    expect(rig.plane.pid("provisioner")).not.toBe(first);
+    expect(space.pid("provisioner")).not.toBe(first);
     const minted = await eventually(
-      () => rig.plane.run("mint", "--owner", "acme", "--actor", "after", "--json"),
+      () => space.run("mint", "--owner", "acme", "--actor", "after", "--json"),
       ({ code }) => code === 0,
     );
     expect(minted.items()[0]).toMatchObject({ kind: "minted" });
-    expect((await rig.plane.run("status")).code).toBe(0);
+    expect((await space.run("status")).code).toBe(0);
   });
 
   test("kill -9 of the launcher: its daemon ends, status and doctor say so, and up takes over what is left", async () => {
-    const running = await rig.foreground();
-    await rig.plane.json("send", "general", "before", "--as", "alice");
-    const broker = rig.plane.pid("broker");
-    process.kill(rig.plane.pid("launcher"), "SIGKILL");
+    const running = await space.foreground();
+    await space.json("send", "general", "before", "--as", "alice");
+    const broker = space.pid("broker");
+    process.kill(space.pid("launcher"), "SIGKILL");
     await running.ended;
-    const [status] = (await rig.plane.run("status", "--json")).items();
+    const [status] = (await space.run("status", "--json")).items();
     expect(status).toMatchObject({ running: false, crashed: true });
-    const doctor = await rig.plane.run("doctor", "--json");
+    const doctor = await space.run("doctor", "--json");
     expect(doctor.code).toBe(5);
     expect(doctor.items()[0]).toMatchObject({ kind: "finding", check: "launcher", next: matching(/cotal up/) });
     // Its clients are still served by the broker that was left.
-    expect((await rig.plane.run("send", "general", "meanwhile", "--as", "alice")).code).toBe(0);
-    const again = await cli(rig.up("--detach", "--json"));
+    expect((await space.run("send", "general", "meanwhile", "--as", "alice")).code).toBe(0);
+    const again = await cli(space.upArgs("--detach", "--json"));
     expect(again.code).toBe(0);
-    expect(rig.plane.pid("broker")).not.toBe(broker);
-    const kept = textsOf(await rig.plane.json("history", "general", "--as", "alice"));
+    expect(space.pid("broker")).not.toBe(broker);
+    const kept = textsOf(await space.json("history", "general", "--as", "alice"));
     expect(kept).toEqual(["before", "meanwhile"]);
-    await rig.plane.run("down");
-    await rig.expectNothingLeft();
+    await space.run("down");
+    await space.expectNothingLeft();
   });
 
   test("kill -9 of everything at once: the same state comes up again with what it held", async () => {
-    await cli(rig.up("--detach"));
-    await rig.plane.json("send", "general", "kept", "--as", "alice");
-    const pids = (["launcher", "broker", "provisioner"] as const).map((name) => rig.plane.pid(name));
+    await cli(space.upArgs("--detach"));
+    await space.json("send", "general", "kept", "--as", "alice");
+    const pids = (["launcher", "broker", "provisioner"] as const).map((name) => space.pid(name));
     for (const pid of pids) process.kill(pid, "SIGKILL");
-    await rig.expectNothingLeft();
-    expect((await cli(rig.up("--detach"))).code).toBe(0);
-    expect(textsOf(await rig.plane.json("history", "general", "--as", "alice"))).toEqual(["kept"]);
-    expect((await rig.plane.run("doctor")).code).toBe(0);
+    await space.expectNothingLeft();
+    expect((await cli(space.upArgs("--detach"))).code).toBe(0);
+    expect(textsOf(await space.json("history", "general", "--as", "alice"))).toEqual(["kept"]);
+    expect((await space.run("doctor")).code).toBe(0);
   });
 
   test("a record that names an unrelated process causes no signal, and up works", async () => {
-    await cli(rig.up("--detach"));
-    await rig.plane.run("down");
+    await cli(space.upArgs("--detach"));
+    await space.run("down");
     const bystander = startCli([
       "up",
       "--state",
-      join(rig.state, "other"),
+      join(space.state, "other"),
       "--port",
       String(await freePort()),
       "--json",
     ]);
     await bystander.waitForOutput('"kind":"ready"');
-    const record = JSON.parse(readFileSync(join(rig.state, "other", "run", "plane.json"), "utf8")) as {
+    const record = JSON.parse(readFileSync(join(space.state, "other", "run", "plane.json"), "utf8")) as {
       launcher: { start: string };
       children: { process: { start: string } }[];
     };
     record.launcher.start = "1";
     for (const child of record.children) child.process.start = "1";
-    writeFileSync(join(rig.state, "run", "plane.json"), JSON.stringify(record));
-    expect((await rig.plane.run("status")).code).toBe(3);
-    expect((await rig.plane.run("down")).code).toBe(0);
-    expect((await cli(rig.up("--detach"))).code).toBe(0);
-    expect((await cli(["status", "--state", join(rig.state, "other")])).code).toBe(0);
+    writeFileSync(join(space.state, "run", "plane.json"), JSON.stringify(record));
+    expect((await space.run("status")).code).toBe(3);
+    expect((await space.run("down")).code).toBe(0);
+    expect((await cli(space.upArgs("--detach"))).code).toBe(0);
+    expect((await cli(["status", "--state", join(space.state, "other")])).code).toBe(0);
     bystander.process.kill("SIGINT");
     expect((await bystander.ended).code).toBe(0);
   });
@@ -201,7 +205,7 @@ describe("doctor", () => {
     readonly checks: string[];
     readonly items: Item[];
   }> => {
-    const ran = await rig.plane.run("doctor", "--json");
+    const ran = await space.run("doctor", "--json");
     const items = ran.items().filter(({ kind }) => kind === "finding");
     return { code: ran.code, checks: items.map(({ check }) => String(check)), items };
   };
@@ -213,28 +217,28 @@ describe("doctor", () => {
   });
 
   test("A.08: a frozen daemon, a dead one and a dead broker are each found, and health returns", async () => {
-    await cli(rig.up("--detach"));
+    await cli(space.upArgs("--detach"));
     expect((await findingsOf()).code).toBe(0);
 
-    const provisioner = rig.plane.pid("provisioner");
+    const provisioner = space.pid("provisioner");
     stopProcess(provisioner);
     const frozen = await findingsOf();
     process.kill(provisioner, "SIGCONT");
     expect([frozen.code, frozen.checks]).toEqual([5, including("provisioner", "space")]);
 
     // A frozen launcher restarts nothing, so what is dead stays dead.
-    stopProcess(rig.plane.pid("launcher"));
+    stopProcess(space.pid("launcher"));
     process.kill(provisioner, "SIGKILL");
     const dead = await findingsOf();
     expect(dead.code).toBe(5);
     expect(dead.items.find(({ check }) => check === "provisioner")?.["message"]).toMatch(/not running/);
 
-    process.kill(rig.plane.pid("broker"), "SIGKILL");
+    process.kill(space.pid("broker"), "SIGKILL");
     const gone = await findingsOf();
     expect([gone.code, gone.checks]).toEqual([5, including("broker", "provisioner")]);
     expect(gone.items.every(({ next }) => typeof next === "string" && next !== "")).toBe(true);
 
-    process.kill(rig.plane.pid("launcher"), "SIGCONT");
+    process.kill(space.pid("launcher"), "SIGCONT");
     const healed = await eventually(findingsOf, ({ code }) => code === 0, 60_000);
     expect(healed.code).toBe(0);
   });
@@ -242,11 +246,11 @@ describe("doctor", () => {
 
 describe("doctor, the stores and the limits", () => {
   test("A.08: an agent's doctor finds its missing inbox", async () => {
-    await cli(rig.up("--detach"));
-    const [minted] = await rig.plane.json("mint", "--owner", "acme", "--actor", "x");
+    await cli(space.upArgs("--detach"));
+    const [minted] = await space.json("mint", "--owner", "acme", "--actor", "x");
     const who = String(minted?.["principal"]);
-    await removeInbox(rig.state, `nats://127.0.0.1:${rig.port}`, who, String(minted?.["uid"]));
-    const ran = await rig.plane.run("doctor", "--json");
+    await removeInbox(space.state, `nats://127.0.0.1:${space.port}`, who, String(minted?.["uid"]));
+    const ran = await space.run("doctor", "--json");
     expect(ran.code).toBe(5);
     expect(ran.items()).toContainEqual({
       kind: "finding",
@@ -258,25 +262,25 @@ describe("doctor, the stores and the limits", () => {
   });
 
   test("PH.01: a server with a small control line is found, and nothing is minted through it", async () => {
-    const server = `nats://127.0.0.1:${rig.port}`;
-    await cli(rig.up("--detach"));
-    await rig.plane.run("down");
-    const config = join(rig.state, "broker", "nats-server.conf");
+    const server = `nats://127.0.0.1:${space.port}`;
+    await cli(space.upArgs("--detach"));
+    await space.run("down");
+    const config = join(space.state, "broker", "nats-server.conf");
     writeFileSync(config, readFileSync(config, "utf8").replace("max_control_line: 65536", "max_control_line: 4096"));
     const { path } = findBroker(process.env);
     const broker = spawn(path, ["-c", config], { stdio: "ignore" });
     try {
       const found = await eventually(
-        () => rig.plane.run("doctor", "--server", server, "--json"),
+        () => space.run("doctor", "--server", server, "--json"),
         (ran) => ran.out.includes("max_control_line"),
       );
       expect(found.code).toBe(5);
       expect(found.items()).toContainEqual(
         expect.objectContaining({ check: "broker limits", message: matching(/4096, but must be at least 65536/) }),
       );
-      const added = await rig.plane.run("space", "add", "lab", "--server", server, "--json");
+      const added = await space.run("space", "add", "lab", "--server", server, "--json");
       expect([added.code, added.items()[0]?.["code"]]).toEqual([1, "failed-precondition"]);
-      expect(readdirSync(join(rig.state, "spaces"))).toEqual(["main"]);
+      expect(readdirSync(join(space.state, "spaces"))).toEqual(["main"]);
     } finally {
       const ended = new Promise((resolve) => broker.once("exit", resolve));
       broker.kill("SIGKILL");
@@ -285,17 +289,17 @@ describe("doctor, the stores and the limits", () => {
   });
 
   test("a broken space is reported and does not block others", async () => {
-    await cli(rig.up("--detach"));
-    await rig.plane.json("space", "add", "lab");
-    await rig.plane.run("down");
-    const keys = join(rig.state, "spaces", "lab", "provisioner");
+    await cli(space.upArgs("--detach"));
+    await space.json("space", "add", "lab");
+    await space.run("down");
+    const keys = join(space.state, "spaces", "lab", "provisioner");
     rmSync(join(keys, "store-signer.nk"));
     mkdirSync(join(keys, "store-signer.nk"));
-    const started = await cli(rig.up("--detach", "--json"));
+    const started = await cli(space.upArgs("--detach", "--json"));
     expect([started.code, started.items()[0]?.kind]).toEqual([0, "ready"]);
     expect(started.err).toContain("lab");
-    expect((await rig.plane.run("send", "general", "main goes on", "--as", "alice")).code).toBe(0);
-    const doctor = await rig.plane.run("doctor", "--json");
+    expect((await space.run("send", "general", "main goes on", "--as", "alice")).code).toBe(0);
+    const doctor = await space.run("doctor", "--json");
     expect(doctor.code).toBe(5);
     expect(doctor.items()).toContainEqual(
       expect.objectContaining({ kind: "finding", check: matching(/provisioner.*lab/) }),
@@ -303,12 +307,12 @@ describe("doctor, the stores and the limits", () => {
   });
 
   test("A.01 up names a corrupt file, gives advice and starts no daemon until it is fixed", async () => {
-    await cli(rig.up("--detach"));
-    await rig.plane.run("down");
-    const file = join(rig.state, "spaces", "main", "provisioner", "ledger.uid");
+    await cli(space.upArgs("--detach"));
+    await space.run("down");
+    const file = join(space.state, "spaces", "main", "provisioner", "ledger.uid");
     const whole = readFileSync(file, "utf8");
     writeFileSync(file, "{}");
-    const refused = await cli(rig.up("--json"));
+    const refused = await cli(space.upArgs("--json"));
     expect([refused.code, refused.items()]).toEqual([
       1,
       [
@@ -320,9 +324,9 @@ describe("doctor, the stores and the limits", () => {
         }),
       ],
     ]);
-    await rig.expectNothingLeft();
+    await space.expectNothingLeft();
     writeFileSync(file, whole);
-    expect((await cli(rig.up("--detach"))).code).toBe(0);
+    expect((await cli(space.upArgs("--detach"))).code).toBe(0);
   });
 });
 
@@ -359,9 +363,9 @@ async function removeInbox(folder: string, server: string, who: string, uid: str
 
 describe("daemon monitoring", () => {
   test("A.02: health and metrics are served, and no log or command line holds a seed or a JWT", async () => {
-    await cli(rig.up("--detach"));
-    await rig.plane.json("mint", "--owner", "acme", "--actor", "x");
-    const record = JSON.parse(readFileSync(join(rig.state, "run", "plane.json"), "utf8")) as {
+    await cli(space.upArgs("--detach"));
+    await space.json("mint", "--owner", "acme", "--actor", "x");
+    const record = JSON.parse(readFileSync(join(space.state, "run", "plane.json"), "utf8")) as {
       children: { name: string; health?: number }[];
     };
     const health = record.children.find(({ name }) => name === "provisioner")?.health ?? 0;
@@ -373,15 +377,15 @@ describe("daemon monitoring", () => {
     );
     expect(bodies.map(([status]) => status)).toEqual([200, 200, 200]);
     expect(bodies[2]?.[1]).toMatch(/^cotal_provisioner_requests_total\{.*command="mint"/m);
-    const logs = readdirSync(join(rig.state, "logs")).map((name) =>
-      readFileSync(join(rig.state, "logs", name), "utf8"),
+    const logs = readdirSync(join(space.state, "logs")).map((name) =>
+      readFileSync(join(space.state, "logs", name), "utf8"),
     );
-    const lines = processesUsing(rig.state);
+    const lines = processesUsing(space.state);
     expect(lines.length).toBeGreaterThan(1);
     // Not inside a longer word: the server's own public id may hold an SA.
     const secrets = /(?<![A-Z2-7])S[OAU][A-Z2-7]{50}|eyJ[\w-]{20,}\.[\w-]{20,}\./;
     expect([...logs, ...lines].filter((text) => secrets.test(text))).toEqual([]);
-    const entries = readFileSync(join(rig.state, "logs", "provisioner.log"), "utf8")
+    const entries = readFileSync(join(space.state, "logs", "provisioner.log"), "utf8")
       .trim()
       .split("\n");
     expect(entries.map((line) => (JSON.parse(line) as { service: string }).service)).toContain("provisioner");

@@ -5,9 +5,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { defineCluster, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
-import { cli, planeOn, startCli, textsOf } from "../support/cli.ts";
+import { cli, startCli, textsOf } from "../support/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
+import { localSpaceAt } from "../support/local-space.ts";
 
 let space: ManagedSpace;
 beforeAll(async () => void (space = await startManagedSpace()));
@@ -16,7 +17,7 @@ afterAll(() => space.stop());
 async function hostEcho(endpoint, actor, options = {}) {
   const say = { name: "say", class: "ephemeral", effect: "read", input: z.string(), output: z.string() } as const;
   const host = await hostEndpoint(
-    { servers: [space.plane.server], credentials: signedIn({ actor, state: space.plane.state }) },
+    { servers: [space.url], credentials: signedIn({ actor, state: space.state }) },
     {
       endpoint,
       clusters: [defineCluster({ urn: `${endpoint}.v1`, revision: 1, commands: [say] })],
@@ -27,49 +28,46 @@ async function hostEcho(endpoint, actor, options = {}) {
   onTestFinished(() => host.drain());
 }
 
-const assign = (endpoint) =>
-  space.plane.json("endpoint", "assign", endpoint, "--owner", space.session.me.principal.owner);
+const assign = (endpoint) => space.json("endpoint", "assign", endpoint, "--owner", space.session.me.principal.owner);
 
 test("a managed agent starts, answers a direct message and stops", async () => {
-  await space.plane.json("spawn", "helper");
-  await space.plane.json("dm", "helper", "Is anyone there?", "--as", "cli");
+  await space.json("spawn", "helper");
+  await space.json("dm", "helper", "Is anyone there?", "--as", "cli");
   await space.untilReceived("Is anyone there?");
-  await space.plane.json("despawn", "helper");
-  expect(await space.plane.json("ps")).toEqual([]);
+  await space.json("despawn", "helper");
+  expect(await space.json("ps")).toEqual([]);
 });
 
 test("a handle lends a command", async () => {
   await assign("com.example.echo");
-  await space.plane.json("actor", "grant", "echo", "--capability", "serve");
-  await space.plane.json("actor", "grant", "alice", "--capability", "com.example.echo");
-  await space.plane.json("whoami", "--as", "bob");
+  await space.json("actor", "grant", "echo", "--capability", "serve");
+  await space.json("actor", "grant", "alice", "--capability", "com.example.echo");
+  await space.json("whoami", "--as", "bob");
   await hostEcho("com.example.echo", "echo");
   const call = ["call", "com.example.echo", "say", "--args", '"hello"', "--as", "bob"];
-  expect((await space.plane.run(...call)).code).not.toBe(0);
+  expect((await space.run(...call)).code).not.toBe(0);
 
   const file = join(space.root, "bob.handle");
   const issue = ["handle", "issue", "com.example.echo", "--command", "say", "--to", "bob", "--as", "alice"];
-  writeFileSync(file, (await space.plane.run(...issue)).out);
-  await expect
-    .poll(async () => (await space.plane.run("handle", ...call, "--handle", file)).out)
-    .toContain("echo hello");
+  writeFileSync(file, (await space.run(...issue)).out);
+  await expect.poll(async () => (await space.run("handle", ...call, "--handle", file)).out).toContain("echo hello");
 });
 
 test("a user's service runs once it is approved", async () => {
   await assign("com.example.notes");
   const proposed = deferred<{ approval?: string }>();
   const hosting = hostEcho("com.example.notes", "notes", { service: { onProposal: proposed.resolve } });
-  await space.plane.json("approve", String((await proposed.promise).approval));
+  await space.json("approve", String((await proposed.promise).approval));
   await hosting;
-  await space.plane.json("whoami", "--as", "reader");
-  await space.plane.json("service", "allow", "com.example.notes", "reader");
+  await space.json("whoami", "--as", "reader");
+  await space.json("service", "allow", "com.example.notes", "reader");
   const call = ["call", "com.example.notes", "say", "--args", '"hello"', "--as", "reader"];
-  await expect.poll(async () => (await space.plane.run(...call)).out).toContain("echo hello");
+  await expect.poll(async () => (await space.run(...call)).out).toContain("echo hello");
 });
 
 test("the console answers a browser only after it has used its link", async () => {
   // The test build has no console server, and `node` makes the command run from source.
-  const command = startCli(["console", "--json", "--state", space.plane.state], { node: process.execPath });
+  const command = startCli(["console", "--json", "--state", space.state], { node: process.execPath });
   onTestFinished(async () => {
     command.process.kill();
     await command.ended;
@@ -93,10 +91,10 @@ test("the console answers a browser only after it has used its link", async () =
 });
 
 test("a backup restores a channel's history in a new state directory", async () => {
-  await space.plane.json("send", "general", "Keep this");
+  await space.json("send", "general", "Keep this");
   const backup = join(space.root, "backup");
-  await space.plane.json("backup", "main", backup);
-  const restored = planeOn(join(space.root, "restored"), await freePort());
+  await space.json("backup", "main", backup);
+  const restored = localSpaceAt(join(space.root, "restored"), await freePort());
   onTestFinished(restored.stop);
   for (const args of [
     ["restore", backup, "--port", String(restored.port)],

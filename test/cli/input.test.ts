@@ -4,19 +4,20 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { connect } from "../../shared/sdk/index.ts";
-import { type TestPlane, cli, startPlane, textsOf } from "../support/cli.ts";
+import { cli, textsOf } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
-let plane: TestPlane;
+let space: LocalSpace;
 let creds: string;
 
 beforeAll(async () => {
-  plane = await startPlane("--auth", "static");
-  creds = join(plane.state, "ann.creds");
-  await plane.json("mint", "--owner", "ann", "--actor", "ann", "--subscribe", ">", "--out", creds);
+  space = await startLocalSpace("--auth", "static");
+  creds = join(space.state, "ann.creds");
+  await space.json("mint", "--owner", "ann", "--actor", "ann", "--subscribe", ">", "--out", creds);
 });
-afterAll(() => plane.stop());
+afterAll(() => space.stop());
 
-const run = (...args: string[]) => plane.run(...args, "--creds", creds);
+const run = (...args: string[]) => space.run(...args, "--creds", creds);
 const history = async (channel: string) => textsOf((await run("history", channel, "--json")).items());
 
 test("text that starts with a dash is sent", async () => {
@@ -36,15 +37,15 @@ test("-V without arguments prints the version", async () => {
 });
 
 test("piped text and a credential file can be UTF-16", async () => {
-  const copy = join(plane.state, "windows.creds");
+  const copy = join(space.state, "windows.creds");
   writeFileSync(copy, `\uFEFF${readFileSync(creds, "utf8").replaceAll("\n", "\r\n")}`, "utf16le");
   const input = Buffer.from("\uFEFFcafé\r\n", "utf16le");
-  await cli(["send", "piped", "-", "--state", plane.state, "--creds", copy], { input });
+  await cli(["send", "piped", "-", "--state", space.state, "--creds", copy], { input });
   expect(await history("piped")).toEqual(["café"]);
 });
 
 test("--args names a missing file, and the position of a mistake after a byte order mark", async () => {
-  const file = join(plane.state, "args.json");
+  const file = join(space.state, "args.json");
   const call = async () => (await run("call", "com.acme.x", "y", "--args", `@${file}`)).err;
   expect(await call()).toContain(`not-found: ${file} does not exist`);
   writeFileSync(file, '\uFEFF{"a":1,}');
@@ -52,7 +53,7 @@ test("--args names a missing file, and the position of a mistake after a byte or
 });
 
 test("an activity cut inside an emoji leaves who --json well-formed", async () => {
-  const session = await connect({ servers: [plane.server], credentials: { kind: "static", file: creds } });
+  const session = await connect({ servers: [space.url], credentials: { kind: "static", file: creds } });
   try {
     session.setPresence({ activity: "done 👍".slice(0, -1) });
     await expect.poll(async () => (await run("who", "--json")).out).toContain('"activity":"done \uFFFD"');
@@ -65,8 +66,8 @@ test("a name with no ASCII letter or digit is refused, but its earlier posts sta
   const attempts = [
     await run("send", "研究", "hello"),
     await run("send", "team.工程", "hello"),
-    await plane.run("mint", "--owner", "ann", "--actor", "bo", "--subscribe", "研究"),
-    await plane.run("space", "add", "研究"),
+    await space.run("mint", "--owner", "ann", "--actor", "bo", "--subscribe", "研究"),
+    await space.run("space", "add", "研究"),
   ];
   for (const { code, err } of attempts) {
     expect(code).not.toBe(0);

@@ -13,18 +13,19 @@ import { mintUser } from "../../shared/profiles/jwt.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
-import { type TestPlane, cli, eventually, matching, startPlane, textsOf } from "../support/cli.ts";
+import { cli, eventually, matching, textsOf } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-let plane: TestPlane;
+let space: LocalSpace;
 beforeAll(async () => {
-  plane = await startPlane("--auth", "static");
+  space = await startLocalSpace("--auth", "static");
 });
-afterAll(() => plane.stop());
+afterAll(() => space.stop());
 
-const at = (name: string): string => join(plane.state, name);
+const at = (name: string): string => join(space.state, name);
 
 /** A new empty directory. */
 function folder(): string {
@@ -38,13 +39,13 @@ async function minted(
   ...args: string[]
 ): Promise<{ readonly file: string; readonly principal: string }> {
   const file = at(`${actor}.creds`);
-  const [item] = await plane.json("mint", "--owner", "acme", "--actor", actor, "--out", file, ...args);
+  const [item] = await space.json("mint", "--owner", "acme", "--actor", actor, "--out", file, ...args);
   return { file, principal: String(item?.["principal"]) };
 }
 
 /** The single error line that a command prints with `--json`. */
 async function refused(...args: string[]) {
-  const ran = await plane.run(...args, "--json");
+  const ran = await space.run(...args, "--json");
   const items = ran.items();
   expect(items.map(({ kind }) => kind)).toEqual(["error"]);
   const [item] = items;
@@ -82,15 +83,15 @@ describe("channels", () => {
   });
 
   test("reports a normalised name in text and JSON", async () => {
-    const sent = await plane.run("send", "#café", "x", "--as", "alice", "--json");
+    const sent = await space.run("send", "#café", "x", "--as", "alice", "--json");
     expect(sent.items()).toEqual([expect.objectContaining({ kind: "sent", channel: "caf_" })]);
     expect(sent.err.split("\n")).toContainEqual(matching(/"about":"renamed".*caf_/));
-    expect((await plane.run("send", "#plain", "x", "--as", "alice", "--json")).err).not.toContain("renamed");
+    expect((await space.run("send", "#plain", "x", "--as", "alice", "--json")).err).not.toContain("renamed");
   });
 
   test("tail defaults to the read list when #general is not readable", async () => {
     const { file } = await minted("reader", "--subscribe", "news,team.>", "--publish", "news");
-    const tail = await plane.run("tail", "--creds", file, "--timeout", "1", "--json");
+    const tail = await space.run("tail", "--creds", file, "--timeout", "1", "--json");
     expect(tail.code).toBe(0);
     const joined = tail.err.split("\n").filter((line) => line.includes('"kind":"joined"'));
     expect(joined.map((line) => (JSON.parse(line) as { channel: string }).channel)).toEqual(["news", "team.>"]);
@@ -146,18 +147,18 @@ describe("capabilities of a credential", () => {
 
   test("can be repeated or comma-separated, print sorted and unique, and appear in help", async () => {
     const lists = ["--capability", "serve,purge", "--capability", "serve"];
-    const [item] = await plane.json("mint", "--owner", "acme", "--actor", "able", "--out", at("able.creds"), ...lists);
+    const [item] = await space.json("mint", "--owner", "acme", "--actor", "able", "--out", at("able.creds"), ...lists);
     expect(item).toMatchObject({ kind: "minted", capabilities: ["purge", "serve"] });
     expect(readCredsFile(at("able.creds")).view.capabilities).toEqual(["purge", "serve"]);
-    const help = (await plane.run("mint", "--help")).out.replaceAll(/\s+/g, " ");
+    const help = (await space.run("mint", "--help")).out.replaceAll(/\s+/g, " ");
     expect(help).toMatch(/--capability <names> .*com\.example\.echo:audit.*@all.*serve/);
   });
 
   test("survive renewal of a stored credential", async () => {
-    await plane.json("mint", "--owner", "acme", "--actor", "kept", "--capability", "serve");
-    const file = trustPaths(plane.state).agentCreds("main", "kept");
+    await space.json("mint", "--owner", "acme", "--actor", "kept", "--capability", "serve");
+    const file = trustPaths(space.state).agentCreds("main", "kept");
     const before = readCredsFile(file).view;
-    await renewIfExpiring(resolveTarget({ state: plane.state }), file, (before.expires ?? 0) - 3600);
+    await renewIfExpiring(resolveTarget({ state: space.state }), file, (before.expires ?? 0) - 3600);
     const { expires: _, ...after } = readCredsFile(file).view;
     expect({ ...after, expires: before.expires }).toEqual(before);
     expect(after.capabilities).toEqual(["serve"]);
@@ -173,18 +174,18 @@ describe("resolving actors", () => {
   });
 
   test("resolves an offline actor by name if its credential is stored locally", async () => {
-    await plane.json("send", "#general", "hello", "--as", "bea");
-    const [sent] = await plane.json("dm", "bea", "for later", "--as", "alice");
+    await space.json("send", "#general", "hello", "--as", "bea");
+    const [sent] = await space.json("dm", "bea", "for later", "--as", "alice");
     expect(sent).toMatchObject({ kind: "sent", to: matching(/^u_[a-z2-7]{26}\.bea$/) });
-    const got = await plane.json("tail", "--as", "bea", "--dm", "--count", "1", "--timeout", "10");
+    const got = await space.json("tail", "--as", "bea", "--dm", "--count", "1", "--timeout", "10");
     expect(textsOf(got)).toEqual(["for later"]);
-    const [gone] = await plane.json("deprovision", "bea");
+    const [gone] = await space.json("deprovision", "bea");
     expect(gone).toMatchObject({ kind: "deprovisioned", principal: sent?.["to"] });
   });
 
   test("deprovision accepts an offline actor's owner.actor as minted", async () => {
     const { file, principal } = await minted("kite");
-    const [gone] = await plane.json("deprovision", "acme.kite");
+    const [gone] = await space.json("deprovision", "acme.kite");
     expect(gone).toMatchObject({ kind: "deprovisioned", principal });
     expect(await refused("send", "#general", "x", "--creds", file)).toMatchObject({
       exit: 1,
@@ -196,14 +197,14 @@ describe("resolving actors", () => {
   });
 
   test("an operator that deprovisions itself gets a new credential", async () => {
-    const operator = dotForm(readCredsFile(trustPaths(plane.state).operatorCreds("main")).view.principal);
-    expect((await plane.json("deprovision", operator))[0]).toMatchObject({ principal: operator });
-    expect((await plane.run("who")).code).toBe(0);
-    expect((await plane.run("doctor")).code).toBe(0);
+    const operator = dotForm(readCredsFile(trustPaths(space.state).operatorCreds("main")).view.principal);
+    expect((await space.json("deprovision", operator))[0]).toMatchObject({ principal: operator });
+    expect((await space.run("who")).code).toBe(0);
+    expect((await space.run("doctor")).code).toBe(0);
   });
 
   test("an explicit identity overrides the operator default", async () => {
-    await plane.json("send", "#general", "hello", "--as", "alice");
+    await space.json("send", "#general", "hello", "--as", "alice");
     for (const args of [
       ["mint", "--owner", "acme", "--actor", "x", "--out", at("x.creds")],
       ["limits", "show"],
@@ -223,7 +224,7 @@ describe("credentials", () => {
     expect([said.exit, said.code]).toEqual([1, "unauthenticated"]);
     expect(said.message).toMatch(/expired\.creds expired at \d{4}-/);
 
-    const other = await startPlane("--auth", "static");
+    const other = await startLocalSpace("--auth", "static");
     onTestFinished(() => other.stop());
     const foreign = join(other.state, "foreign.creds");
     await other.json("mint", "--owner", "acme", "--actor", "f", "--out", foreign);
@@ -238,7 +239,7 @@ describe("credentials", () => {
   });
 
   test("a damaged credential of the operator is found, and a start makes a new one", async () => {
-    const own = await startPlane("--auth", "static");
+    const own = await startLocalSpace("--auth", "static");
     onTestFinished(() => own.stop());
     writeFileSync(trustPaths(own.state).operatorCreds("main"), "nonsense");
     const doctor = await own.run("doctor", "--json");
@@ -255,7 +256,7 @@ async function expiredCopy(file: string): Promise<string> {
   const text = readFileSync(file, "utf8");
   const { view } = parseCreds(text);
   const key = keyFromSeed(/\bSU[A-Z2-7]{56}\b/.exec(text)?.[0] ?? "");
-  const keys = trustPaths(plane.state).provisioner("main");
+  const keys = trustPaths(space.state).provisioner("main");
   const { front } = JSON.parse(readFileSync(join(keys, "space.json"), "utf8")) as { front: string };
   const { jwt } = await mintUser({
     profile: "probe",
@@ -301,7 +302,7 @@ describe("wrong space or command", () => {
   );
 
   test("whoami refuses a credential of another space, as every other command does", async () => {
-    await plane.json("space", "add", "other", "--auth", "static");
+    await space.json("space", "add", "other", "--auth", "static");
     const { file } = await minted("elsewhere");
     const error = await refused("whoami", "--creds", file, "--space", "other");
     expect([error.exit, error.code, error.next]).toEqual([1, "failed-precondition", matching(/--space main/)]);
@@ -352,7 +353,7 @@ describe("locating the space", () => {
   });
 
   test("down and status do not treat a corrupt process record as stopped", async () => {
-    const path = join(plane.state, "run", "plane.json");
+    const path = join(space.state, "run", "plane.json");
     const whole = readFileSync(path, "utf8");
     writeFileSync(path, "{bad");
     try {
@@ -362,7 +363,7 @@ describe("locating the space", () => {
     } finally {
       writeFileSync(path, whole);
     }
-    expect((await plane.run("status")).code).toBe(0);
+    expect((await space.run("status")).code).toBe(0);
   });
 
   test("A.08: reports a state directory path that goes through a file", async () => {
@@ -371,19 +372,19 @@ describe("locating the space", () => {
   });
 
   test("suggested commands include the state directory even when COTAL_STATE is set", async () => {
-    const ran = await cli(["up", "--detach", "--state", plane.state], { env: { COTAL_STATE: folder() } });
+    const ran = await cli(["up", "--detach", "--state", space.state], { env: { COTAL_STATE: folder() } });
     expect(ran.code).toBe(0);
     expect(ran.out.split("\n").filter((line) => line.includes("npx cotal"))).toEqual([
-      matching(new RegExp(`tail .*--state ${plane.state}`)),
-      matching(new RegExp(`send .*--state ${plane.state}`)),
-      matching(new RegExp(`console .*--state ${plane.state}`)),
-      matching(new RegExp(`down --state ${plane.state}`)),
+      matching(new RegExp(`tail .*--state ${space.state}`)),
+      matching(new RegExp(`send .*--state ${space.state}`)),
+      matching(new RegExp(`console .*--state ${space.state}`)),
+      matching(new RegExp(`down --state ${space.state}`)),
     ]);
   });
 });
 
 test("PH.02: a missing store is reported with advice and recreated empty on start", async () => {
-  const lost = await startPlane("--auth", "static");
+  const lost = await startLocalSpace("--auth", "static");
   onTestFinished(() => lost.stop());
   process.kill(lost.pid("broker"), "SIGSTOP");
   rmSync(join(lost.state, "broker", "store"), { recursive: true, force: true });

@@ -36,11 +36,11 @@ test("a run of 5,000 steps", () => expectLongRun(space, 5000, measure));
 
 // These are SDK sessions, because 500 managed agents would need 1,000 processes.
 test("500 agents online", async () => {
-  const { page, open, plane } = space;
+  const { page, openSession, state } = space;
   for (let first = 0; first < AGENTS; first += OWNERS) {
     await Promise.all(
       Array.from({ length: OWNERS }, (_, owner) =>
-        open(credentialsOf(plane.state, `owner${owner}`, `worker${first + owner}`)),
+        openSession(credentialsOf(state, `owner${owner}`, `worker${first + owner}`)),
       ),
     );
   }

@@ -10,11 +10,12 @@ import { creationConfig, ensureConsumer, streamState } from "../../shared/core/b
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import type { MarkerRow } from "../../shared/messaging/rows.ts";
-import { cli, startPlane } from "../support/cli.ts";
-import { startFanoutRig } from "../support/fanout.ts";
+import { cli } from "../support/cli.ts";
+import { startFanout } from "../support/fanout.ts";
 import { take } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";
 import { dmConsumer } from "../../shared/core/broker/consumers/durables.ts";
+import { startLocalSpace } from "../support/local-space.ts";
 
 const STREAM_FIELDS_OF_2_12 = `name subjects retention storage discard discard_new_per_subject max_age max_msgs
   max_msgs_per_subject max_bytes max_msg_size max_consumers duplicate_window num_replicas allow_direct deny_delete
@@ -40,9 +41,9 @@ test("an authenticated space has inboxes for 2,000 actors", async () => {
 });
 
 test("an open space has inboxes for more than 1,000 actors", async () => {
-  const plane = await startPlane("--open");
-  onTestFinished(plane.stop);
-  const nc = await connect({ servers: plane.server });
+  const local = await startLocalSpace("--open");
+  onTestFinished(local.stop);
+  const nc = await connect({ servers: local.url });
   onTestFinished(() => nc.close());
   expect(await createInboxes(nc, 1001)).toMatchObject({ consumer_count: 1001 });
 });
@@ -68,7 +69,7 @@ test("with js_ack_fc_v2 on, acknowledgements work and doctor warns about other c
 });
 
 test("64 member groups store batches at the same moment", async () => {
-  const { nc, stop } = await startFanoutRig();
+  const { nc, stop } = await startFanout();
   onTestFinished(stop);
   const row = {} as MarkerRow;
   const deps = { nc, writer: createWriter({ nc }), groups: 64, onStored: () => undefined };

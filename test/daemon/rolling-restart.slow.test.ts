@@ -3,31 +3,32 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
-import { type TestPlane, stopAllProcesses, eventually, startPlane } from "../support/cli.ts";
+import { stopAllProcesses, eventually } from "../support/cli.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { NOTHING_LOST, compare, startTraffic, storedIds } from "../support/traffic.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 240_000 });
 
 const DAEMONS = ["provisioner", "auth", "delivery"] as const;
-let plane: TestPlane;
+let space: LocalSpace;
 const sessions: Session[] = [];
 
 beforeAll(async () => {
-  plane = await startPlane();
+  space = await startLocalSpace();
   // Lift the default limits of 1,000 so that every message can be counted.
-  for (const store of ["chat", "delivery"]) await plane.json("limits", "set", store, "--count", "none");
+  for (const store of ["chat", "delivery"]) await space.json("limits", "set", store, "--count", "none");
 });
 afterAll(async () => {
   await Promise.all(sessions.map((session) => session.close()));
-  await plane?.stop();
+  await space?.stop();
   stopAllProcesses();
 });
 
 async function signedIn(actor: string): Promise<Session> {
-  const credentials = userCredentials(resolveTarget({ state: plane.state }), actor);
+  const credentials = userCredentials(resolveTarget({ state: space.state }), actor);
   const reconnect = { kind: "endless", baseMs: 50, capMs: 500 } as const;
-  const session = await connect({ servers: [plane.server], credentials, reconnect });
+  const session = await connect({ servers: [space.url], credentials, reconnect });
   sessions.push(session);
   return session;
 }
@@ -37,28 +38,28 @@ test("A.03 every message is stored and delivered during a rolling restart", asyn
   const traffic = await startTraffic([a, b], member);
   await traffic.waitForAcks(50);
   for (const name of DAEMONS) {
-    const before = plane.pid(name);
+    const before = space.pid(name);
     process.kill(before, "SIGTERM");
     const after = await eventually(
-      () => plane.pid(name),
+      () => space.pid(name),
       (pid) => pid > 0 && pid !== before,
       60_000,
     );
     expect(after).not.toBe(before);
     const status = await eventually(
-      () => plane.run("status"),
+      () => space.run("status"),
       ({ out }) => new RegExp(`${name} +ok`).test(out),
       120_000,
     );
     expect(status.out).toMatch(new RegExp(`${name} +ok`));
     await traffic.waitForAcks(30);
   }
-  const looking = await connectStoreObserver(plane.state, plane.server);
+  const looking = await connectStoreObserver(space.state, space.url);
   const counted = await traffic.settle(() => storedIds(looking.nc));
   await looking.close();
   // Sends succeed as long as the broker is up.
   expect(counted.failed).toEqual([]);
   expect(compare(counted)).toEqual({ ...NOTHING_LOST, unfounded: [] });
   // And people sign in as before.
-  expect((await plane.run("whoami", "--as", "newcomer")).code).toBe(0);
+  expect((await space.run("whoami", "--as", "newcomer")).code).toBe(0);
 });

@@ -28,9 +28,7 @@ test.concurrent("a run and team up wait for a slow agent", async ({ expect, onTe
     const source = `try { await spawn("${persona}"); cotal.output("ready"); } catch (error) { cotal.output(error.message); }`;
     return runs.result((await runs.start({ source })).runId);
   };
-  expect(
-    await Promise.all([spawnInRun("slow"), spawnInRun("broken"), space.plane.run("team", "up", file)]),
-  ).toMatchObject([
+  expect(await Promise.all([spawnInRun("slow"), spawnInRun("broken"), space.run("team", "up", file)])).toMatchObject([
     { output: "ready" },
     { output: matching(/did not start/) },
     { code: 0, out: matching(/Started late/) },
@@ -39,10 +37,10 @@ test.concurrent("a run and team up wait for a slow agent", async ({ expect, onTe
 });
 
 test.concurrent("a restart that cannot reach the token exchange is not a crash", async ({ expect, onTestFinished }) => {
-  const { agents, plane, stop } = await startManagedSpace();
+  const { agents, state, stop } = await startManagedSpace();
   onTestFinished(stop);
   const agent = await agents.spawn({ persona: "helper", supervise: { maxRestarts: 1, restartWindowMs: 3_600_000 } });
-  const address = planePaths(plane.state).face("main");
+  const address = planePaths(state).face("main");
   renameSync(address, `${address}.moved`);
   sigkill(agent.pid);
   const log = async (): Promise<string> => JSON.stringify(await collect(agents.logs("helper")));

@@ -76,7 +76,7 @@ test("a run joins its starter's trace, continues it after a crash, and reports o
   const { runId, createdAt } = await traced.start({ source });
   await space.untilState(runId, "waiting");
   await expect.poll(() => pathsOf(runId), POLL).toContain("call echo (cotal-workflow)");
-  process.kill(space.plane.pid("workflow"), "SIGKILL");
+  process.kill(space.pid("workflow"), "SIGKILL");
   await until("a new host serves", () => space.runs.get(runId).then(Boolean, String), POLL.timeout);
   await space.runs.answer(runId);
   await expect

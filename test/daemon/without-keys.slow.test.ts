@@ -17,27 +17,27 @@ import { joinWithoutKeys } from "../../shared/daemon/join.ts";
 import { agentIdentities, newAgentSecret, runIdentities } from "../../shared/daemon/managed-identities.ts";
 import { openScope } from "../../shared/daemon/scope.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { type TestPlane, startPlane } from "../support/cli.ts";
 import { scopeOptions } from "../support/scope.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const POLL = { timeout: 60_000, interval: 200 };
 const { secret, secretDigest } = newAgentSecret();
 
-let plane: TestPlane;
+let space: LocalSpace;
 let spawner: LifecycleRef;
 
 beforeAll(async () => {
-  plane = await startPlane();
-  const [me] = await plane.json("whoami");
+  space = await startLocalSpace();
+  const [me] = await space.json("whoami");
   spawner = { owner: String(me?.["principal"]).split(".")[0] ?? "", actor: "cli", uid: String(me?.["uid"]) };
 });
-afterAll(() => plane.stop());
+afterAll(() => space.stop());
 
-async function open(daemon: "manager" | "workflow", { server: url, state } = plane) {
+async function open(daemon: "manager" | "workflow", { url, state } = space) {
   const opened = await openScope(scopeOptions(daemon, { url, state }), async (scope) => {
     const options = daemon === "manager" ? { instanceId: "m".repeat(26) } : {};
     const instance = await joinWithoutKeys(scope, daemon === "manager" ? "supervisor" : "workflow", options);
@@ -48,7 +48,7 @@ async function open(daemon: "manager" | "workflow", { server: url, state } = pla
   return opened;
 }
 
-const exchangeOf = ({ state }: TestPlane) => agentExchange(join(state, "run", "exchange-main.json"));
+const exchangeOf = ({ state }: LocalSpace) => agentExchange(join(state, "run", "exchange-main.json"));
 const ref = (actor: string) => ({ owner: spawner.owner, actor, secretDigest });
 const persona = (actor: string) => ({
   spawner,
@@ -60,7 +60,7 @@ const persona = (actor: string) => ({
   capabilities: [],
 });
 
-async function connectAgent(actor: string, at = plane) {
+async function connectAgent(actor: string, at = space) {
   const credentials = {
     kind: "agent",
     space: "main",
@@ -69,20 +69,20 @@ async function connectAgent(actor: string, at = plane) {
     secret,
     exchange: exchangeOf(at),
   } as const;
-  const session = await connect({ servers: [at.server], credentials });
+  const session = await connect({ servers: [at.url], credentials });
   onTestFinished(() => session.close());
   return session;
 }
 
 async function rowReader() {
-  const store = await connectStoreObserver(plane.state, plane.server);
+  const store = await connectStoreObserver(space.state, space.url);
   onTestFinished(() => store.close());
   return async (bucket: "auth" | "records", key: string) =>
     (await new Bucket(store.nc, spaceNames("main").bucket[bucket]).get(key))?.value;
 }
 
 test("a daemon has no signing key, and gets only its own profile and epochs", async () => {
-  const files = readdirSync(trustPaths(plane.state).keys("manager", "main"));
+  const files = readdirSync(trustPaths(space.state).keys("manager", "main"));
   expect(files.toSorted()).toEqual(["lifecycle.uid", "requester.creds", "space.json"]);
   const { credential, incarnation } = await open("manager");
   const own = { profile: "supervisor", account: "store", ...incarnation } as const;
@@ -107,9 +107,9 @@ test("a credential is renewed after half its lifetime, and its ledger row with i
 
 test("the agents' route of the exchange signs no person in, and cotal mcp refuses an identity that may approve", async () => {
   const request = { space: "main", actor: "cli", idToken: "a.b.c" };
-  await expect(requestBearer(exchangeOf(plane)(), request)).rejects.toThrow("only the secret of a managed agent");
-  await plane.json("actor", "grant", "approver", "--capability", "approve");
-  const access = lookUpAccess({ as: "approver", state: plane.state }, {} as Output);
+  await expect(requestBearer(exchangeOf(space)(), request)).rejects.toThrow("only the secret of a managed agent");
+  await space.json("actor", "grant", "approver", "--capability", "approve");
+  const access = lookUpAccess({ as: "approver", state: space.state }, {} as Output);
   await expect(access).rejects.toThrow("the capability approve");
 });
 
@@ -120,10 +120,10 @@ test("W9.12 the manager-caller view selects the space's own manager", async () =
   const report = (state: string) =>
     daemonCalls(front, "main", me)("provisioner", "register", { endpoint: "manager", ...incarnation, state });
   await report("ready");
-  const { bearer } = await requestBearer(exchangeOf(plane)(), request);
+  const { bearer } = await requestBearer(exchangeOf(space)(), request);
   expect(decodeJwt(bearer)).toMatchObject({ act: { managerInstanceId: incarnation.instanceId } });
   await report("stopped");
-  await expect(requestBearer(exchangeOf(plane)(), request)).rejects.toThrow("no manager is available");
+  await expect(requestBearer(exchangeOf(space)(), request)).rejects.toThrow("no manager is available");
 });
 
 test("F1.10 agents and runs that are retired together are disconnected and cleaned up", async () => {
@@ -146,9 +146,9 @@ test("F1.10 agents and runs that are retired together are disconnected and clean
 test("after a restore, an agent keeps its secret and a run its ceiling, under new UIDs", async () => {
   const agent = await (await open("manager")).agents.enrol(persona("kept"));
   const { ceiling, uid } = await (await open("workflow")).runs.admit({ runId: "kept", starter: spawner });
-  const backup = join(plane.state, "backup");
-  await plane.json("backup", "main", backup);
-  const restored = await startPlane("--space", "other");
+  const backup = join(space.state, "backup");
+  await space.json("backup", "main", backup);
+  const restored = await startLocalSpace("--space", "other");
   onTestFinished(restored.stop);
   await restored.json("restore", backup);
   const resumed = await (await open("manager", restored)).agents.resume(ref("kept"));
@@ -163,10 +163,10 @@ test("after a key rotation, the daemon reopens its space and an agent reconnects
   const manager = await open("manager");
   const { uid } = await manager.agents.enrol(persona("steady"));
   const session = await connectAgent("steady");
-  await plane.json("keys", "rotate");
-  await plane.json("down");
-  await plane.json("up", "--detach", "--port", String(plane.port));
-  await plane.json("keys", "finish");
+  await space.json("keys", "rotate");
+  await space.json("down");
+  await space.json("up", "--detach", "--port", String(space.port));
+  await space.json("keys", "finish");
   expect(await manager.broken).toMatchObject({ code: "unauthenticated" });
   await expect.poll(() => session.call("provisioner", "space", {}), POLL).toBeDefined();
   expect(await (await open("manager")).agents.resume(ref("steady"))).toMatchObject({ uid });

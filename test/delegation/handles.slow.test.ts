@@ -22,11 +22,11 @@ import { type Host, defineCluster, handlersOf, hostEndpoint, z } from "../../sha
 import { RedeemAnswer } from "../../shared/delegation/contract/commands.ts";
 import { parseChain } from "../../shared/delegation/contract/handles.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type TestPlane, startPlane } from "../support/cli.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "./support/handle-grants.ts";
 import { collect } from "../support/managed-space.ts";
 import { createProber } from "../support/probe.ts";
 import { sourceFile } from "../support/programs.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 const DENIED = { code: "permission-denied" };
 const plain = { class: "ephemeral", effect: "read", input: z.unknown(), output: z.string() } as const;
@@ -49,29 +49,29 @@ const cluster = defineCluster({
   ],
 });
 
-let plane: TestPlane;
+let space: LocalSpace;
 let host: Host;
 let alice: Session, bob: Session, carol: Session;
 const sessions: Session[] = [];
 
 const optionsOf = (actor: string) => ({
-  servers: [plane.server],
-  credentials: signedIn({ actor, state: plane.state }),
+  servers: [space.url],
+  credentials: signedIn({ actor, state: space.state }),
 });
 const answer = async (_args: unknown, { from }: { from: string }): Promise<string> => from;
 
 async function open(actor: string, capability?: string): Promise<Session> {
-  if (capability !== undefined) await plane.json("actor", "grant", actor, "--capability", capability);
+  if (capability !== undefined) await space.json("actor", "grant", actor, "--capability", capability);
   const session = await connect(optionsOf(actor));
   sessions.push(session);
   return session;
 }
 
 beforeAll(async () => {
-  plane = await startPlane();
+  space = await startLocalSpace();
   [bob, carol] = await Promise.all([open("bob"), open("carol")]);
-  await plane.json("endpoint", "assign", ECHO, "--owner", bob.me.principal.owner);
-  await plane.json("actor", "grant", "echo", "--capability", "serve");
+  await space.json("endpoint", "assign", ECHO, "--owner", bob.me.principal.owner);
+  await space.json("actor", "grant", "echo", "--capability", "serve");
   const handlers = handlersOf(cluster, { say: answer, shout: answer, audit: answer, stop: answer, build: answer });
   host = await hostEndpoint(optionsOf("echo"), {
     endpoint: ECHO,
@@ -83,7 +83,7 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(async () => {
   await Promise.all([host.drain(), ...sessions.map((session) => session.close())]);
-  await plane.stop();
+  await space.stop();
 });
 
 const lend = (
@@ -100,7 +100,7 @@ async function redeem(holder: Session, handle: string): Promise<() => Promise<Co
   );
   return async () => {
     const connection = await openConnection({
-      servers: [plane.server],
+      servers: [space.url],
       reconnect: { kind: "single", attempts: 2 },
       ...delegatedLogin(holder.me.uid, key, sentinel),
     });
@@ -215,7 +215,7 @@ test.for([
 ] as const)("cotal actor %s takes back what the actor can no longer lend", async ([verb, reason]) => {
   const handle = await lend(bob, undefined, await open(`lender_${verb}`, ECHO));
   const connection = await (await redeem(bob, handle))();
-  await plane.json("actor", verb, `lender_${verb}`);
+  await space.json("actor", verb, `lender_${verb}`);
   await connection.closed;
   expect(await redeem(bob, handle).catch(refusalReason)).toBe(reason);
 });
@@ -232,8 +232,8 @@ test("W136H.02 W133.11 a handle in the auth field narrows a request and never wi
 });
 
 test("cotal handle issues, attenuates, redeems, calls, lists and revokes", async () => {
-  const file = join(plane.state, "bob.handle");
-  const issued = await plane.run(
+  const file = join(space.state, "bob.handle");
+  const issued = await space.run(
     "handle",
     "issue",
     ECHO,
@@ -248,19 +248,19 @@ test("cotal handle issues, attenuates, redeems, calls, lists and revokes", async
   );
   writeFileSync(file, `\uFEFF${issued.out}`, "utf16le");
   const { id } = inspectHandle(issued.out);
-  expect((await plane.run("handle", "redeem", file, "--as", "bob")).out).toContain(`${ECHO} build`);
+  expect((await space.run("handle", "redeem", file, "--as", "bob")).out).toContain(`${ECHO} build`);
   const attenuate = (command: string) =>
-    plane.run("handle", "attenuate", file, "--command", command, "--to", "carol", "--as", "bob");
+    space.run("handle", "attenuate", file, "--command", command, "--to", "carol", "--as", "bob");
   expect((await attenuate("shout")).err).toContain("does not allow shout");
   const call = ["handle", "call", ECHO, "build", "--handle", (await attenuate("build")).out, "--as", "carol"];
-  expect(await plane.json(...call)).toEqual([{ kind: "answer", data: carol.me.id }]);
-  expect((await plane.run("handle", "list", "--as", "alice")).out).toContain(id);
-  await plane.json("handle", "revoke", id, "--operator");
-  expect((await plane.run(...call)).err).toContain(`${id} is revoked`);
+  expect(await space.json(...call)).toEqual([{ kind: "answer", data: carol.me.id }]);
+  expect((await space.run("handle", "list", "--as", "alice")).out).toContain(id);
+  await space.json("handle", "revoke", id, "--operator");
+  expect((await space.run(...call)).err).toContain(`${id} is revoked`);
 });
 
 test("PG.02 a key signs from when the operator adds its anchor until the operator revokes it", async () => {
-  const file = join(plane.state, "alice.key");
+  const file = join(space.state, "alice.key");
   const add = [
     "anchor",
     "add",
@@ -275,10 +275,10 @@ test("PG.02 a key signs from when the operator adds its anchor until the operato
     "--uid",
     alice.me.uid,
   ];
-  const added = await plane.json(...add);
+  const added = await space.json(...add);
   const keyId = String(added[0]?.["keyId"]);
-  expect(await plane.json(...add)).toEqual(added);
-  expect(await plane.json("anchor", "list", keyId)).toEqual(added);
+  expect(await space.json(...add)).toEqual(added);
+  expect(await space.json("anchor", "list", keyId)).toEqual(added);
   expect(statSync(file).mode & 0o777).toBe(0o600);
   const [template] = parseChain(await lend(bob));
   const handle = JSON.stringify([
@@ -288,16 +288,16 @@ test("PG.02 a key signs from when the operator adds its anchor until the operato
   expect(await isConnected(await login())).toBe(true);
   await expect(anchorsOf(bob).revoke(keyId)).rejects.toMatchObject(DENIED);
 
-  await plane.json("anchor", "revoke", keyId);
+  await space.json("anchor", "revoke", keyId);
   expect((await anchorsOf(bob).get(keyId))?.revokedAt).toBeGreaterThan(0);
   expect(await redeem(bob, handle).catch(refusalReason)).toBe("revoked");
   await expect(login()).rejects.toMatchObject({ code: "unauthenticated" });
-  expect((await plane.run(...add)).err).toContain("is revoked");
+  expect((await space.run(...add)).err).toContain("is revoked");
 });
 
 test("the example lends a command and takes it back", async () => {
-  const { stdout } = await execa(process.execPath, [sourceFile("examples/lend-handle"), plane.server], {
-    env: { COTAL_STATE: plane.state },
+  const { stdout } = await execa(process.execPath, [sourceFile("examples/lend-handle"), space.url], {
+    env: { COTAL_STATE: space.state },
   });
   expect(stdout).toBe(`${bob.me.id}\nRedeeming it again: revoked`);
 });

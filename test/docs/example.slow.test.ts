@@ -4,9 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { type TestPlane, startPlane, textsOf } from "../support/cli.ts";
+import { textsOf } from "../support/cli.ts";
 import { type Sessions, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 let space: TestSpace;
 let sessions: Sessions;
@@ -48,15 +49,15 @@ test("the echo agent answers a direct message and a mention, and leaves when it 
 
 describe("with sign-in", () => {
   const ROOT = join(import.meta.dirname, "..", "..");
-  let plane: TestPlane;
+  let local: LocalSpace;
   beforeAll(async () => {
-    plane = await startPlane();
+    local = await startLocalSpace();
   }, 60_000);
-  afterAll(() => plane.stop());
+  afterAll(() => local.stop());
 
   /** Runs an example against the test space and streams its output. */
   function running(...args: readonly string[]) {
-    const env = { ...process.env, COTAL_STATE: plane.state };
+    const env = { ...process.env, COTAL_STATE: local.state };
     const child = spawn(process.execPath, args, { cwd: ROOT, env, stdio: ["ignore", "pipe", "inherit"] });
     let out = "";
     child.stdout.setEncoding("utf8").on("data", (text: string) => (out += text));
@@ -69,10 +70,10 @@ describe("with sign-in", () => {
   }
 
   test("the echo agent needs no credential file where people sign in", async () => {
-    const echo = running(join("examples", "echo-agent.ts"), plane.server);
+    const echo = running(join("examples", "echo-agent.ts"), local.url);
     await expect.poll(echo.out, { timeout: 20_000 }).toMatch(/\.echo is here/);
-    await plane.json("dm", "echo", "anybody?", "--as", "alice");
-    const items = await plane.json("tail", "--as", "alice", "--dm", "--count", "1", "--timeout", "20");
+    await local.json("dm", "echo", "anybody?", "--as", "alice");
+    const items = await local.json("tail", "--as", "alice", "--dm", "--count", "1", "--timeout", "20");
     expect(textsOf(items.filter(({ kind }) => kind === "dm"))).toEqual(["you said: anybody?"]);
     echo.child.kill("SIGTERM");
     expect(await echo.ended).toBe(0);
@@ -81,26 +82,26 @@ describe("with sign-in", () => {
   test("PI.07 a granted actor can describe and call the sixty-line echo endpoint", async () => {
     const program = join("examples", "echo-endpoint.ts");
     expect(readFileSync(join(ROOT, program), "utf8").trimEnd().split("\n").length).toBeLessThanOrEqual(60);
-    const [me] = await plane.json("whoami", "--as", "alice");
+    const [me] = await local.json("whoami", "--as", "alice");
     const [owner = ""] = String(me?.["principal"]).split(".");
-    await plane.json("endpoint", "assign", "com.example.echo", "--owner", owner);
-    await plane.json("actor", "grant", "echo", "--capability", "serve");
-    const early = await plane.run("actor", "grant", "early", "--capability", "com.example.echo");
+    await local.json("endpoint", "assign", "com.example.echo", "--owner", owner);
+    await local.json("actor", "grant", "echo", "--capability", "serve");
+    const early = await local.run("actor", "grant", "early", "--capability", "com.example.echo");
     expect(early.err).toContain("com.example.echo has not registered yet");
-    const echo = running(program, plane.server);
+    const echo = running(program, local.url);
     await expect.poll(echo.out, { timeout: 20_000 }).toMatch(/com\.example\.echo is served as/);
-    await plane.json("actor", "grant", "carol", "--capability", "com.example.echo");
+    await local.json("actor", "grant", "carol", "--capability", "com.example.echo");
 
-    const [shown] = await plane.json("describe", "com.example.echo", "--as", "carol");
+    const [shown] = await local.json("describe", "com.example.echo", "--as", "carol");
     expect(shown).toMatchObject({ commands: [{ name: "say" }, { name: "note" }] });
     const hello = ["call", "com.example.echo", "say", "--args", '{"text":"hello"}'];
-    const [said] = await plane.json(...hello, "--as", "carol");
+    const [said] = await local.json(...hello, "--as", "carol");
     expect(said).toMatchObject({ data: { text: "hello", from: `${owner}.carol` } });
     const milk = ["call", "com.example.echo", "note", "--args", '{"text":"milk"}', "--target", "self"];
-    expect((await plane.json(...milk, "--as", "carol"))[0]).toMatchObject({ data: { notes: ["milk"] } });
+    expect((await local.json(...milk, "--as", "carol"))[0]).toMatchObject({ data: { notes: ["milk"] } });
     // An actor without the capability sees no commands.
-    expect((await plane.json("describe", "com.example.echo", "--as", "dave"))[0]).toMatchObject({ commands: [] });
-    expect(await plane.run(...hello, "--as", "dave")).toMatchObject({ code: 1 });
+    expect((await local.json("describe", "com.example.echo", "--as", "dave"))[0]).toMatchObject({ commands: [] });
+    expect(await local.run(...hello, "--as", "dave")).toMatchObject({ code: 1 });
     echo.child.kill("SIGTERM");
     expect(await echo.ended).toBe(0);
   }, 60_000);

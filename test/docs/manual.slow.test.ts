@@ -15,12 +15,12 @@ import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
-import { planeOn } from "../support/cli.ts";
 import { codeBlocks, commandsOf } from "../support/documented.ts";
 import { freePort } from "../support/nats-server.ts";
 import { printed } from "../support/printed.ts";
 import { programFile } from "../support/programs.ts";
 import { startTerminal } from "../support/terminal.ts";
+import { localSpaceAt } from "../support/local-space.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const PAGES = globSync(["README.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT }).filter(
@@ -46,9 +46,9 @@ const NPX = 'npx() { [ "$1" = cotal ] && shift && node "$CLI" "$@"; }';
 /** Creates an empty project that depends on this checkout, with its own state directory and port. */
 async function createProject(needsAllDaemons: boolean) {
   const directory = mkdtempSync(join(tmpdir(), "cotal-manual-"));
-  const plane = planeOn(join(directory, "state"), await freePort());
+  const space = localSpaceAt(join(directory, "state"), await freePort());
   onTestFinished(async () => {
-    await plane.stop();
+    await space.stop();
     rmSync(directory, { recursive: true });
   });
   const git = execa({ cwd: directory });
@@ -59,7 +59,7 @@ async function createProject(needsAllDaemons: boolean) {
   const env = {
     PATH: [dirname(process.execPath), process.env["PATH"]].join(delimiter),
     CLI: programFile("cli/main"),
-    COTAL_STATE: plane.state,
+    COTAL_STATE: space.state,
     COTAL_SERVER: undefined,
     // Each optional daemon takes a second to start.
     COTAL_WITHOUT: needsAllDaemons ? "" : OPTIONAL_DAEMONS.join(","),
@@ -69,10 +69,10 @@ async function createProject(needsAllDaemons: boolean) {
 
   function shell(script: string, cwd = directory) {
     const commands = script
-      .replaceAll("cotal up", `cotal up --port ${plane.port}`)
+      .replaceAll("cotal up", `cotal up --port ${space.port}`)
       // Never start a developer's real agent.
       .replaceAll("cotal init", "cotal init --agent scripted")
-      .replaceAll("npm start", `npm start -- --port ${plane.port}`);
+      .replaceAll("npm start", `npm start -- --port ${space.port}`);
     const child = execa("bash", ["-eo", "pipefail", "-c", `${NPX}\n${commands}`], {
       cwd,
       env,
@@ -102,7 +102,7 @@ async function createProject(needsAllDaemons: boolean) {
     expect([await terminal.exitCode(), terminal.screen()]).toEqual([0, expect.anything()]);
     return terminal.screen();
   }
-  return { directory, plane, shell, pressY };
+  return { directory, space, shell, pressY };
 }
 
 function expectLines(output: string, expected: string): void {
@@ -116,7 +116,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
   const blocks = codeBlocks(page);
   const scripts = blocks.flatMap(({ language, text }) => (language === "sh" ? [runnable(text)] : []));
   expect(scripts.join("")).not.toBe("");
-  const { directory, plane, shell, pressY } = await createProject(
+  const { directory, space, shell, pressY } = await createProject(
     /cotal (?:do|init|spawn|run|serving|pool|console)/.test(scripts.join("\n")),
   );
   if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
@@ -148,7 +148,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
     }
     if (launcher !== undefined && script.includes("cotal up")) {
       // The page shows a second way to start a space.
-      await plane.json("down");
+      await space.json("down");
       await launcher.expectSuccess();
     }
     const commands = shell(script.replaceAll(/\bRUN\b/g, runId));
@@ -159,7 +159,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
   function saveProgram(text: string): void {
     const name = String(/^\/\/ (\S+\.m?js)\n/.exec(text)?.[1]);
     expect(scripts.join("\n")).toContain(` ${name}`);
-    writeFileSync(join(directory, name), text.replaceAll("127.0.0.1:4222", `127.0.0.1:${plane.port}`));
+    writeFileSync(join(directory, name), text.replaceAll("127.0.0.1:4222", `127.0.0.1:${space.port}`));
   }
 
   for (const { language, text } of blocks) {

@@ -10,7 +10,7 @@ import { REQUEST_NONCE } from "../../shared/core/contract/grammar.ts";
 import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
 import { parseReplySubject, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker, me } from "./support/clerk.ts";
+import { ENDPOINT, SPACE, type TestCaller, callerOn, contract, me } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,
@@ -31,11 +31,12 @@ import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
+import { connectToBroker } from "../support/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;
 let server: Connection;
-let rig: CallerRig;
+let testCaller: TestCaller;
 let foreign: Foreign;
 const told: RegistryData = { artifacts: artifactsOf(contract), endpoints: [] };
 
@@ -66,7 +67,7 @@ beforeAll(async () => {
   server = await connectToBroker(broker.url, "server");
   await startReads(server.nc, SPACE, told);
   foreign = await startClerk();
-  rig = callerOn(requester.nc, requester.inboxPrefix);
+  testCaller = callerOn(requester.nc, requester.inboxPrefix);
 });
 afterEach(() => {
   behaviour = {};
@@ -98,7 +99,7 @@ function traced(nc: NatsConnection): {
 
 describe("requests", () => {
   test("W135.01 W132.12: a call returns the reply and its responder", async () => {
-    expect(await rig.client.call(ENDPOINT, "look", { at: "here" })).toEqual({
+    expect(await testCaller.client.call(ENDPOINT, "look", { at: "here" })).toEqual({
       data: { seen: "here" },
       instanceId: foreign.instanceId,
       epoch: foreign.epoch,
@@ -106,9 +107,9 @@ describe("requests", () => {
   });
 
   test("W133.02: both digests are pinned on a call, and none on describe", async () => {
-    await rig.client.describe(ENDPOINT);
+    await testCaller.client.describe(ENDPOINT);
     expect(foreign.received.at(-1)?.request.op).toEqual({ endpoint: ENDPOINT, command: "describe" });
-    await rig.client.call(ENDPOINT, "look", { at: "x" });
+    await testCaller.client.call(ENDPOINT, "look", { at: "x" });
     const declared = contract.commands.get("look")?.document;
     expect(foreign.received.at(-1)?.request).toMatchObject({
       op: { inputDigest: declared?.inputDigest, outputDigest: declared?.outputDigest },
@@ -184,7 +185,7 @@ describe("requests", () => {
 
   test("rejects invalid arguments locally, with their location", async () => {
     const before = foreign.received.length;
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: 7 }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "look", { at: 7 }))).toMatchObject({
       code: "bad-request",
       outcome: "not-executed",
       message: expect.stringContaining("/at") as string,
@@ -193,7 +194,7 @@ describe("requests", () => {
   });
 
   test("a command that the descriptor does not show is not-found, with advice", async () => {
-    expect(await failure(rig.client.call(ENDPOINT, "nothing", {}))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "nothing", {}))).toMatchObject({
       code: "not-found",
       outcome: "not-executed",
       next: expect.any(String) as string,
@@ -203,21 +204,21 @@ describe("requests", () => {
   test("a targeted command carries its target in subject and body, and one without is refused", async () => {
     const uid = generateLifecycleUid(randomBytes);
     const target = { mode: "exact", owner: "local", actor: "bob", lifecycleUid: uid } as const;
-    await rig.client.call(ENDPOINT, "nudge", undefined, { target });
+    await testCaller.client.call(ENDPOINT, "nudge", undefined, { target });
     expect(foreign.received.at(-1)).toMatchObject({
       subject: { target: { mode: "exact", owner: "local", actor: "bob", uid } },
       request: { target: { owner: "local", actor: "bob", lifecycleUid: uid } },
     });
-    await rig.client.call(ENDPOINT, "nudge", undefined, { target: { mode: "self" } });
+    await testCaller.client.call(ENDPOINT, "nudge", undefined, { target: { mode: "self" } });
     expect(foreign.received.at(-1)?.subject.target).toEqual({ mode: "self" });
     expect(foreign.received.at(-1)?.request.target).toBeUndefined();
     for (const wrong of [{}, { target: { ...target, mode: "any" } as const }]) {
-      expect(await failure(rig.client.call(ENDPOINT, "nudge", undefined, wrong))).toMatchObject({
+      expect(await failure(testCaller.client.call(ENDPOINT, "nudge", undefined, wrong))).toMatchObject({
         code: "bad-request",
         outcome: "not-executed",
       });
     }
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }, { target }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }, { target }))).toMatchObject({
       code: "bad-request",
     });
   });
@@ -243,7 +244,7 @@ describe("requests", () => {
 
 describe("failure outcomes", () => {
   test("W134.01 W135.01: no responders: unavailable, not executed", async () => {
-    expect(await failure(rig.client.call("com.acme.nobody", "look", {}))).toMatchObject({
+    expect(await failure(testCaller.client.call("com.acme.nobody", "look", {}))).toMatchObject({
       code: "unavailable",
       outcome: "not-executed",
     });
@@ -254,30 +255,30 @@ describe("failure outcomes", () => {
       contract,
       commands: valid,
     });
-    await rig.client.call("com.acme.short", "look", { at: "1" });
+    await testCaller.client.call("com.acme.short", "look", { at: "1" });
     await short.stop();
     // Resolved before, and gone now.
-    expect(await failure(rig.client.call("com.acme.short", "look", { at: "2" }))).toMatchObject({
+    expect(await failure(testCaller.client.call("com.acme.short", "look", { at: "2" }))).toMatchObject({
       code: "unavailable",
       outcome: "not-executed",
     });
   });
 
   test("W133.09: callers sharing a connection each get their own broker status", async () => {
-    const rigs = [1, 2, 3].map(() => callerOn(requester.nc, requester.inboxPrefix));
-    for (const { client } of [...rigs, ...rigs.toReversed()]) {
+    const callers = [1, 2, 3].map(() => callerOn(requester.nc, requester.inboxPrefix));
+    for (const { client } of [...callers, ...callers.toReversed()]) {
       expect(await failure(client.call("com.acme.nobody", "look", {}))).toMatchObject({ code: "unavailable" });
     }
   });
 
   test("W133.09: a timeout has outcome unknown", async () => {
-    await rig.client.resolve(ENDPOINT, "put");
+    await testCaller.client.resolve(ENDPOINT, "put");
     behaviour = { put: () => NOTHING };
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 200 }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 200 }))).toMatchObject({
       code: "deadline-exceeded",
       outcome: "unknown",
     });
-    expect(rig.transport.pending()).toBe(0);
+    expect(testCaller.transport.pending()).toBe(0);
     // The request must not reach the handler of the next test.
     await requester.nc.flush();
     await server.nc.flush();
@@ -316,7 +317,7 @@ describe("failure outcomes", () => {
         return NOTHING;
       },
     };
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
       code: "internal",
       outcome: "unknown",
     });
@@ -337,12 +338,15 @@ describe("failure outcomes", () => {
         return NOTHING;
       },
     };
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({ code: "conflict", outcome });
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
+      code: "conflict",
+      outcome,
+    });
   });
 
   test("W133.09: data that does not fit its contract is refused, and the command ran", async () => {
     behaviour = { look: () => ({ seen: 7 }) };
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
       code: "contract-mismatch",
       outcome: "executed",
     });
@@ -357,7 +361,7 @@ describe("failure outcomes", () => {
           return NOTHING;
         },
       };
-      expect((await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).outcome).toBe("unknown");
+      expect((await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }))).outcome).toBe("unknown");
     },
   );
 
@@ -368,7 +372,7 @@ describe("failure outcomes", () => {
         return NOTHING;
       },
     };
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
       code: "internal",
       outcome: "unknown",
     });
@@ -399,24 +403,24 @@ describe("failure outcomes", () => {
   });
 
   test("PD.01: 1024 calls wait at once by default, and the next one is refused", async () => {
-    await rig.client.resolve(ENDPOINT, "put");
+    await testCaller.client.resolve(ENDPOINT, "put");
     const { promise: released, resolve: release } = Promise.withResolvers<null>();
     behaviour = { put: () => released };
     const ends = Promise.allSettled(
-      Array.from({ length: 1024 }, () => rig.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 60_000 })),
+      Array.from({ length: 1024 }, () => testCaller.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 60_000 })),
     );
-    await expect.poll(() => rig.transport.pending()).toBe(1024);
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "one more" }))).toMatchObject({
+    await expect.poll(() => testCaller.transport.pending()).toBe(1024);
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "one more" }))).toMatchObject({
       code: "resource-exhausted",
       outcome: "not-executed",
     });
     release(null);
     expect((await ends).every(({ status }) => status === "fulfilled")).toBe(true);
-    expect(rig.transport.pending()).toBe(0);
+    expect(testCaller.transport.pending()).toBe(0);
   });
 
   test.each([0, -1, 1.5, 600_001])("a deadline of %d is refused before anything is sent", async (deadlineMs) => {
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }, { deadlineMs }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "look", { at: "x" }, { deadlineMs }))).toMatchObject({
       code: "bad-request",
       outcome: "not-executed",
     });
@@ -459,7 +463,7 @@ describe("incarnations", () => {
         return NOTHING;
       },
     };
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }, { bind }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }, { bind }))).toMatchObject({
       code: "failed-precondition",
       outcome: "executed",
       details: [expect.objectContaining({ kind: "ai.cotal.ep.unbound-responder" })],
@@ -475,7 +479,7 @@ describe("incarnations", () => {
         return NOTHING;
       },
     };
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }, { bind }))).toMatchObject({
+    expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }, { bind }))).toMatchObject({
       code: "internal",
       outcome: "unknown",
     });
@@ -504,28 +508,28 @@ describe("incarnations", () => {
   test("one instance is called on its own rail", async () => {
     const other = await startClerk();
     for (const { instanceId } of [foreign, other]) {
-      expect(await rig.client.call(ENDPOINT, "look", { at: "x" }, { instance: instanceId })).toMatchObject({
+      expect(await testCaller.client.call(ENDPOINT, "look", { at: "x" }, { instance: instanceId })).toMatchObject({
         instanceId,
       });
     }
     await other.stop();
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }, { instance: other.instanceId }))).toMatchObject(
-      {
-        code: "unavailable",
-        outcome: "not-executed",
-      },
-    );
+    expect(
+      await failure(testCaller.client.call(ENDPOINT, "look", { at: "x" }, { instance: other.instanceId })),
+    ).toMatchObject({
+      code: "unavailable",
+      outcome: "not-executed",
+    });
   });
 });
 
 describe("cast", () => {
   test("W135.02: a cast is delivered without waiting for a reply", async () => {
     const before = foreign.received.length;
-    await rig.client.cast(ENDPOINT, "put", { at: "x" });
+    await testCaller.client.cast(ENDPOINT, "put", { at: "x" });
     await expect.poll(() => foreign.received.length).toBeGreaterThan(before);
     expect(foreign.received.at(-1)?.request).toMatchObject({ replyExpected: false, args: { at: "x" } });
     expect(foreign.received.at(-1)?.request.deadlineMs).toBeUndefined();
-    expect(rig.transport.pending()).toBe(0);
+    expect(testCaller.transport.pending()).toBe(0);
   });
 
   test("W135.02: an answer to a cast reaches nobody", async () => {
@@ -545,7 +549,7 @@ describe("cast", () => {
     "W135.02: a %s of journaled work is class-mismatch, before anything is sent",
     async (verb) => {
       const before = foreign.received.filter(({ subject }) => subject.command === "file").length;
-      expect(await failure(rig.client[verb](ENDPOINT, "file", undefined))).toMatchObject({
+      expect(await failure(testCaller.client[verb](ENDPOINT, "file", undefined))).toMatchObject({
         code: "class-mismatch",
         outcome: "not-executed",
       });

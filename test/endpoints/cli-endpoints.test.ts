@@ -5,23 +5,24 @@ import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { type Item, type TestPlane, cli, stopAllProcesses, eventually, matching, startPlane } from "../support/cli.ts";
+import { type Item, cli, stopAllProcesses, eventually, matching } from "../support/cli.ts";
 import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-let plane: TestPlane;
+let space: LocalSpace;
 beforeAll(async () => {
-  plane = await startPlane();
+  space = await startLocalSpace();
 });
 afterAll(async () => {
-  await plane.stop();
+  await space.stop();
   stopAllProcesses();
 });
 
 async function refused(code: number, ...args: string[]): Promise<Item | undefined> {
-  const ran = await plane.run(...args, "--json");
+  const ran = await space.run(...args, "--json");
   expect({ args, code: ran.code, out: ran.out }).toMatchObject({ args, code });
   return ran.items().at(-1);
 }
@@ -30,7 +31,7 @@ describe("discovery", () => {
   test("endpoints lists registered instances, optionally by name", async () => {
     const named = (items: readonly Item[]) => new Set(items.map(({ endpoint }) => endpoint));
     const found = await eventually(
-      () => plane.json("endpoints"),
+      () => space.json("endpoints"),
       (items) => ["provisioner", "auth", "delivery"].every((name) => named(items).has(name)),
     );
     expect(found.find(({ endpoint }) => endpoint === "provisioner")).toMatchObject({
@@ -40,20 +41,20 @@ describe("discovery", () => {
       protocol: { v: 2 },
       clusterDigests: builtinContract("provisioner").clusterDigests,
     });
-    expect(named(await plane.json("endpoints", "auth"))).toEqual(new Set(["auth"]));
-    expect(await plane.json("endpoints", "com.acme.none")).toEqual([]);
-    expect((await plane.run("endpoints")).out).toMatch(/endpoint +state +epoch +instance/);
+    expect(named(await space.json("endpoints", "auth"))).toEqual(new Set(["auth"]));
+    expect(await space.json("endpoints", "com.acme.none")).toEqual([]);
+    expect((await space.run("endpoints")).out).toMatch(/endpoint +state +epoch +instance/);
   });
 
   test("describe lists commands and effects, or one command's verified schemas", async () => {
-    const [whole] = await plane.json("describe", "provisioner");
+    const [whole] = await space.json("describe", "provisioner");
     expect(whole).toMatchObject({ kind: "descriptor", endpoint: "provisioner", protocol: { v: 2 } });
     const { commands } = builtinContract("provisioner");
     expect(((whole?.["commands"] ?? []) as { name: string }[]).map(({ name }) => name).toSorted()).toEqual(
       [...commands.keys()].toSorted(),
     );
     const { commands: reads } = builtinContract("delivery");
-    const [one] = await plane.json("describe", "delivery", "roster");
+    const [one] = await space.json("describe", "delivery", "roster");
     expect(one).toMatchObject({
       kind: "command",
       name: "roster",
@@ -61,9 +62,9 @@ describe("discovery", () => {
       inputDigest: reads.get("roster")?.document.inputDigest,
       input: { schema: { properties: { limit: { maximum: 1000 } } } },
     });
-    const text = (await plane.run("describe", "provisioner")).out;
+    const text = (await space.run("describe", "provisioner")).out;
     expect(text).toMatch(/mint +writes/);
-    expect((await plane.run("describe", "delivery")).out).toMatch(/roster +reads/);
+    expect((await space.run("describe", "delivery")).out).toMatch(/roster +reads/);
   });
 
   test("describe errors include advice", async () => {
@@ -82,13 +83,13 @@ describe("discovery", () => {
 
 describe("call", () => {
   test("prints the reply and responder", async () => {
-    const [answer] = await plane.json("call", "provisioner", "space");
+    const [answer] = await space.json("call", "provisioner", "space");
     expect(answer).toMatchObject({
       kind: "answer",
       data: { settings: { space: "main" } },
       epoch: expect.any(Number) as number,
     });
-    expect(JSON.parse((await plane.run("call", "provisioner", "space")).out)).toMatchObject({
+    expect(JSON.parse((await space.run("call", "provisioner", "space")).out)).toMatchObject({
       settings: { space: "main" },
     });
   });
@@ -99,10 +100,10 @@ describe("call", () => {
     const args = JSON.stringify({ change: { description: "from JSON" }, channel: "general" });
     writeFileSync(file, args);
     for (const given of [args, `@${file}`]) {
-      const [answer] = await plane.json("call", "provisioner", "channel-set", "--args", given);
+      const [answer] = await space.json("call", "provisioner", "channel-set", "--args", given);
       expect(answer).toMatchObject({ data: { config: { description: "from JSON" } } });
     }
-    const piped = ["call", "provisioner", "channel-set", "--args", "-", "--json", "--state", plane.state];
+    const piped = ["call", "provisioner", "channel-set", "--args", "-", "--json", "--state", space.state];
     const ran = await cli(piped, { input: args });
     expect(ran.items()[0]).toMatchObject({ data: { config: { description: "from JSON" } } });
     rmSync(folder, { recursive: true });
@@ -143,9 +144,9 @@ describe("call", () => {
   });
 
   test("an agent lists, describes and calls permitted commands", async () => {
-    await plane.json("whoami", "--as", "scout");
-    expect((await plane.json("endpoints", "--as", "scout")).length).toBeGreaterThan(0);
-    expect(await plane.json("call", "provisioner", "space", "--as", "scout")).toHaveLength(1);
+    await space.json("whoami", "--as", "scout");
+    expect((await space.json("endpoints", "--as", "scout")).length).toBeGreaterThan(0);
+    expect(await space.json("call", "provisioner", "space", "--as", "scout")).toHaveLength(1);
     expect(await refused(1, "call", "provisioner", "limits-show", "--as", "scout")).toMatchObject({
       code: "permission-denied",
       outcome: "not-executed",
@@ -154,9 +155,9 @@ describe("call", () => {
 });
 
 describe("scatter in an open space", () => {
-  let open: TestPlane;
+  let open: LocalSpace;
   beforeAll(async () => {
-    open = await startPlane("--open");
+    open = await startLocalSpace("--open");
   });
   afterAll(() => open.stop());
 
@@ -188,7 +189,7 @@ describe("scatter in an open space", () => {
   });
 
   test("a server that describes itself by another protocol version is not called", async () => {
-    const nc = await connect({ servers: open.server });
+    const nc = await connect({ servers: open.url });
     let stranger: Foreign | undefined;
     try {
       stranger = await startForeign({

@@ -6,7 +6,7 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { generateLifecycleUid, generateNonce } from "../../shared/core/contract/principals.ts";
 import { endpointSubjects, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type BareBroker, startBareBroker } from "../support/bare-accounts.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, me } from "./support/clerk.ts";
+import { ENDPOINT, SPACE, type TestCaller, callerOn, contract, me } from "./support/clerk.ts";
 import { type Foreign, artifactsOf, startForeign, startReads } from "../support/foreign-endpoint.ts";
 import { failure } from "../support/refusal.ts";
 
@@ -17,7 +17,7 @@ const absent = generateLifecycleUid(randomBytes);
 let broker: BareBroker;
 let serverNc: NatsConnection;
 let foreign: Foreign;
-let rig: CallerRig;
+let caller: TestCaller;
 
 beforeAll(async () => {
   const instanceId = generateLifecycleUid(randomBytes);
@@ -47,7 +47,7 @@ beforeAll(async () => {
     commands: { look: () => ({ seen: "x" }), put: () => null },
   });
   await startReads(serverNc, SPACE, { artifacts: artifactsOf(contract), endpoints: [foreign.entry()] });
-  rig = callerOn(await broker.login("requester"), prefix);
+  caller = callerOn(await broker.login("requester"), prefix);
 });
 afterAll(() => broker.end());
 
@@ -60,11 +60,11 @@ function named(error: { readonly message: string; readonly details: readonly obj
 }
 
 test("a permitted call succeeds", async () => {
-  expect((await rig.client.call(ENDPOINT, "look", { at: "x" })).data).toEqual({ seen: "x" });
+  expect((await caller.client.call(ENDPOINT, "look", { at: "x" })).data).toEqual({ seen: "x" });
 });
 
 test("W135.02: a call whose publish is refused is permission-denied at once, and names the subject", async () => {
-  const error = await failure(rig.client.call(ENDPOINT, "put", { at: "x" }));
+  const error = await failure(caller.client.call(ENDPOINT, "put", { at: "x" }));
   expect(error).toMatchObject({ code: "permission-denied", outcome: "not-executed" });
   expect(named(error)).toMatchObject({
     route: "one",
@@ -76,7 +76,7 @@ test("W135.02: a call whose publish is refused is permission-denied at once, and
 });
 
 test("W135.02: a cast whose publish is refused throws permission-denied and names the subject", async () => {
-  const error = await failure(rig.client.cast(ENDPOINT, "put", { at: "x" }));
+  const error = await failure(caller.client.cast(ENDPOINT, "put", { at: "x" }));
   expect(error).toMatchObject({ code: "permission-denied", outcome: "not-executed" });
   expect(named(error)).toMatchObject({ route: "one", endpoint: ENDPOINT, command: "put" });
   expect(foreign.received.filter(({ subject }) => subject.command === "put")).toEqual([]);
@@ -84,28 +84,28 @@ test("W135.02: a cast whose publish is refused throws permission-denied and name
 
 test("W135.02: a denial fails only its own cast", async () => {
   const [refused, valid] = await Promise.allSettled([
-    rig.client.cast(ENDPOINT, "put", { at: "x" }),
-    rig.client.cast(ENDPOINT, "look", { at: "x" }),
+    caller.client.cast(ENDPOINT, "put", { at: "x" }),
+    caller.client.cast(ENDPOINT, "look", { at: "x" }),
   ]);
   expect([refused.status, valid.status]).toEqual(["rejected", "fulfilled"]);
 });
 
 test("W135.07: a scatter whose publish is refused is permission-denied, and nobody is missing", async () => {
-  const error = await failure(rig.client.scatter(ENDPOINT, "look", { at: "x" }));
+  const error = await failure(caller.client.scatter(ENDPOINT, "look", { at: "x" }));
   expect(error).toMatchObject({ code: "permission-denied", outcome: "not-executed" });
   expect(named(error)).toMatchObject({ route: "all", endpoint: ENDPOINT, command: "look" });
 });
 
 test("W135.08: a refused probe is permission-denied and names the subject, never a verdict", async () => {
-  const error = await failure(rig.client.liveness(ENDPOINT, foreign.instanceId));
+  const error = await failure(caller.client.liveness(ENDPOINT, foreign.instanceId));
   expect(error).toMatchObject({ code: "permission-denied", outcome: "not-executed" });
   expect(named(error)).toMatchObject({ route: "inst", instanceId: foreign.instanceId });
 });
 
 test("W135.08: only the broker's no-responders says that an instance is gone", async () => {
-  expect(await rig.client.liveness(ENDPOINT, absent)).toBe("gone");
+  expect(await caller.client.liveness(ENDPOINT, absent)).toBe("gone");
   const twin = await startForeign({ nc: serverNc, space: SPACE, endpoint: ENDPOINT, instanceId: absent, commands: {} });
-  expect(await rig.client.liveness(ENDPOINT, absent)).toBe("unproven");
+  expect(await caller.client.liveness(ENDPOINT, absent)).toBe("unproven");
   await twin.stop();
 });
 

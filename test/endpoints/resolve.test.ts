@@ -6,7 +6,7 @@ import { type Contract, compileContract } from "../../shared/endpoints/contract/
 import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
 import { type Descriptor, describeFor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
-import { CLERK, ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/clerk.ts";
+import { CLERK, ENDPOINT, SPACE, type TestCaller, callerOn, contract } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,
@@ -18,13 +18,14 @@ import {
 } from "../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";
+import { connectToBroker } from "../support/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;
 let server: Connection;
 let reads: Foreign;
 let foreign: Foreign;
-let rig: CallerRig;
+let caller: TestCaller;
 let served: Contract = contract;
 let revision = 7;
 let descriptor: ((valid: Descriptor) => unknown) | undefined;
@@ -54,7 +55,7 @@ beforeAll(async () => {
 beforeEach(() => {
   told.artifacts.clear();
   for (const [digest, text] of artifactsOf(contract)) told.artifacts.set(digest, text);
-  rig = callerOn(requester.nc, requester.inboxPrefix);
+  caller = callerOn(requester.nc, requester.inboxPrefix);
 });
 afterEach(() => {
   served = contract;
@@ -79,7 +80,7 @@ describe("verification", () => {
       descriptor = (valid) => ({ ...valid, protocol: { v } });
       const before = called();
       const [fetched] = [count(reads, "artifacts")];
-      expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
+      expect(await failure(caller.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
         code: "unsupported-version",
         outcome: "not-executed",
       });
@@ -90,7 +91,7 @@ describe("verification", () => {
 
   test("PA.03: the version is read before anything else of a descriptor", async () => {
     descriptor = () => ({ protocol: { v: 3 }, commands: "another shape" });
-    expect((await failure(rig.client.describe(ENDPOINT))).code).toBe("unsupported-version");
+    expect((await failure(caller.client.describe(ENDPOINT))).code).toBe("unsupported-version");
   });
 
   test.each([
@@ -104,7 +105,7 @@ describe("verification", () => {
   ])("a descriptor with $what is contract-invalid, and nothing is called", async ({ change }) => {
     descriptor = change;
     const before = called();
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
+    expect(await failure(caller.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
       code: "contract-invalid",
       outcome: "not-executed",
     });
@@ -113,7 +114,7 @@ describe("verification", () => {
 
   test("an endpoint that describes itself under another name is not called", async () => {
     descriptor = (valid) => ({ ...valid, endpoint: "com.acme.other" });
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
+    expect(await failure(caller.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
       code: "contract-mismatch",
       outcome: "not-executed",
     });
@@ -152,7 +153,7 @@ describe("verification", () => {
   test("PA.06: an artifact that is missing is contract-mismatch, and nothing is called", async () => {
     told.artifacts.delete(contract.commands.get("look")?.document.inputDigest ?? "");
     const before = called();
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
+    expect(await failure(caller.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
       code: "contract-mismatch",
       outcome: "not-executed",
     });
@@ -164,7 +165,7 @@ describe("verification", () => {
       ...valid,
       commands: valid.commands.map((command) => (command.name === "put" ? { ...command, effect: "read" } : command)),
     });
-    expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
+    expect(await failure(caller.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
       code: "contract-mismatch",
       outcome: "not-executed",
     });
@@ -173,19 +174,19 @@ describe("verification", () => {
 
 describe("caching", () => {
   test("a repeated call fetches nothing, and another command fetches only its schemas", async () => {
-    await rig.client.call(ENDPOINT, "look", { at: "1" });
+    await caller.client.call(ENDPOINT, "look", { at: "1" });
     const described = count(foreign, "describe");
     const fetched = count(reads, "artifacts");
-    await rig.client.call(ENDPOINT, "look", { at: "2" });
+    await caller.client.call(ENDPOINT, "look", { at: "2" });
     expect(count(reads, "artifacts")).toBe(fetched);
-    await rig.client.call(ENDPOINT, "put", { at: "3" });
+    await caller.client.call(ENDPOINT, "put", { at: "3" });
     expect(count(foreign, "describe")).toBe(described);
   });
 
   test("many first calls at once describe once, and fetch each artifact once", async () => {
     const described = count(foreign, "describe");
     const from = reads.received.length;
-    await Promise.all(Array.from({ length: 50 }, (_, n) => rig.client.call(ENDPOINT, "look", { at: String(n) })));
+    await Promise.all(Array.from({ length: 50 }, (_, n) => caller.client.call(ENDPOINT, "look", { at: String(n) })));
     expect(count(foreign, "describe")).toBe(described + 1);
     const digests = reads.received
       .slice(from)
@@ -194,10 +195,10 @@ describe("caching", () => {
   });
 
   test("caches the registration revision and replaces it with a newer one", async () => {
-    expect(await rig.client.resolve(ENDPOINT, "look")).toMatchObject({ registrationRevision: 7, by: { epoch: 3 } });
+    expect(await caller.client.resolve(ENDPOINT, "look")).toMatchObject({ registrationRevision: 7, by: { epoch: 3 } });
     revision = 12;
-    expect((await rig.client.describe(ENDPOINT)).descriptor.registrationRevision).toBe(12);
-    expect((await rig.client.resolve(ENDPOINT, "look")).registrationRevision).toBe(12);
+    expect((await caller.client.describe(ENDPOINT)).descriptor.registrationRevision).toBe(12);
+    expect((await caller.client.resolve(ENDPOINT, "look")).registrationRevision).toBe(12);
   });
 
   const [, ...others] = CLERK.commands;
@@ -235,17 +236,17 @@ describe("caching", () => {
   };
 
   test("refreshes a changed contract once and retries", async () => {
-    await rig.client.call(ENDPOINT, "look", { at: "x" });
+    await caller.client.call(ENDPOINT, "look", { at: "x" });
     growth();
     const before = called();
-    expect((await rig.client.call(ENDPOINT, "look", { at: "x" })).data).toEqual({ seen: "grown" });
+    expect((await caller.client.call(ENDPOINT, "look", { at: "x" })).data).toEqual({ seen: "grown" });
     expect(called()).toBe(before + 2);
   });
 
   test("a stale cache does not reject arguments valid under the current contract", async () => {
-    await rig.client.call(ENDPOINT, "look", { at: "x" });
+    await caller.client.call(ENDPOINT, "look", { at: "x" });
     growth();
-    expect((await rig.client.call(ENDPOINT, "look", { at: 7 })).data).toEqual({ seen: "grown" });
+    expect((await caller.client.call(ENDPOINT, "look", { at: 7 })).data).toEqual({ seen: "grown" });
   });
 
   test("a server that refuses every contract is asked twice and no more", async () => {
@@ -254,7 +255,7 @@ describe("caching", () => {
       return NOTHING;
     };
     const before = called();
-    expect((await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).code).toBe("contract-mismatch");
+    expect((await failure(caller.client.call(ENDPOINT, "look", { at: "x" }))).code).toBe("contract-mismatch");
     expect(called()).toBe(before + 2);
   });
 
@@ -264,14 +265,14 @@ describe("caching", () => {
       return NOTHING;
     };
     const before = called();
-    expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({ outcome: "unknown" });
+    expect(await failure(caller.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({ outcome: "unknown" });
     expect(called()).toBe(before + 1);
   });
 
   test("a command that was hidden and is shown now is found", async () => {
     descriptor = (valid) => ({ ...valid, commands: valid.commands.filter(({ name }) => name !== "put") });
-    expect((await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).code).toBe("not-found");
+    expect((await failure(caller.client.call(ENDPOINT, "put", { at: "x" }))).code).toBe("not-found");
     descriptor = undefined;
-    await rig.client.call(ENDPOINT, "put", { at: "x" });
+    await caller.client.call(ENDPOINT, "put", { at: "x" });
   });
 });

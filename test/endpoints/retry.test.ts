@@ -1,7 +1,7 @@
 /** Retry rules (§13.8). A write is retried only if it is known not to have run. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/clerk.ts";
+import { ENDPOINT, SPACE, type TestCaller, callerOn, contract } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,
@@ -12,12 +12,13 @@ import {
 } from "../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";
+import { connectToBroker } from "../support/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;
 let server: Connection;
 let foreign: Foreign;
-let rig: CallerRig;
+let caller: TestCaller;
 let behaviour: Behaviour = () => NOTHING;
 
 /** A fake clock that advances only on sleep and records the delays. */
@@ -41,7 +42,7 @@ beforeEach(() => {
   slept = [];
   jitter = 1;
   let passed = 0;
-  rig = callerOn(requester.nc, requester.inboxPrefix, {
+  caller = callerOn(requester.nc, requester.inboxPrefix, {
     clock: {
       now: () => passed,
       sleep: (ms) => {
@@ -78,7 +79,7 @@ function refusing(times: number, error: object, data: unknown): Behaviour {
 describe("backoff", () => {
   test("PD.01: doubles from 250 ms to 15 s, within the deadline", async () => {
     behaviour = refusing(1000, { code: "resource-exhausted", outcome: "not-executed" }, null);
-    const asked = rig.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 100_000 });
+    const asked = caller.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 100_000 });
     expect((await failure(asked)).code).toBe("resource-exhausted");
     expect(slept).toEqual([250, 500, 1000, 2000, 4000, 8000, 15_000, 15_000, 15_000, 15_000, 15_000]);
   });
@@ -86,14 +87,14 @@ describe("backoff", () => {
   test.each([0, 0.5, 0.999])("PD.01: full jitter scales each delay by the random value %d", async (draw) => {
     jitter = draw;
     behaviour = refusing(4, { code: "unavailable", outcome: "not-executed" }, null);
-    await rig.client.call(ENDPOINT, "put", { at: "x" }, { retry: true });
+    await caller.client.call(ENDPOINT, "put", { at: "x" }, { retry: true });
     expect(slept).toEqual([250, 500, 1000, 2000].map((ceiling) => Math.floor(ceiling * draw)));
   });
 
   test("PD.01: a retry carries the remaining deadline", async () => {
     behaviour = refusing(2, { code: "unavailable", outcome: "not-executed" }, null);
     const from = foreign.received.length;
-    await rig.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 10_000 });
+    await caller.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 10_000 });
     const puts = foreign.received.slice(from).filter(({ subject }) => subject.command === "put");
     expect(puts.map(({ request }) => request.deadlineMs)).toEqual([10_000, 9750, 9250]);
     expect(new Set(puts.map(({ subject }) => subject.nonce)).size).toBe(3);
@@ -101,14 +102,14 @@ describe("backoff", () => {
 
   test("PD.01: the default deadline is 15 s", async () => {
     behaviour = () => null;
-    await rig.client.call(ENDPOINT, "put", { at: "x" });
+    await caller.client.call(ENDPOINT, "put", { at: "x" });
     expect(foreign.received.at(-1)?.request.deadlineMs).toBe(15_000);
   });
 
   test("retries are opt-in", async () => {
     behaviour = refusing(1, { code: "unavailable", outcome: "not-executed" }, null);
     const before = count("put");
-    expect((await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).code).toBe("unavailable");
+    expect((await failure(caller.client.call(ENDPOINT, "put", { at: "x" }))).code).toBe("unavailable");
     expect(count("put")).toBe(before + 1);
   });
 });
@@ -120,8 +121,8 @@ describe("retryable failures", () => {
       ran += 1;
       return NOTHING;
     };
-    await rig.client.resolve(ENDPOINT, "put");
-    const lost = rig.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 400, attemptMs: 50 });
+    await caller.client.resolve(ENDPOINT, "put");
+    const lost = caller.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 400, attemptMs: 50 });
     expect(await failure(lost)).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
     await requester.nc.flush();
     await server.nc.flush();
@@ -135,13 +136,18 @@ describe("retryable failures", () => {
       ran += 1;
       return ran < 3 ? NOTHING : { seen: "third" };
     };
-    await rig.client.resolve(ENDPOINT, "look");
+    await caller.client.resolve(ENDPOINT, "look");
     // The third attempt must not time out on a busy machine.
-    const { ask } = rig.transport;
+    const { ask } = caller.transport;
     const attempts = vi
-      .spyOn(rig.transport, "ask")
+      .spyOn(caller.transport, "ask")
       .mockImplementation((request, ms) => ask(request, slept.length < 2 ? ms : 20_000));
-    const asked = rig.client.call(ENDPOINT, "look", { at: "x" }, { retry: true, deadlineMs: 10_000, attemptMs: 100 });
+    const asked = caller.client.call(
+      ENDPOINT,
+      "look",
+      { at: "x" },
+      { retry: true, deadlineMs: 10_000, attemptMs: 100 },
+    );
     expect((await asked).data).toEqual({ seen: "third" });
     expect(ran).toBe(3);
     expect(attempts.mock.calls.map(([, ms]) => ms)).toEqual([100, 100, 100]);
@@ -161,7 +167,7 @@ describe("retryable failures", () => {
       const said = outcome === undefined ? {} : { outcome };
       behaviour = refusing(2, { code: "unavailable", ...said }, command === "put" ? null : { seen: "x" });
       const before = count(command);
-      const asked = rig.client.call(ENDPOINT, command, { at: "x" }, { retry: true });
+      const asked = caller.client.call(ENDPOINT, command, { at: "x" }, { retry: true });
       const [settled] = await Promise.allSettled([asked]);
       expect(settled.status).toBe(tries === 3 ? "fulfilled" : "rejected");
       expect(count(command)).toBe(before + tries);
@@ -173,7 +179,7 @@ describe("retryable failures", () => {
     async (code) => {
       behaviour = refusing(1, { code, outcome: "not-executed" }, { seen: "x" });
       const before = count("look");
-      expect((await failure(rig.client.call(ENDPOINT, "look", { at: "x" }, { retry: true }))).code).toBe(code);
+      expect((await failure(caller.client.call(ENDPOINT, "look", { at: "x" }, { retry: true }))).code).toBe(code);
       expect(slept).toEqual([]);
       expect(count("look")).toBeLessThanOrEqual(before + 2);
     },

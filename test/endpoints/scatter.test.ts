@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
-import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "./support/clerk.ts";
+import { ENDPOINT, SPACE, type TestCaller, callerOn, contract } from "./support/clerk.ts";
 import {
   type Behaviour,
   type Foreign,
@@ -16,6 +16,7 @@ import {
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { until } from "../support/until.ts";
+import { connectToBroker } from "../support/desk.ts";
 
 /** Timers that the tests fire themselves, so that replies arrive in time even on a busy machine. */
 const DEADLINE_MS = 60_000;
@@ -24,7 +25,7 @@ const GRACE_MS = 50_000;
 let broker: TestBroker;
 let requester: Connection;
 let server: Connection;
-let rig: CallerRig;
+let caller: TestCaller;
 let instances: Foreign[] = [];
 const told: RegistryData = { artifacts: artifactsOf(contract), endpoints: [] };
 
@@ -40,7 +41,7 @@ async function startAll(...behaviours: readonly (Behaviour | undefined)[]): Prom
 
 const ids = (list: readonly { readonly instanceId: string }[]): string[] =>
   list.map(({ instanceId }) => instanceId).toSorted();
-const ask = (deadlineMs = 5000) => rig.client.scatter(ENDPOINT, "look", { at: "x" }, { deadlineMs });
+const ask = (deadlineMs = 5000) => caller.client.scatter(ENDPOINT, "look", { at: "x" }, { deadlineMs });
 
 /** Waits until the caller has every reply that was sent so far. */
 async function flushReplies(): Promise<void> {
@@ -83,7 +84,7 @@ beforeAll(async () => {
   await startReads(server.nc, SPACE, told);
 });
 beforeEach(() => {
-  rig = callerOn(requester.nc, requester.inboxPrefix);
+  caller = callerOn(requester.nc, requester.inboxPrefix);
 });
 afterEach(async () => {
   await Promise.all(instances.map((instance) => instance.stop()));
@@ -114,7 +115,7 @@ test("W135.07: completes early when every instance replies", async () => {
     deadlineMs: expect.any(Number) as number,
   });
   expect(all[0]?.received.at(-1)?.request.bind).toBeUndefined();
-  expect(rig.transport.pending()).toBe(0);
+  expect(caller.transport.pending()).toBe(0);
 });
 
 test("W135.07: a silent instance is missing and the result is partial", async () => {
@@ -217,7 +218,7 @@ test("W135.07: a late reply is reported but not counted, and its sender is not m
   fire(DEADLINE_MS);
   // After these round trips the scatter has read the registry again, and only the grace period keeps it open.
   await flushReplies();
-  await rig.client.endpoints(ENDPOINT);
+  await caller.client.endpoints(ENDPOINT);
   slow?.received.find(({ subject }) => subject.route === "all")?.answer({ ok: true, data: { seen: "late" } });
   await flushReplies();
   fire(GRACE_MS);
@@ -268,7 +269,7 @@ test("PA.03: an instance of another protocol version is not addressed", async ()
 
 test("W135.07: no responders gives an immediate partial result", async () => {
   const [gone] = await startAll(undefined);
-  await rig.client.resolve(ENDPOINT, "look");
+  await caller.client.resolve(ENDPOINT, "look");
   await gone?.stop();
   const result = await ask(60_000);
   expect(result).toMatchObject({ nobody: true, complete: false });

@@ -5,11 +5,12 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { Route } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type CallerRig, ENDPOINT, SPACE, callerOn, connectToBroker } from "./support/clerk.ts";
+import { type TestCaller, ENDPOINT, SPACE, callerOn } from "./support/clerk.ts";
 import { NOTHING, type Received, startForeign } from "../support/foreign-endpoint.ts";
 import { type TestBroker, freePort, startBroker } from "../support/nats-server.ts";
 import { eventually } from "../support/cli.ts";
 import { failure } from "../support/refusal.ts";
+import { connectToBroker } from "../support/desk.ts";
 
 const EPOCH = 3;
 const ADDRESS = { route: Route.One, endpoint: ENDPOINT, command: "look" } as const;
@@ -20,7 +21,7 @@ let monitor: number;
 let broker: TestBroker;
 let requester: Connection;
 let server: Connection;
-let rig: CallerRig;
+let caller: TestCaller;
 let steps: Step[] = [];
 let answer: (received: Received) => unknown = () => ({ seen: "x" });
 
@@ -62,7 +63,7 @@ beforeAll(async () => {
   broker = await startBroker({ lines: [`http: "127.0.0.1:${monitor}"`] });
   requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
-  rig = callerOn(noted(requester.nc), requester.inboxPrefix, { transport: { maxPending: 4 } });
+  caller = callerOn(noted(requester.nc), requester.inboxPrefix, { transport: { maxPending: 4 } });
   await startForeign({
     nc: server.nc,
     space: SPACE,
@@ -71,7 +72,7 @@ beforeAll(async () => {
     commands: { look: (received) => answer(received) },
   });
   // Establish the transport's long-lived subscriptions.
-  await rig.transport.ask({ address: ADDRESS, args: {} }, 5000);
+  await caller.transport.ask({ address: ADDRESS, args: {} }, 5000);
 });
 beforeEach(() => {
   steps = [];
@@ -84,7 +85,7 @@ afterAll(async () => {
 });
 
 test("W132.06: each request subscribes first and removes finished subscriptions", async () => {
-  for (let n = 0; n < 4; n += 1) await rig.transport.ask({ address: ADDRESS, args: { n } }, 5000);
+  for (let n = 0; n < 4; n += 1) await caller.transport.ask({ address: ADDRESS, args: { n } }, 5000);
   // The first request's leftovers depend on earlier calls.
   const [, first, second, third] = steps.filter(({ what }) => what === "publish").map(({ nonce }) => nonce);
   expect(new Set([first, second, third]).size).toBe(3);
@@ -105,9 +106,9 @@ test("W132.06: an idle client removes its last subscription", async () => {
   // Only the sentinel remains.
   const before = 1;
   expect(await eventually(held, (count) => count <= before)).toBe(before);
-  await Promise.all([1, 2, 3].map((n) => rig.transport.ask({ address: ADDRESS, args: { n } }, 5000)));
+  await Promise.all([1, 2, 3].map((n) => caller.transport.ask({ address: ADDRESS, args: { n } }, 5000)));
   answer = () => NOTHING;
-  expect((await failure(rig.transport.ask({ address: ADDRESS, args: {} }, 50))).code).toBe("deadline-exceeded");
+  expect((await failure(caller.transport.ask({ address: ADDRESS, args: {} }, 50))).code).toBe("deadline-exceeded");
   expect(await eventually(held, (count) => count <= before)).toBe(before);
   const opened = steps.filter(({ what }) => what === "subscribe").map(({ nonce }) => nonce);
   const ended = new Set(steps.filter(({ what }) => what === "end").map(({ nonce }) => nonce));
@@ -123,21 +124,21 @@ test("W132.06 W132.12: a completed call ignores further replies, even from a lat
     received.answer({ ok: true, data: { seen: "second" } }, { epoch: EPOCH + 1 });
     return NOTHING;
   };
-  expect((await rig.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
+  expect((await caller.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
   seen[0]?.answer({ ok: true, data: { seen: "third" } }, { epoch: EPOCH + 2 });
   await server.nc.flush();
   await requester.nc.flush();
   answer = () => ({ seen: "x" });
   // If the later epoch had been recorded, this reply would be rejected as stale.
-  expect((await rig.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
+  expect((await caller.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
 });
 
 test("subscriptions never exceed the concurrency limit plus one", async () => {
   for (let round = 0; round < 20; round += 1) {
-    const asked = [1, 2, 3, 4, 5].map((n) => rig.transport.ask({ address: ADDRESS, args: { n } }, 5000));
+    const asked = [1, 2, 3, 4, 5].map((n) => caller.transport.ask({ address: ADDRESS, args: { n } }, 5000));
     expect(await failure(Promise.all(asked))).toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
     await Promise.allSettled(asked);
-    expect(rig.transport.pending()).toBe(0);
+    expect(caller.transport.pending()).toBe(0);
   }
   const standing = new Set<string>();
   let most = 0;
@@ -157,7 +158,7 @@ test("ids are unique within and across rails", async () => {
   };
   const other = callerOn(requester.nc, requester.inboxPrefix);
   for (let n = 0; n < 12; n += 1) {
-    for (const { transport } of [rig, other]) await transport.ask({ address: ADDRESS, args: {} }, 5000);
+    for (const { transport } of [caller, other]) await transport.ask({ address: ADDRESS, args: {} }, 5000);
   }
   expect(ids).toHaveLength(24);
   expect(new Set(ids).size).toBe(24);

@@ -72,7 +72,7 @@ let first: Host;
 const hosts: Host[] = [];
 
 async function startHost(): Promise<Host> {
-  const login = { servers: [space.plane.server], credentials: signedIn({ actor: "steps", state: space.plane.state }) };
+  const login = { servers: [space.url], credentials: signedIn({ actor: "steps", state: space.state }) };
   const host = await hostEndpoint(login, { endpoint: ENDPOINT, clusters: [CLUSTER], handlers });
   hosts.push(host);
   return host;
@@ -80,7 +80,7 @@ async function startHost(): Promise<Host> {
 
 beforeAll(async () => {
   space = await startWorkflowSpace();
-  await space.plane.json("endpoint", "assign", ENDPOINT, "--owner", space.session.me.principal.owner);
+  await space.json("endpoint", "assign", ENDPOINT, "--owner", space.session.me.principal.owner);
   [first] = await Promise.all([startHost(), space.openHost()]);
   session = await space.actor("caller", ["run", ENDPOINT]);
 }, 90_000);

@@ -1,7 +1,7 @@
 /** The auth service retains no memory for 50,000 connects, or while it scans the ledger rows that they leave. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { type CalloutWorld, openCalloutWorld } from "../bench/callout-setup.ts";
+import { type CalloutSetup, openCalloutSetup } from "../bench/callout-setup.ts";
 import { freePort } from "../support/nats-server.ts";
 import { INSPECTED, watchMemory } from "../support/retained-memory.ts";
 
@@ -10,10 +10,10 @@ const FIRST = 5000;
 /** Connects per batch. The clients must finish each batch within a minute. */
 const ORDER = 1000;
 
-async function comeIn(world: CalloutWorld, count: number): Promise<void> {
+async function comeIn(setup: CalloutSetup, count: number): Promise<void> {
   // On a busy machine some logins time out and are retried.
   for (let done = 0; done < count; done += ORDER)
-    await world.connects("ours", { count: ORDER, inFlight: 32, again: 9 });
+    await setup.connects("ours", { count: ORDER, inFlight: 32, again: 9 });
 }
 
 /** Resolves when the service next reads rows for its periodic scan, which starts every four to six minutes. */
@@ -31,22 +31,22 @@ test(
   async () => {
     const healthPort = await freePort();
     const env = { ...INSPECTED, COTAL_HEALTH_PORT: String(healthPort) };
-    const world = await openCalloutWorld({ people: 10, actors: 10 }, env);
+    const setup = await openCalloutSetup({ people: 10, actors: 10 }, env);
     try {
-      const [service] = world.services;
+      const [service] = setup.services;
       if (service === undefined) throw new Error("there is no auth service");
       const { collectedMiB, heldMiB } = watchMemory(service);
-      await comeIn(world, FIRST);
+      await comeIn(setup, FIRST);
       const [before, held] = [await collectedMiB(), await heldMiB()];
       // Collect garbage as often as for the baseline, to avoid measuring the peak.
       let after = before;
       for (let done = FIRST; done < CONNECTS; done += FIRST) {
-        await comeIn(world, FIRST);
+        await comeIn(setup, FIRST);
         after = await collectedMiB();
       }
       // A scan holds a page of rows. Connect meanwhile, so that the rows share pooled buffers with other data.
       await scanInProgress(healthPort);
-      const [duringScan] = await Promise.all([sleep(2000).then(heldMiB), comeIn(world, FIRST)]);
+      const [duringScan] = await Promise.all([sleep(2000).then(heldMiB), comeIn(setup, FIRST)]);
       const more = Math.max(duringScan, await heldMiB()) - held;
       after = Math.max(after, await collectedMiB());
       console.log(`resident after ${FIRST}: ${before.toFixed(1)} MiB; after ${CONNECTS}: ${after.toFixed(1)} MiB`);
@@ -54,7 +54,7 @@ test(
       expect(more).toBeLessThan(4);
       expect(Math.abs(after - before) * 1.048_576).toBeLessThan(20);
     } finally {
-      await world.close();
+      await setup.close();
     }
   },
   20 * 60_000,

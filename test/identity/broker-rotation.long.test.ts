@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { ensureBrokerTrust } from "../../services/trust/broker-trust.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "./support/broker-rotation.ts";
-import { startPlane, textsOf } from "../support/cli.ts";
+import { textsOf } from "../support/cli.ts";
 import { runTrust } from "../support/programs.ts";
 import {
   NOTHING_LOST,
@@ -15,25 +15,26 @@ import {
 } from "../support/traffic.ts";
 import { startSpace } from "../support/space.ts";
 import { rollingRestart } from "../support/cluster.ts";
+import { startLocalSpace } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 60_000 });
 
 test("A.07 two local spaces keep their data, sign-in and revocation", async () => {
-  const plane = await startPlane();
-  onTestFinished(plane.stop);
-  await plane.json("space", "add", "lab");
-  await plane.json("send", "#general", "before", "--as", "alice");
-  const old = await ensureBrokerTrust(plane.state);
+  const local = await startLocalSpace();
+  onTestFinished(local.stop);
+  await local.json("space", "add", "lab");
+  await local.json("send", "#general", "before", "--as", "alice");
+  const old = await ensureBrokerTrust(local.state);
   for (const step of ["rotate", "finish"]) {
-    await plane.json("keys", step, "--broker");
-    expect((await plane.run("doctor")).out).toContain("a rotation of the broker's keys is unfinished");
-    await plane.json("down");
-    await plane.json("up", "--detach");
+    await local.json("keys", step, "--broker");
+    expect((await local.run("doctor")).out).toContain("a rotation of the broker's keys is unfinished");
+    await local.json("down");
+    await local.json("up", "--detach");
   }
-  expect(await acceptedKeys(plane.state, plane.server, old)).toEqual(NO_KEY);
-  expect(textsOf(await plane.json("history", "#general"))).toEqual(["before"]);
-  await plane.json("actor", "revoke", "alice");
-  await plane.json("send", "#general", "after", "--space", "lab");
+  expect(await acceptedKeys(local.state, local.url, old)).toEqual(NO_KEY);
+  expect(textsOf(await local.json("history", "#general"))).toEqual(["before"]);
+  await local.json("actor", "revoke", "alice");
+  await local.json("send", "#general", "after", "--space", "lab");
 });
 
 test("A.07 a cluster loses nothing during the rolling restarts", async () => {

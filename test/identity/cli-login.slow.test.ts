@@ -2,32 +2,22 @@
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import {
-  type Item,
-  type CliResult,
-  type TestPlane,
-  cli,
-  eventually,
-  processesUsing,
-  matching,
-  planeOn,
-  startPlane,
-  textsOf,
-} from "../support/cli.ts";
+import { type Item, type CliResult, cli, eventually, processesUsing, matching, textsOf } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-let plane: TestPlane;
+let space: LocalSpace;
 beforeAll(async () => {
-  plane = await startPlane();
+  space = await startLocalSpace();
 });
-afterAll(() => plane.stop());
+afterAll(() => space.stop());
 
 const printed: string[] = [];
 /** Runs a command and keeps what it printed, for the last test. */
 async function run(...args: string[]): Promise<CliResult> {
-  const ran = await plane.run(...args, "--json");
+  const ran = await space.run(...args, "--json");
   printed.push(ran.out, ran.err);
   return ran;
 }
@@ -42,7 +32,7 @@ async function refused(...args: string[]): Promise<Item | undefined> {
   return ran.items().at(-1);
 }
 const face = (): { readonly url: string; readonly capability: string } =>
-  JSON.parse(readFileSync(join(plane.state, "run", "exchange-main.json"), "utf8")) as {
+  JSON.parse(readFileSync(join(space.state, "run", "exchange-main.json"), "utf8")) as {
     url: string;
     capability: string;
   };
@@ -57,7 +47,7 @@ describe("signing in", () => {
       ["auth", "ok"],
       ["delivery", "ok"],
     ]);
-    expect((await plane.run("status")).out).toContain("development issuer");
+    expect((await space.run("status")).out).toContain("development issuer");
     expect((await done("doctor")).at(-1)).toMatchObject({
       findings: 0,
       checked: expect.arrayContaining(["sign-in"]) as unknown,
@@ -89,11 +79,11 @@ describe("signing in", () => {
     const part = (value: object): string => Buffer.from(JSON.stringify(value)).toString("base64url");
     const exp = Math.floor(Date.now() / 1000) + 600;
     const token = `${part({ alg: "RS256" })}.${part({ iss: "https://elsewhere.example", sub: "x", exp })}.c2ln`;
-    const file = join(plane.state, "run", "token");
+    const file = join(space.state, "run", "token");
     writeFileSync(file, token);
     expect(await refused("login", "--token-file", file)).toMatchObject({ code: "unauthenticated" });
     await done("whoami");
-    expect((await run("login", "--token-file", join(plane.state, "nowhere"))).code).toBe(1);
+    expect((await run("login", "--token-file", join(space.state, "nowhere"))).code).toBe(1);
     writeFileSync(file, "no token");
     expect((await run("login", "--token-file", file)).code).toBe(2);
   });
@@ -123,7 +113,7 @@ describe("usage errors with sign-in", () => {
   });
 
   test("reports an empty grant and a normalised list", async () => {
-    const ran = await plane.run("actor", "grant", "idle", "--capability", "purge");
+    const ran = await space.run("actor", "grant", "idle", "--capability", "purge");
     expect([ran.code, ran.err]).toEqual([0, matching(/may neither read nor post/)]);
     const [granted] = await done("actor", "grant", "idle", "--subscribe", "a b");
     expect(granted).toMatchObject({ allowSubscribe: ["a_b"], capabilities: [] });
@@ -165,7 +155,7 @@ describe("usage errors with sign-in", () => {
 
 describe("a user's agents", () => {
   test("talk in a channel, write to each other and answer a name", async () => {
-    const tail = plane.start("tail", "--as", "bob", "--channel", "general", "--dm", "--json", "--timeout", "60");
+    const tail = space.start("tail", "--as", "bob", "--channel", "general", "--dm", "--json", "--timeout", "60");
     await tail.waitForOutput('"kind":"joined"');
     await done("send", "#general", "hello bob", "--as", "ann");
     const [who] = await eventually(
@@ -215,7 +205,7 @@ describe("a user's agents", () => {
       code: "not-found",
       next: expect.stringContaining(`${own.split(".")[0]}.NAME`) as unknown,
     });
-    const revoked = await plane.run("actor", "revoke", "hugo");
+    const revoked = await space.run("actor", "revoke", "hugo");
     // It reports progress while waiting for verification.
     expect([revoked.code, revoked.err]).toEqual([0, matching(/takes a few seconds/)]);
     expect(await refused("dm", "hugo", "x", "--as", "ann")).toMatchObject({ code: "not-found" });
@@ -246,7 +236,7 @@ describe("a user's agents", () => {
 
   test("W131.07: a tail reports the disconnect after a rotation and resumes in the next epoch", async () => {
     await done("actor", "grant", "gina", "--subscribe", "general");
-    const tail = plane.start("tail", "--as", "gina", "--dm", "--count", "1", "--json");
+    const tail = space.start("tail", "--as", "gina", "--dm", "--count", "1", "--json");
     await eventually(
       () => done("who"),
       (members) => members.some(({ name }) => name === "gina"),
@@ -291,13 +281,13 @@ describe("a user's agents", () => {
 describe("an auth service that is killed", () => {
   test("restarts on another address without affecting connections or identity", async () => {
     const [before] = await done("whoami", "--as", "ann");
-    const tail = plane.start("tail", "--as", "bob", "--channel", "general", "--json", "--timeout", "90");
+    const tail = space.start("tail", "--as", "bob", "--channel", "general", "--json", "--timeout", "90");
     await tail.waitForOutput('"kind":"joined"');
-    const [pid, { capability }] = [plane.pid("auth"), face()];
+    const [pid, { capability }] = [space.pid("auth"), face()];
     process.kill(pid, "SIGKILL");
     await eventually(
-      () => plane.run("status"),
-      ({ code }) => code === 0 && plane.pid("auth") !== pid && plane.pid("auth") !== 0,
+      () => space.run("status"),
+      ({ code }) => code === 0 && space.pid("auth") !== pid && space.pid("auth") !== 0,
     );
     expect(face().capability).not.toBe(capability);
     const [after] = await done("whoami", "--as", "ann");
@@ -325,12 +315,11 @@ describe("multiple spaces and restarts", () => {
 
   test("down and up preserve the mode, user and lifecycles", async () => {
     const before = await done("whoami", "--as", "ann");
-    await plane.run("down");
+    await space.run("down");
     expect(await run("whoami", "--as", "ann")).toMatchObject({ code: 3 });
-    const up = await cli(["up", "--detach", "--json", "--state", plane.state]);
+    const up = await cli(["up", "--detach", "--json", "--state", space.state]);
     printed.push(up.out, up.err);
     expect(up.items()[0]).toMatchObject({ kind: "ready", auth: "user" });
-    plane = planeOn(plane.state, plane.port);
     const after = await done("whoami", "--as", "ann");
     expect([after[0]?.["principal"], after[0]?.["uid"]]).toEqual([before[0]?.["principal"], before[0]?.["uid"]]);
     await done("send", "general", "again", "--as", "ann");
@@ -338,10 +327,10 @@ describe("multiple spaces and restarts", () => {
 });
 
 test("no token, bearer, capability or seed is in anything that was printed or logged", () => {
-  const logs = join(plane.state, "logs");
+  const logs = join(space.state, "logs");
   const said = [...printed, ...readdirSync(logs).map((name) => readFileSync(join(logs, name), "utf8"))].join("\n");
   expect(said.length).toBeGreaterThan(5000);
-  const issuer = JSON.parse(readFileSync(join(plane.state, "spaces", "main", "auth", "dev-issuer.jwk"), "utf8")) as {
+  const issuer = JSON.parse(readFileSync(join(space.state, "spaces", "main", "auth", "dev-issuer.jwk"), "utf8")) as {
     d: string;
   };
   for (const secret of [face().capability, issuer.d]) expect(said).not.toContain(secret);
@@ -352,10 +341,10 @@ test("no token, bearer, capability or seed is in anything that was printed or lo
 test("down stops the auth service too and removes the exchange's address", async () => {
   await done("down");
   const left = await eventually(
-    () => processesUsing(plane.state),
+    () => processesUsing(space.state),
     (found) => found.length === 0,
     5000,
   );
   expect(left).toEqual([]);
-  expect(readdirSync(join(plane.state, "run")).filter((name) => name.startsWith("exchange-"))).toEqual([]);
+  expect(readdirSync(join(space.state, "run")).filter((name) => name.startsWith("exchange-"))).toEqual([]);
 });

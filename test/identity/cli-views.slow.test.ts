@@ -2,29 +2,30 @@
 import { renameSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { type Item, type TestPlane, startPlane } from "../support/cli.ts";
+import type { Item } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-let plane: TestPlane;
+let space: LocalSpace;
 beforeAll(async () => {
-  plane = await startPlane();
+  space = await startLocalSpace();
   await done("whoami");
   await done("actor", "grant", "cli", "--subscribe", ">", "--publish", ">", "--capability", "channels,purge");
   // Simulates another machine: signed in, with no operator credential.
-  const { operatorCreds } = trustPaths(plane.state);
+  const { operatorCreds } = trustPaths(space.state);
   renameSync(operatorCreds("main"), `${operatorCreds("main")}.away`);
 });
-afterAll(() => plane.stop());
+afterAll(() => space.stop());
 
 async function done(...args: string[]): Promise<Item[]> {
-  const ran = await plane.run(...args, "--json");
+  const ran = await space.run(...args, "--json");
   expect({ args, code: ran.code, out: ran.out }).toMatchObject({ code: 0 });
   return ran.items();
 }
 async function refused(code: number, ...args: string[]): Promise<Item | undefined> {
-  const ran = await plane.run(...args, "--json");
+  const ran = await space.run(...args, "--json");
   expect({ args, code: ran.code }).toEqual({ args, code });
   return ran.items().at(-1);
 }

@@ -25,7 +25,7 @@ import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";
 import { newCurveKey } from "../../shared/core/keys/xkey.ts";
 import { type CalloutBroker, startCalloutBroker } from "./support/callout-broker.ts";
-import { type EdgeRig, type EdgeRigOptions, bearerOf, edgeRig } from "../support/memory-auth.ts";
+import { type MemoryAuth, type MemoryAuthOptions, bearerOf, memoryAuth } from "../support/memory-auth.ts";
 import { startBroker } from "../support/nats-server.ts";
 import { seeded } from "../support/seeded.ts";
 import { heapMiB } from "../support/process-usage.ts";
@@ -43,7 +43,7 @@ afterEach(async () => {
   await Promise.all(served.splice(0).map(({ stop }) => stop()));
 });
 
-type Space = EdgeRig & {
+type Space = MemoryAuth & {
   readonly verdicts: readonly CalloutEvent[];
   readonly served: ServedCallout;
   readonly responder: NatsConnection;
@@ -56,11 +56,11 @@ const unlimited = (): ConnectLimits => {
 
 async function serve(
   name: "main" | "lab",
-  rigOptions: EdgeRigOptions = {},
+  authOptions: MemoryAuthOptions = {},
   over: Partial<CalloutOptions> = {},
 ): Promise<Space> {
   const { by, front } = broker.space(name);
-  const rig = edgeRig({ space: name, authAccount: by.account, limits: unlimited(), ...rigOptions });
+  const auth = memoryAuth({ space: name, authAccount: by.account, limits: unlimited(), ...authOptions });
   const said: CalloutEvent[] = [];
   const responder = await broker.responder(name);
   const running = await serveCallout({
@@ -68,18 +68,18 @@ async function serve(
     by,
     front,
     space: name,
-    bearer: { issuer: rig.issuer, audience: rig.audience, keys: [rig.signer] },
+    bearer: { issuer: auth.issuer, audience: auth.audience, keys: [auth.signer] },
     connection: () => ({ subs: 1000, payload: 262_144 }),
-    limits: rig.limits,
-    authority: rig.authority,
-    now: () => rig.clock.now,
+    limits: auth.limits,
+    authority: auth.authority,
+    now: () => auth.clock.now,
     answerMs: DEFAULT_ANSWER_MS,
     maxInFlight: DEFAULT_MAX_IN_FLIGHT,
     onEvent: (event) => said.push(event),
     ...over,
   });
   served.push(running);
-  return { ...rig, verdicts: said, served: running, responder };
+  return { ...auth, verdicts: said, served: running, responder };
 }
 
 const nonce = (): string => generateNonce(randomBytes);
@@ -307,7 +307,7 @@ describe("denials give a reason and write nothing", () => {
   });
 
   test("a credential revoked while the response is being signed", async () => {
-    const rigged = edgeRigHolder();
+    const rigged = authHolder();
     const space = await serve("main", {}, rigged.over);
     rigged.space = space;
     const { bearer, principal, uid } = await bearerOf(space, "alice");
@@ -319,7 +319,7 @@ describe("denials give a reason and write nothing", () => {
   });
 
   /** Runs a hook between the last write and the final check. */
-  function edgeRigHolder() {
+  function authHolder() {
     const holder: { space?: Space; between: () => Promise<void>; over: Partial<CalloutOptions> } = {
       between: () => Promise.resolve(),
       over: {},
@@ -469,17 +469,17 @@ describe("multiple responders and shutdown", () => {
 
   test("an unlisted user gets a subscription error", async () => {
     const { by, front } = broker.space("main");
-    const rig = edgeRig();
+    const auth = memoryAuth();
     const nc = await broker.responder("main", 0, { sub: { deny: [">"] } });
     const refused = serveCallout({
       nc,
       by,
       front,
       space: "main",
-      bearer: { issuer: rig.issuer, audience: rig.audience, keys: [rig.signer] },
+      bearer: { issuer: auth.issuer, audience: auth.audience, keys: [auth.signer] },
       connection: () => ({ subs: 1, payload: 1 }),
-      limits: rig.limits,
-      authority: rig.authority,
+      limits: auth.limits,
+      authority: auth.authority,
       now: Date.now,
       answerMs: 1,
       maxInFlight: 1,

@@ -24,35 +24,35 @@ import { newKey } from "../../shared/core/keys/keys.ts";
 import { hashOf } from "../support/chat-dependencies.ts";
 import { type KilledAuth, startKilledAuth } from "./support/killed-auth.ts";
 
-let world: KilledAuth;
+let setup: KilledAuth;
 let owner: string;
 beforeAll(async () => {
-  world = await startKilledAuth({ COTAL_AUTH_CHAT_SLOTS: "64" });
-  ({ owner } = await world.auth.signIn("cli"));
+  setup = await startKilledAuth({ COTAL_AUTH_CHAT_SLOTS: "64" });
+  ({ owner } = await setup.auth.signIn("cli"));
 }, 120_000);
-afterAll(() => world.stop());
+afterAll(() => setup.stop());
 
 const say = (command: string, args: unknown) =>
-  world.space.call(command, args, { endpoint: EndpointName.Auth, deadlineMs: 20_000 });
+  setup.space.call(command, args, { endpoint: EndpointName.Auth, deadlineMs: 20_000 });
 
-const gateOf = async (uid: string) => GateRow.parse(await world.value("auth", ledgerKey.gate(uid)));
+const gateOf = async (uid: string) => GateRow.parse(await setup.value("auth", ledgerKey.gate(uid)));
 
 /** Lifecycles that were ever reserved for this name. */
 async function reserved(p: Principal): Promise<string[]> {
-  const keys = await world.ledger.keys("records", "uid.*");
-  const rows = await Promise.all(keys.map(async (key) => UidRow.parse(await world.value("records", key))));
+  const keys = await setup.ledger.keys("records", "uid.*");
+  const rows = await Promise.all(keys.map(async (key) => UidRow.parse(await setup.value("records", key))));
   return rows.flatMap((row) => (row.owner === p.owner && row.actor === p.actor ? [row.lifecycleUid] : []));
 }
 
 async function activeRoots(uid: string): Promise<string[]> {
-  const keys = await world.ledger.keys("auth", ledgerKey.credsOf(uid));
-  const rows = await Promise.all(keys.map(async (key) => CredentialRow.parse(await world.value("auth", key))));
+  const keys = await setup.ledger.keys("auth", ledgerKey.credsOf(uid));
+  const rows = await Promise.all(keys.map(async (key) => CredentialRow.parse(await setup.value("auth", key))));
   return rows.flatMap(({ state, credentialId }) => (state === "active" ? [credentialId] : []));
 }
 
 /** Asserts that the alias has one lifecycle and root, and that its other reservations are unusable. */
 async function expectOne(p: Principal, uid: string): Promise<void> {
-  expect(HeadRow.parse(await world.value("records", ledgerKey.head(p)))).toMatchObject({
+  expect(HeadRow.parse(await setup.value("records", ledgerKey.head(p)))).toMatchObject({
     state: "active",
     lifecycleUid: uid,
   });
@@ -65,11 +65,11 @@ async function expectOne(p: Principal, uid: string): Promise<void> {
 describe("the service is killed after every durable write", () => {
   test("W131L.07 W131L.01 W131L.14 first sign-in and connect: nothing is issued unrecorded, and a retry succeeds", async () => {
     type Of = { readonly p: Principal; answer?: ExchangeAnswer; isIn?: true };
-    const writes = await world.atEveryWrite<Of, void>({
+    const writes = await setup.atEveryWrite<Of, void>({
       on: (at) => Promise.resolve({ p: principal(owner, `signed_${at}`) }),
       operation: async (of) => {
-        of.answer = await world.auth.signIn(of.p.actor);
-        await (await world.auth.connect(of.answer)).close();
+        of.answer = await setup.auth.signIn(of.p.actor);
+        await (await setup.auth.connect(of.answer)).close();
         of.isIn = true;
       },
       dead: async ({ p, answer, isIn }, isDead) => {
@@ -79,10 +79,10 @@ describe("the service is killed after every durable write", () => {
         await expectOne(p, answer.lifecycleUid);
       },
       after: async ({ p, answer }) => {
-        const again = await world.auth.signIn(p.actor);
+        const again = await setup.auth.signIn(p.actor);
         expect(answer?.lifecycleUid ?? again.lifecycleUid).toBe(again.lifecycleUid);
         await expectOne(p, again.lifecycleUid);
-        await (await world.auth.connect(again)).close();
+        await (await setup.auth.connect(again)).close();
       },
     });
     // Actor, stage, uid, gate, head, two durables, read list, gate, root, head; and evidence and read list of the connect.
@@ -91,21 +91,21 @@ describe("the service is killed after every durable write", () => {
 
   test("W10.27 W131L.01 W131L.14 chat session: a retry keeps one lifecycle, slot and session", async () => {
     await say("actor-grant", { owner, actor: "cli", allowSubscribe: [">"], allowPublish: [">"] });
-    const idToken = async () => DevToken.parse((await world.auth.post(ExchangePath.DevToken, {})).body).idToken;
+    const idToken = async () => DevToken.parse((await setup.auth.post(ExchangePath.DevToken, {})).body).idToken;
     type Of = { readonly secret: string; readonly idToken: string };
     const open = async ({ secret }: Of, token: string): Promise<ChatOpenAnswer> => {
       const body = { space: "main", idToken: token, holderHash: hashOf(secret) };
-      const { status, body: said } = await world.auth.post(ChatSessionPath.Open, body);
+      const { status, body: said } = await setup.auth.post(ChatSessionPath.Open, body);
       if (status === 200) return ChatOpenAnswer.parse(said);
       throw new Error(`${status} ${JSON.stringify(said)}`);
     };
     const holder = async ({ secret }: Of) =>
-      ChatHolderRow.optional().parse(await world.value("auth", chatKey.holder({ owner, holderHash: hashOf(secret) })));
+      ChatHolderRow.optional().parse(await setup.value("auth", chatKey.holder({ owner, holderHash: hashOf(secret) })));
     const session = async (uid: string) =>
-      ChatSessionRow.optional().parse(await world.value("auth", chatKey.session(uid)));
+      ChatSessionRow.optional().parse(await setup.value("auth", chatKey.session(uid)));
     let opened = 0;
     let drawn: string | undefined;
-    const writes = await world.atEveryWrite<Of, unknown>({
+    const writes = await setup.atEveryWrite<Of, unknown>({
       on: async () => ({ secret: randomBytes(32).toString("base64url"), idToken: await idToken() }),
       operation: (of) => open(of, of.idToken),
       dead: async (of, isDead) => {
@@ -124,7 +124,7 @@ describe("the service is killed after every durable write", () => {
         expect(await holder(of)).toMatchObject({ state: "active", lifecycleUid: uid, actor });
         expect(await session(uid)).toMatchObject({ state: "active", actor });
         await expectOne(principal(owner, actor), uid);
-        const { slots } = ChatOwnerRow.parse(await world.value("auth", chatKey.owner(owner)));
+        const { slots } = ChatOwnerRow.parse(await setup.value("auth", chatKey.owner(owner)));
         expect(slots).toHaveLength(opened);
       },
     });
@@ -134,7 +134,7 @@ describe("the service is killed after every durable write", () => {
 
   test("W131L.08 W131L.01 W131L.14 registration: one id per key, and no credential under a frozen gate", async () => {
     const endpoint = "com.example.killed";
-    const serving = await registrar(world);
+    const serving = await registrar(setup);
     await serving.assign({ endpoint, owner, by: principal(owner, "cli") });
     type Of = { readonly userKey: string; instanceId?: string; isOut?: true };
     const register = async (of: Of): Promise<void> => {
@@ -148,15 +148,15 @@ describe("the service is killed after every durable write", () => {
       of.isOut = true;
     };
     const gates = async () => {
-      const keys = await world.ledger.keys("auth", endpointKey.gatesOf(endpoint));
-      return Promise.all(keys.map(async (key) => EndpointGateRow.parse(await world.value("auth", key))));
+      const keys = await setup.ledger.keys("auth", endpointKey.gatesOf(endpoint));
+      return Promise.all(keys.map(async (key) => EndpointGateRow.parse(await setup.value("auth", key))));
     };
     const credential = async ({ instanceId = "", userKey }: Of) =>
       EndpointCredentialRow.optional().parse(
-        await world.value("auth", endpointKey.cred(endpoint, instanceId, userKey)),
+        await setup.value("auth", endpointKey.cred(endpoint, instanceId, userKey)),
       );
     let made = 0;
-    const writes = await world.atEveryWrite<Of, void>({
+    const writes = await setup.atEveryWrite<Of, void>({
       on: () => Promise.resolve({ userKey: newKey("user").publicKey }),
       operation: register,
       dead: async (of, isDead) => {
@@ -185,16 +185,16 @@ describe("the service is killed after every durable write", () => {
   test("W131L.14 W9.18 narrowing: the grant changes first, and the next connect gets the narrowed lists", async () => {
     const allowSubscribe = ["general"];
     type Of = { readonly p: Principal; readonly answer: ExchangeAnswer };
-    const grantOf = async ({ p }: Of) => ActorRow.parse(await world.value("auth", `actor.${p.owner}.${p.actor}`));
+    const grantOf = async ({ p }: Of) => ActorRow.parse(await setup.value("auth", `actor.${p.owner}.${p.actor}`));
     const listOf = async ({ p, answer }: Of) =>
-      AclRow.parse(await world.value("acl", ledgerKey.acl(p, answer.lifecycleUid)));
+      AclRow.parse(await setup.value("acl", ledgerKey.acl(p, answer.lifecycleUid)));
     const narrow = ({ p }: Of) => say("actor-narrow", { ...p, allowSubscribe });
-    const writes = await world.atEveryWrite<Of, unknown>({
+    const writes = await setup.atEveryWrite<Of, unknown>({
       on: async (at) => {
         const p = principal(owner, `narrowed_${at}`);
         await say("actor-grant", { ...p, allowSubscribe: ["general", "secrets"], allowPublish: [] });
-        const answer = await world.auth.signIn(p.actor);
-        await (await world.auth.connect(answer)).close();
+        const answer = await setup.auth.signIn(p.actor);
+        await (await setup.auth.connect(answer)).close();
         return { p, answer };
       },
       operation: narrow,
@@ -210,7 +210,7 @@ describe("the service is killed after every durable write", () => {
           allowSubscribe,
           allowSubscribe,
         ]);
-        await (await world.auth.connect(await world.auth.signIn(of.p.actor))).close();
+        await (await setup.auth.connect(await setup.auth.signIn(of.p.actor))).close();
         expect((await listOf(of)).allowSubscribe).toEqual(allowSubscribe);
       },
     });

@@ -8,7 +8,7 @@ import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
 import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
 import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn } from "../support/native-client.ts";
-import { type SignInWorld, signInWorld } from "./support/sign-in-servers.ts";
+import { type SignInServers, startSignInServers } from "./support/sign-in-servers.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
@@ -23,7 +23,7 @@ const endOf = (token: string): number => Number(claims(token)["exp"]) * 1000;
 
 type Opened = { readonly session: Session; readonly told: SessionEvent[] };
 
-type World = SignInWorld & {
+type Setup = SignInServers & {
   readonly idp: IdentityProvider;
   readonly kept: SignInFixture;
   /** A session that uses the stored login and closes with the test. */
@@ -33,8 +33,8 @@ type World = SignInWorld & {
 };
 
 /** A broker, exchange and identity provider with a signed-in user. */
-async function world(context: Pick<TestContext, "onTestFinished">): Promise<World> {
-  const signIn = await signInWorld(context);
+async function setUp(context: Pick<TestContext, "onTestFinished">): Promise<Setup> {
+  const signIn = await startSignInServers(context);
   const { broker, exchange } = signIn;
   exchange.life = BEARER_LIFE;
   exchange.acceptsToken = (idToken) => endOf(idToken) > Date.now();
@@ -44,7 +44,7 @@ async function world(context: Pick<TestContext, "onTestFinished">): Promise<Worl
   context.onTestFinished(() => rmSync(kept.place.state, { recursive: true }));
   const face = planePaths(kept.place.state).face("main");
   writePrivate(face, JSON.stringify({ url: exchange.url, capability: exchange.capability }));
-  const open: World["open"] = async (actor) => {
+  const open: Setup["open"] = async (actor) => {
     const told: SessionEvent[] = [];
     const session = await connect({
       servers: [broker.url],
@@ -60,7 +60,7 @@ async function world(context: Pick<TestContext, "onTestFinished">): Promise<Worl
 }
 
 test.concurrent("two sessions share refreshes and never present an expired ID token", async (context) => {
-  const { exchange, idp, open, refreshes } = await world(context);
+  const { exchange, idp, open, refreshes } = await setUp(context);
   const [ann, bob] = await Promise.all([open("ann"), open("bob")]);
   // Each renews at least twice, always after its ID token expired.
   await until("each has asked three times", () => exchange.shown.length >= 6, 60_000);
@@ -75,7 +75,7 @@ test.concurrent("two sessions share refreshes and never present an expired ID to
 });
 
 test.concurrent("recovers from a provider outage that spans an expiry", async (context) => {
-  const { exchange, idp, open } = await world(context);
+  const { exchange, idp, open } = await setUp(context);
   const { told } = await open("ann");
   const requests: number[] = [];
   idp.intercept = (_, response) => {
@@ -95,7 +95,7 @@ test.concurrent("recovers from a provider outage that spans an expiry", async (c
 });
 
 test.concurrent("a rejected refresh token closes the session with a reason and is not retried", async (context) => {
-  const { exchange, idp, kept, open } = await world(context);
+  const { exchange, idp, kept, open } = await setUp(context);
   const { session, told } = await open("ann");
   await idp.revoke(kept.login().refreshToken ?? "", NATIVE_CLIENT);
   expect(await session.closed).toMatchObject({

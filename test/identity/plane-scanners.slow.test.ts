@@ -147,8 +147,8 @@ describe("the plane's claim", () => {
     return PlaneRow.parse(JSON.parse(new TextDecoder().decode(entry?.data)));
   };
 
-  type Rig = { readonly plane: OpenPlane; readonly said: ClaimState[]; readonly heldWhenLost: boolean[] };
-  async function held(): Promise<Rig> {
+  type Setup = { readonly plane: OpenPlane; readonly said: ClaimState[]; readonly heldWhenLost: boolean[] };
+  async function held(): Promise<Setup> {
     const said: ClaimState[] = [];
     const heldWhenLost: boolean[] = [];
     const plane: OpenPlane = await openPlane(space, {
@@ -160,7 +160,7 @@ describe("the plane's claim", () => {
     return { plane, said, heldWhenLost };
   }
 
-  async function expectLost({ said, heldWhenLost }: Rig): Promise<void> {
+  async function expectLost({ said, heldWhenLost }: Setup): Promise<void> {
     await eventually(
       () => said.some(({ kind }) => kind === "lost"),
       (lost) => lost,
@@ -177,75 +177,75 @@ describe("the plane's claim", () => {
     );
 
   test("PI.02 losing either scanner stops the plane, and its successor resumes the work", async () => {
-    const rig = await held();
+    const setup = await held();
     try {
       const p = { owner: OWNER, actor: "scanned" };
-      const { uid } = await rig.plane.authority.enrol(p, SIGN_IN);
+      const { uid } = await setup.plane.authority.enrol(p, SIGN_IN);
       const row = await planeRow();
       expect(new Set([row.ledger.userNkey, row.records.userNkey]).size).toBe(2);
       // Losing even the unused scanner must stop the plane.
       await kick(row.records);
-      await heldAgain(rig.said);
-      expect(rig.said.map(({ kind }) => kind)).toEqual(["held", "lost", "held"]);
-      expect(rig.heldWhenLost).toEqual([false]);
+      await heldAgain(setup.said);
+      expect(setup.said.map(({ kind }) => kind)).toEqual(["held", "lost", "held"]);
+      expect(setup.heldWhenLost).toEqual([false]);
       const next = await planeRow();
       expect(next.generation).toBe(row.generation + 1);
       expect(next.ledger.cid).not.toBe(row.ledger.cid);
-      expect(await rig.plane.authority.retire(p, uid)).toEqual({ opId: `retire-${uid}` });
+      expect(await setup.plane.authority.retire(p, uid)).toEqual({ opId: `retire-${uid}` });
     } finally {
-      await rig.plane.close();
+      await setup.plane.close();
     }
     expect(await planeRow()).toMatchObject({ state: "released" });
   }, 90_000);
 
   test("PI.02 a claim that changes during a scan stops the plane before it revokes anything", async () => {
-    const rig = await held();
+    const setup = await held();
     const p = { owner: OWNER, actor: "overtaken" };
-    const { uid, credentialId } = await rig.plane.authority.enrol(p, SIGN_IN);
+    const { uid, credentialId } = await setup.plane.authority.enrol(p, SIGN_IN);
     const row = await planeRow();
     const entry = await leaderLast(nc, STREAM, kvKey("cotal_auth_main", "plane"));
     await ledger.cas("auth", "plane", { ...row, claimId: "z".repeat(26) }, entry?.seq ?? 0);
-    expect(await failure(rig.plane.authority.retire(p, uid))).toMatchObject({ code: "unavailable" });
+    expect(await failure(setup.plane.authority.retire(p, uid))).toMatchObject({ code: "unavailable" });
     expect(await ledger.read("auth", `cred.${uid}.${credentialId}`)).toMatchObject({ value: { state: "active" } });
-    await expectLost(rig);
+    await expectLost(setup);
     // Its scanners are closed, so a successor can take over and finish the retirement.
-    await heldAgain(rig.said);
+    await heldAgain(setup.said);
     await eventually(
       async () => (await ledger.read("auth", `gate.${uid}`)) as { value?: { state?: string } },
       (gate) => gate.value?.state === "retired",
       30_000,
     );
-    await rig.plane.close();
+    await setup.plane.close();
   }, 90_000);
 
   test("a plane whose scans fail hands over to the standby, which finishes its work", async () => {
-    const rig = await held();
+    const setup = await held();
     const standby = await beginPlane(space);
     try {
       const p = { owner: OWNER, actor: "handed_over" };
-      const { uid } = await rig.plane.authority.enrol(p, SIGN_IN);
+      const { uid } = await setup.plane.authority.enrol(p, SIGN_IN);
       // With the stream at its consumer limit, scans fail although every connection stays open.
       const { streams, consumers: api } = await jetstreamManager(nc);
       await api.add(STREAM, { durable_name: "occupant", ack_policy: "explicit" });
       const { config } = await streams.info(STREAM);
       const full = { ...config, max_consumers: 1 };
       await streams.update(STREAM, full);
-      for (let scans = 0; scans < 3 && rig.plane.holdsPlane(); scans += 1) {
-        await failure(rig.plane.authority.retire(p, uid));
+      for (let scans = 0; scans < 3 && setup.plane.holdsPlane(); scans += 1) {
+        await failure(setup.plane.authority.retire(p, uid));
       }
-      await expectLost(rig);
+      await expectLost(setup);
       await streams.update(STREAM, config);
       await api.delete(STREAM, "occupant");
       await expect.poll(standby.holdsPlane, { timeout: 30_000 }).toBe(true);
       expect(await standby.authority.retire(p, uid)).toEqual({ opId: `retire-${uid}` });
     } finally {
-      await Promise.all([rig.plane.close(), standby.close()]);
+      await Promise.all([setup.plane.close(), standby.close()]);
     }
   }, 90_000);
 
   test("PI.01 the plane rechecks its claim before each exclusive operation", async () => {
-    const rig = await held();
-    const { authority } = rig.plane;
+    const setup = await held();
+    const { authority } = setup.plane;
     const p = { owner: OWNER, actor: "unscanned" };
     await authority.enrol(p, SIGN_IN);
     const grant = { ...p, ...EVERYTHING, name: "unscanned", kind: "interactive" } as const;
@@ -261,10 +261,10 @@ describe("the plane's claim", () => {
     for (const one of await Promise.all(asked.map(failure))) expect(one).toMatchObject({ code: "unavailable" });
     expect(await ledger.read("auth", `actor.${OWNER}.unscanned`)).toEqual(before);
     expect(await ledger.read("auth", `actor.${OWNER}.newcomer`)).toEqual({ kind: "absent" });
-    await expectLost(rig);
-    await heldAgain(rig.said);
+    await expectLost(setup);
+    await heldAgain(setup.said);
     await authority.grant(grant);
-    await rig.plane.close();
+    await setup.plane.close();
   }, 90_000);
 });
 

@@ -20,10 +20,9 @@ for (let n = 0; n < 12; n += 1) {
 
 test("cotal up renews every credential, and no daemon has to reopen the space", async () => {
   const env = { COTAL_MAX_CREDENTIAL_SECONDS: String(LIFETIME_SECONDS) };
-  const { plane, session, open, stop } = await startManagedSpace(env, undefined, ["workflow", "serving"]);
+  const { state, run, session, openSession, stop } = await startManagedSpace(env, undefined, ["workflow", "serving"]);
   onTestFinished(stop, 60_000);
-  const { state } = plane;
-  const member = await open(signedIn({ actor: "member", state }));
+  const member = await openSession(signedIn({ actor: "member", state }));
   const traffic = await startTraffic([session], member, 200);
   const runs = runsOf(session);
   const { runId } = await runs.start({ source: PROGRAM });
@@ -32,7 +31,7 @@ test("cotal up renews every credential, and no daemon has to reopen the space", 
   expect(compare(await traffic.settle(() => readBackIds(session)))).toMatchObject(NOTHING_LOST);
 
   // This needs both the operator's credential and the delivery service's system credential.
-  const revoke = async () => (await plane.run("actor", "revoke", "member")).code;
+  const revoke = async () => (await run("actor", "revoke", "member")).code;
   await expect.poll(revoke, { timeout: 60_000 }).toBe(0);
   const { expires } = readCredsFile(trustPaths(state).operatorCreds("main")).view;
   expect(expires).toBeLessThanOrEqual(Date.now() / 1000 + LIFETIME_SECONDS);

@@ -12,7 +12,7 @@ import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { type ConnectionLimits, SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
-import { bearerOf, edgeRig } from "../support/memory-auth.ts";
+import { bearerOf, memoryAuth } from "../support/memory-auth.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
@@ -92,10 +92,10 @@ describe("connection limits", () => {
   });
 
   test("each JWT carries the current limits", async () => {
-    const rig = edgeRig();
+    const service = memoryAuth();
     const account = newKey("account");
     let agent: ConnectionLimits = { subs: 11, payload: 1100 };
-    const { bearer, uid } = await bearerOf(rig, "alice");
+    const { bearer, uid } = await bearerOf(service, "alice");
     const admitted = async (): Promise<unknown> => {
       const verdict = await decideAdmission(
         {
@@ -107,13 +107,13 @@ describe("connection limits", () => {
           encryptionKey: undefined,
         },
         {
-          space: rig.space,
-          bearer: { issuer: rig.issuer, audience: rig.audience, keys: [rig.signer] },
+          space: service.space,
+          bearer: { issuer: service.issuer, audience: service.audience, keys: [service.signer] },
           front: { account: account.publicKey, signer: account },
           connection: () => agent,
-          limits: rig.limits,
-          authority: rig.authority,
-          now: () => rig.clock.now,
+          limits: service.limits,
+          authority: service.authority,
+          now: () => service.clock.now,
           answerMs: 60_000,
         },
       );

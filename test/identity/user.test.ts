@@ -3,7 +3,7 @@ import { type TestContext, describe, expect, test, vi } from "vitest";
 import { type Session, type SessionEvent, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { type CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { failure } from "../support/refusal.ts";
-import { type SignInWorld, signInWorld } from "./support/sign-in-servers.ts";
+import { type SignInServers, startSignInServers } from "./support/sign-in-servers.ts";
 import { ID_TOKEN, OWNER } from "./support/small-exchange.ts";
 import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";
@@ -13,7 +13,7 @@ vi.setConfig({ testTimeout: 90_000 });
 
 type Opened = { readonly session: Session; readonly told: SessionEvent[]; readonly count: (type: string) => number };
 
-type World = SignInWorld & {
+type Setup = SignInServers & {
   /** How "alice" connects here, unless told otherwise. */
   readonly optionsOf: (more: Partial<SessionOptions>, told: SessionEvent[]) => SessionOptions;
   /** A session, closed with the test. */
@@ -22,26 +22,26 @@ type World = SignInWorld & {
   readonly userWith: (idToken: () => Promise<string>) => Partial<SessionOptions>;
 };
 
-async function world(context: Pick<TestContext, "onTestFinished">): Promise<World> {
-  const signIn = await signInWorld(context);
+async function setUp(context: Pick<TestContext, "onTestFinished">): Promise<Setup> {
+  const signIn = await startSignInServers(context);
   const { url, capability } = signIn.exchange;
-  const userWith: World["userWith"] = (idToken) => ({
+  const userWith: Setup["userWith"] = (idToken) => ({
     credentials: { kind: "user", space: "main", actor: "alice", exchange: { url, capability }, idToken },
   });
-  const optionsOf: World["optionsOf"] = (more, told) => ({
+  const optionsOf: Setup["optionsOf"] = (more, told) => ({
     servers: [signIn.broker.url],
     presence: false,
     onEvent: (event) => told.push(event),
     credentials: { kind: "user", space: "main", actor: "alice", exchange: { url, capability }, idToken: proof },
     ...more,
   });
-  const open: World["open"] = async (more = {}) => {
+  const open: Setup["open"] = async (more = {}) => {
     const told: SessionEvent[] = [];
     const session = await connect(optionsOf(more, told));
     context.onTestFinished(() => session.close());
     return { session, told, count: (type) => told.filter((event) => event.type === type).length };
   };
-  const refused: World["refused"] = (more = {}) => failure(connect(optionsOf(more, [])));
+  const refused: Setup["refused"] = (more = {}) => failure(connect(optionsOf(more, [])));
   return { ...signIn, optionsOf, open, refused, userWith };
 }
 const proof = (): Promise<string> => Promise.resolve(ID_TOKEN);
@@ -53,7 +53,7 @@ const limited = (seconds: number) => ({
 
 describe.concurrent("signing in", () => {
   test("W2.06 W10.02: the exchange supplies the identity and the client picks the inbox nonce", async (context) => {
-    const { exchange, open } = await world(context);
+    const { exchange, open } = await setUp(context);
     const { session } = await open();
     expect(session.me).toMatchObject({ id: `${OWNER}.alice`, name: "The alice", mode: "auth", space: "main" });
     const [seen] = exchange.seen;
@@ -63,14 +63,14 @@ describe.concurrent("signing in", () => {
   });
 
   test("two sessions of one actor share the lifecycle and no inbox", async (context) => {
-    const { open } = await world(context);
+    const { open } = await setUp(context);
     const [one, other] = [await open(), await open()];
     expect(one.session.me.uid).toBe(other.session.me.uid);
     expect(one.session.me.inboxPrefix).not.toBe(other.session.me.inboxPrefix);
   });
 
   test("throws an exchange rejection before connecting, without leaking the token", async (context) => {
-    const { exchange, refused, userWith } = await world(context);
+    const { exchange, refused, userWith } = await setUp(context);
     const secret = "b3RoZXI.dG9rZW4.eA";
     const error = await refused(userWith(() => Promise.resolve(secret)));
     expect(error).toMatchObject({ code: ErrorCode.Unauthenticated, outcome: "not-executed", next: "cotal login" });
@@ -79,7 +79,7 @@ describe.concurrent("signing in", () => {
   });
 
   test("retries a failing token source and times out a hanging one", async (context) => {
-    const { open, refused, userWith } = await world(context);
+    const { open, refused, userWith } = await setUp(context);
     let asked = 0;
     const flaky = (): Promise<string> => {
       asked += 1;
@@ -100,7 +100,7 @@ describe.concurrent("signing in", () => {
   });
 
   test("rejects an invalid space, principal or name before connecting", async (context) => {
-    const { exchange, refused } = await world(context);
+    const { exchange, refused } = await setUp(context);
     expect(await refused({ space: "lab" })).toMatchObject({ code: ErrorCode.FailedPrecondition });
     expect(await refused({ principal: `${OWNER}.bob` })).toMatchObject({ code: ErrorCode.FailedPrecondition });
     expect(await refused({ name: "n".repeat(129) })).toMatchObject({ code: ErrorCode.BadRequest });
@@ -109,7 +109,7 @@ describe.concurrent("signing in", () => {
 });
 
 test("W5.07 rejects a message too large to read back", async (context) => {
-  const { open } = await world(context);
+  const { open } = await setUp(context);
   const { session } = await open();
   expect(await failure(session.send("general", "x".repeat(262_144)))).toMatchObject({
     code: ErrorCode.BadRequest,
@@ -120,7 +120,7 @@ test("W5.07 rejects a message too large to read back", async (context) => {
 
 describe.concurrent("bearer token expiry", () => {
   test("W2.04: survives two expiries with new nkeys and the same principal and inbox", async (context) => {
-    const { exchange, open } = await world(context);
+    const { exchange, open } = await setUp(context);
     exchange.life = 8;
     const { session, told, count } = await open();
     const before = { ...session.me };
@@ -136,7 +136,7 @@ describe.concurrent("bearer token expiry", () => {
   });
 
   test("waits out an auth service outage without connection attempts", async (context) => {
-    const { broker, exchange, respond, stopResponding: away, open } = await world(context);
+    const { broker, exchange, respond, stopResponding: away, open } = await setUp(context);
     exchange.life = 8;
     const { session, count } = await open();
     await exchange.stop();
@@ -158,7 +158,7 @@ describe.concurrent("bearer token expiry", () => {
   });
 
   test("W10.08: a revoked actor closes with a reason at expiry and stops retrying", async (context) => {
-    const { exchange, open } = await world(context);
+    const { exchange, open } = await setUp(context);
     exchange.life = 8;
     const { session } = await open();
     exchange.revoked.add("alice");
@@ -173,7 +173,7 @@ describe.concurrent("bearer token expiry", () => {
   });
 
   test("closes when its alias gets a new lifecycle", async (context) => {
-    const { exchange, open } = await world(context);
+    const { exchange, open } = await setUp(context);
     exchange.life = 8;
     const { session } = await open();
     exchange.renew("alice");
@@ -181,7 +181,7 @@ describe.concurrent("bearer token expiry", () => {
   });
 
   test("a session that is closed while it waits for a bearer leaves nothing behind", async (context) => {
-    const { exchange, open } = await world(context);
+    const { exchange, open } = await setUp(context);
     exchange.life = 6;
     const { session, count } = await open();
     exchange.refusal = { status: 503, body: { code: "unavailable", error: "away", next: "wait" } };
@@ -196,7 +196,7 @@ describe.concurrent("bearer token expiry", () => {
 
 describe.concurrent("callout denials", () => {
   test("gets the reason from the exchange", async (context) => {
-    const { broker, exchange, respond, open } = await world(context);
+    const { broker, exchange, respond, open } = await setUp(context);
     const { session } = await open();
     exchange.revoked.add("alice");
     await broker.kill();
@@ -209,7 +209,7 @@ describe.concurrent("callout denials", () => {
   });
 
   test("retries an unexplained denial with backoff, then fails with advice", async (context) => {
-    const { exchange, optionsOf } = await world(context);
+    const { exchange, optionsOf } = await setUp(context);
     exchange.denial = "no room";
     const told: SessionEvent[] = [];
     const error = await failure(connect(optionsOf({}, told)));
@@ -223,7 +223,7 @@ describe.concurrent("callout denials", () => {
   });
 
   test("an established session checks the exchange before each retry and recovers", async (context) => {
-    const { broker, exchange, respond, open } = await world(context);
+    const { broker, exchange, respond, open } = await setUp(context);
     const { count } = await open();
     exchange.denial = "no room";
     const [asked, seen] = [exchange.requestTimes.length, exchange.seen.length];
@@ -240,7 +240,7 @@ describe.concurrent("callout denials", () => {
   });
 
   test("a bounded policy ends it with that cause", async (context) => {
-    const { broker, exchange, respond, open } = await world(context);
+    const { broker, exchange, respond, open } = await setUp(context);
     const { session } = await open({ reconnect: { kind: "bounded", attempts: 50 } });
     exchange.denial = "no room";
     await broker.kill();
@@ -250,7 +250,7 @@ describe.concurrent("callout denials", () => {
   });
 
   test("reuses the bearer token after a broker outage", async (context) => {
-    const { broker, exchange, respond, open } = await world(context);
+    const { broker, exchange, respond, open } = await setUp(context);
     // The link holds the login until the callout is served, because a broker can reject an unanswered one.
     const link = await startLink(broker.port, context.onTestFinished);
     const { count } = await open({ servers: [link.url] });
@@ -266,7 +266,7 @@ describe.concurrent("callout denials", () => {
 
 describe.concurrent("W10.24: a 429 of the exchange", () => {
   test("reports and honours the retry delay before the first token", async (context) => {
-    const { exchange, open } = await world(context);
+    const { exchange, open } = await setUp(context);
     exchange.refusal = limited(3);
     const began = Date.now();
     const opening = open();
@@ -280,7 +280,7 @@ describe.concurrent("W10.24: a 429 of the exchange", () => {
   });
 
   test("honours the retry delay after a denied login, even with a valid token", async (context) => {
-    const { broker, exchange, respond, open } = await world(context);
+    const { broker, exchange, respond, open } = await setUp(context);
     const { count } = await open();
     exchange.denial = "RATE_LIMITED retry-after 4s";
     exchange.refusal = limited(4);

@@ -12,22 +12,22 @@ import { planePaths } from "../../launcher/state-folder.ts";
 import { post } from "../../shared/identity/client/exchange.ts";
 import { type Session, type SessionEvent, connect } from "../../shared/sdk/index.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
-import { type TestPlane, planeOn } from "../support/cli.ts";
 import { type McpAgent, startMcp } from "../support/mcp.ts";
 import { freePort } from "../support/nats-server.ts";
+import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
 
-let plane: TestPlane;
+let space: LocalSpace;
 let bot: McpAgent;
 
-const up = () => plane.json("up", "--detach", "--port", String(plane.port));
+const up = () => space.json("up", "--detach", "--port", String(space.port));
 const numbered = (count: number): string[] => Array.from({ length: count }, (_, index) => `message ${index}`);
 const connected = (agent: McpAgent) =>
   expect.poll(() => agent.call("roster"), { timeout: 60_000 }).toMatchObject({ isError: false });
 
 async function openCarol(): Promise<Session> {
   const session = await connect({
-    servers: [plane.server],
-    credentials: signedIn({ actor: "carol", state: plane.state }),
+    servers: [space.url],
+    credentials: signedIn({ actor: "carol", state: space.state }),
   });
   onTestFinished(session.close);
   return session;
@@ -45,7 +45,7 @@ async function roundTrip(agent: McpAgent, text: string): Promise<string[]> {
 async function startBehindProxy(actor: string) {
   const sockets: Socket[] = [];
   const proxy = createServer((client) => {
-    const broker = connectTcp(plane.port, "127.0.0.1");
+    const broker = connectTcp(space.port, "127.0.0.1");
     sockets.push(client);
     for (const [from, to] of [
       [client, broker],
@@ -56,7 +56,7 @@ async function startBehindProxy(actor: string) {
     }
   }).listen(0, "127.0.0.1");
   await once(proxy, "listening");
-  const agent = await startMcp(plane, "--as", actor, "--server", `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  const agent = await startMcp(space, "--as", actor, "--server", `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   onTestFinished(async () => {
     await agent.client.close();
     proxy.close();
@@ -68,9 +68,9 @@ async function startBehindProxy(actor: string) {
 /** Puts a proxy in front of the test space's exchange that makes its next `count` bearer tokens expire after 6 s. */
 async function shortenBearers(count = Infinity): Promise<void> {
   let shortened = 0;
-  const file = planePaths(plane.state).face("main");
+  const file = planePaths(space.state).face("main");
   const face = LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8")));
-  const key = JSON.parse(readFileSync(join(plane.state, "spaces/main/auth/bearer.jwk"), "utf8")) as JWK;
+  const key = JSON.parse(readFileSync(join(space.state, "spaces/main/auth/bearer.jwk"), "utf8")) as JWK;
   const proxy = Fastify({ forceCloseConnections: true }).post("/*", async (request, reply) => {
     const { status, body } = await post(face, request.url, request.body as object, []);
     const answer = ExchangeAnswer.safeParse(body).data;
@@ -92,19 +92,19 @@ async function shortenBearers(count = Infinity): Promise<void> {
 }
 
 beforeAll(async () => {
-  plane = planeOn(mkdtempSync(join(tmpdir(), "cotal-mcp-")), await freePort());
-  bot = await startMcp(plane, "--as", "bot");
+  space = localSpaceAt(mkdtempSync(join(tmpdir(), "cotal-mcp-")), await freePort());
+  bot = await startMcp(space, "--as", "bot");
 });
 
 afterAll(async () => {
   await bot?.client.close();
-  await plane.stop();
+  await space.stop();
 });
 
 test("starts without a space, says how to start one, and connects once it exists", async () => {
   expect(await bot.tools()).toContain("send");
   expect(await bot.error("inbox")).toContain("cotal up");
-  expect(readdirSync(plane.state)).toEqual([]);
+  expect(readdirSync(space.state)).toEqual([]);
   await up();
   const carol = await openCarol();
   await expect.poll(async () => (await carol.roster()).map(({ name }) => name), { timeout: 60_000 }).toContain("bot");
@@ -124,8 +124,8 @@ test("messages sent after a reader's bearer token expires arrive on their first 
   await shortenBearers(1);
   const events: SessionEvent[] = [];
   const reader = await connect({
-    servers: [plane.server],
-    credentials: signedIn({ actor: "reader", state: plane.state }),
+    servers: [space.url],
+    credentials: signedIn({ actor: "reader", state: space.state }),
     // The expired connection's pulls must still be waiting at the broker.
     limits: { pullExpiresMs: 25_000 },
     onEvent: (event) => void events.push(event),
@@ -141,7 +141,7 @@ test("messages sent after a reader's bearer token expires arrive on their first 
 });
 
 test("keeps working after its credentials are rotated", async () => {
-  await plane.json("actor", "rotate", "bot");
+  await space.json("actor", "rotate", "bot");
   expect(await roundTrip(bot, "rotated")).toEqual(["rotated"]);
 });
 
@@ -165,7 +165,7 @@ test("a cut link delays no later message, and a stalled link is not reported as 
 });
 
 test("keeps working after the broker is killed", async () => {
-  const pid = plane.pid("broker");
+  const pid = space.pid("broker");
   expect(pid).toBeGreaterThan(0);
   process.kill(pid, "SIGKILL");
   expect(await roundTrip(bot, "restarted")).toEqual(["restarted"]);
@@ -173,10 +173,10 @@ test("keeps working after the broker is killed", async () => {
 
 test("keeps unread messages across down and up", async () => {
   await bot.rows("join", { channel: "plans" });
-  await plane.json("dm", "bot", "unread");
-  await plane.json("down");
+  await space.json("dm", "bot", "unread");
+  await space.json("down");
   expect(await bot.error("roster")).toContain("cotal up");
-  cpSync(chatFiles(), join(plane.state, "older-chat"), { recursive: true });
+  cpSync(chatFiles(), join(space.state, "older-chat"), { recursive: true });
   await up();
   await connected(bot);
   expect(await bot.texts(1)).toEqual(["unread"]);
@@ -188,11 +188,11 @@ test("follows the space to another port, and gets offline posts after the chat s
   expect(await bot.texts(20)).toEqual(numbered(20));
   await expect.poll(() => bot.rows("orientation")).toMatchObject([{ unread: 0 }]);
   await before.close();
-  await plane.json("down");
+  await space.json("down");
   const files = chatFiles();
   rmSync(files, { recursive: true });
-  cpSync(join(plane.state, "older-chat"), files, { recursive: true });
-  plane = planeOn(plane.state, await freePort());
+  cpSync(join(space.state, "older-chat"), files, { recursive: true });
+  space = localSpaceAt(space.state, await freePort());
   await up();
   await connected(bot);
   expect(await bot.rows("orientation")).toMatchObject([{ joined: ["general", "plans"] }]);
@@ -200,13 +200,13 @@ test("follows the space to another port, and gets offline posts after the chat s
   await bot.client.close();
   const after = await openCarol();
   for (const text of numbered(10)) await after.send("plans", `new ${text}`);
-  bot = await startMcp(plane, "--as", "bot");
+  bot = await startMcp(space, "--as", "bot");
   expect(await bot.texts(10)).toEqual(numbered(10).map((text) => `new ${text}`));
   expect(await bot.rows("channels")).toContainEqual({ channel: "plans", joined: true });
 });
 
 function chatFiles(): string {
-  const [path] = globSync(join(plane.state, "**/CHAT_main/msgs"));
+  const [path] = globSync(join(space.state, "**/CHAT_main/msgs"));
   if (path === undefined) throw new Error("cannot find the chat stream's files");
   return path;
 }

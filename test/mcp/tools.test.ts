@@ -5,16 +5,17 @@ import { signedIn } from "../../cli/signed-in.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { AuthzMode, defineCluster, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { MAX_RESULT_BYTES } from "../../shared/mcp/format.ts";
-import { type TestPlane, matching, startPlane } from "../support/cli.ts";
+import { matching } from "../support/cli.ts";
 import { type McpAgent, startMcp, startRawMcp } from "../support/mcp.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
-let plane: TestPlane;
+let space: LocalSpace;
 let carol: Session;
 let bot: McpAgent;
 
-const as = (actor: string) => ({ servers: [plane.server], credentials: signedIn({ actor, state: plane.state }) });
+const as = (actor: string) => ({ servers: [space.url], credentials: signedIn({ actor, state: space.state }) });
 const idOf = (actor: string): string => `${carol.me.principal.owner}.${actor}`;
-const grant = (actor: string, ...flags: string[]) => plane.json("actor", "grant", actor, ...flags);
+const grant = (actor: string, ...flags: string[]) => space.json("actor", "grant", actor, ...flags);
 const unread = async (agent: McpAgent) => (await agent.rows("orientation"))[0]?.["unread"];
 const ALL_CHANNELS = ["--subscribe", ">", "--publish", ">"];
 
@@ -25,7 +26,7 @@ async function openPeer(options: SessionOptions): Promise<Session> {
 }
 
 async function openAgent(...flags: string[]): Promise<McpAgent> {
-  const agent = await startMcp(plane, ...flags);
+  const agent = await startMcp(space, ...flags);
   onTestFinished(() => agent.client.close());
   return agent;
 }
@@ -39,15 +40,15 @@ async function receive(session: Session) {
 }
 
 beforeAll(async () => {
-  plane = await startPlane();
+  space = await startLocalSpace();
   carol = await connect(as("carol"));
-  bot = await startMcp(plane, "--as", "bot");
+  bot = await startMcp(space, "--as", "bot");
 });
 
 afterAll(async () => {
   await bot?.client.close();
   await carol?.close();
-  await plane?.stop();
+  await space?.stop();
 });
 
 describe("tools", () => {
@@ -72,7 +73,7 @@ describe("tools", () => {
   });
 
   test("joins, posts to, reads and leaves a channel", async () => {
-    await plane.json("channel", "set", "plans", "--description", "Next steps");
+    await space.json("channel", "set", "plans", "--description", "Next steps");
     await carol.join("plans");
     await carol.send("plans", "before");
     expect(await bot.rows("join", { channel: "#plans" })).toEqual([{ channel: "plans", state: "joined durable" }]);
@@ -100,7 +101,7 @@ describe("tools", () => {
 
   test("finds, describes and invokes an endpoint", async () => {
     const endpoint = "com.example.math";
-    await plane.json("endpoint", "assign", endpoint, "--owner", carol.me.principal.owner);
+    await space.json("endpoint", "assign", endpoint, "--owner", carol.me.principal.owner);
     await grant("math", "--capability", "serve");
     const shape = {
       class: "ephemeral",
@@ -225,7 +226,7 @@ describe("inbox", () => {
   test("a cancellation that crosses the response loses no message; closing stdin ends the server", async () => {
     await openPeer(as("late"));
     await carol.dm(idOf("late"), "crossed");
-    const server = await startRawMcp(plane, "--as", "late");
+    const server = await startRawMcp(space, "--as", "late");
     server.requestInbox(1);
     expect(await server.response(1)).toContain("crossed");
     server.send({ method: "notifications/cancelled", params: { requestId: 1 } });
@@ -240,7 +241,7 @@ describe("inbox", () => {
   test("when stdout closes after one of 100 large messages, the other 99 remain", async () => {
     const reader = await openPeer(as("reader"));
     for (let index = 0; index < 100; index += 1) await carol.dm(reader.me.id, `${index} ${"x".repeat(10_000)}`);
-    const server = await startRawMcp(plane, "--as", "reader");
+    const server = await startRawMcp(space, "--as", "reader");
     server.requestInbox(1);
     expect(await server.response(1)).toContain('"0 xxx');
     server.child.stdout.destroy();
@@ -255,7 +256,7 @@ describe("inbox", () => {
 describe("recipients", () => {
   test("rejects a direct message that nobody could receive", async () => {
     await (await connect(as("gone"))).drain();
-    await Promise.all([plane.json("actor", "retire", "gone"), grant("invited")]);
+    await Promise.all([space.json("actor", "retire", "gone"), grant("invited")]);
     for (const to of ["never", idOf("never"), idOf("gone")])
       expect(await bot.error("dm", { to, text: "hi" })).toContain("not-executed");
     expect(await bot.error("dm", { to: "invited", text: "hi" })).toMatch(/sign(ed)? in/);

@@ -1,6 +1,7 @@
 /** The delivery service that `cotal up` starts with the space. */
 import { afterAll, describe, expect, test, vi } from "vitest";
-import { stopAllProcesses, eventually, processesUsing, startPlane } from "../support/cli.ts";
+import { stopAllProcesses, eventually, processesUsing } from "../support/cli.ts";
+import { startLocalSpace } from "../support/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -12,13 +13,13 @@ describe("cotal up", () => {
   test.each(["static", "user"])(
     "PA.08 PD.07 %s: the delivery service is ready with the space, and describes itself",
     async (auth) => {
-      const plane = await startPlane("--auth", auth);
+      const space = await startLocalSpace("--auth", auth);
       try {
         // Reads work immediately after startup.
-        expect((await plane.run("status")).out).toMatch(/delivery +ok/);
-        expect((await plane.json("channels"))[0]).toMatchObject({ kind: "channel-defaults" });
+        expect((await space.run("status")).out).toMatch(/delivery +ok/);
+        expect((await space.json("channels"))[0]).toMatchObject({ kind: "channel-defaults" });
         const described = await eventually(
-          () => plane.run("describe", "delivery", "--json"),
+          () => space.run("describe", "delivery", "--json"),
           ({ code }) => code === 0,
         );
         const [whole] = described.items();
@@ -54,34 +55,34 @@ describe("cotal up", () => {
           "watch",
         ]);
       } finally {
-        await plane.stop();
+        await space.stop();
       }
-      expect(processesUsing(plane.state)).toEqual([]);
+      expect(processesUsing(space.state)).toEqual([]);
     },
   );
 
   test("it restarts after a kill, and in an open space serves only what needs no identity", async () => {
-    const plane = await startPlane("--auth", "static");
+    const space = await startLocalSpace("--auth", "static");
     try {
       const first = await eventually(
-        () => plane.pid("delivery"),
+        () => space.pid("delivery"),
         (pid) => pid > 0,
       );
       process.kill(first, "SIGKILL");
       const second = await eventually(
-        () => plane.pid("delivery"),
+        () => space.pid("delivery"),
         (pid) => pid > 0 && pid !== first,
       );
       expect(second).not.toBe(first);
       const back = await eventually(
-        () => plane.run("status"),
+        () => space.run("status"),
         ({ out }) => /delivery +ok/.test(out),
       );
       expect(back.out).toMatch(/delivery +ok/);
     } finally {
-      await plane.stop();
+      await space.stop();
     }
-    const open = await startPlane("--auth", "open");
+    const open = await startLocalSpace("--auth", "open");
     try {
       const { out } = await open.run("status");
       expect(out).toMatch(/delivery +ok/);
@@ -106,21 +107,21 @@ describe("cotal up", () => {
 });
 
 test("A.03 groups set changes the group count, and groups show reports completion", async () => {
-  const plane = await startPlane("--auth", "static");
+  const space = await startLocalSpace("--auth", "static");
   try {
     const [before] = await eventually(
-      () => plane.json("groups", "show"),
+      () => space.json("groups", "show"),
       ([shown]) => shown?.["inForce"] === 1,
     );
     expect(before).toEqual({ kind: "groups", wanted: 1, inForce: 1, state: "changed" });
-    expect((await plane.json("groups", "set", "3"))[0]).toEqual({ kind: "groups-set", wanted: 3, before: 1 });
+    expect((await space.json("groups", "set", "3"))[0]).toEqual({ kind: "groups-set", wanted: 3, before: 1 });
     const after = await eventually(
-      () => plane.run("groups", "show"),
+      () => space.run("groups", "show"),
       ({ out }) => out === "Member groups: 3\n",
     );
     expect(after).toMatchObject({ code: 0, out: "Member groups: 3\n" });
-    expect((await plane.run("groups", "set", "65")).code).toBe(2);
+    expect((await space.run("groups", "set", "65")).code).toBe(2);
   } finally {
-    await plane.stop();
+    await space.stop();
   }
 });

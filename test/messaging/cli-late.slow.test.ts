@@ -2,7 +2,8 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { type TestPlane, stopAllProcesses, startPlane } from "../support/cli.ts";
+import { stopAllProcesses } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -10,17 +11,17 @@ vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 const WHY = "loop:space:main: create stream TASK_main: subjects overlap with an existing stream";
 const OTHER = "TASK_of_old";
 
-let plane: TestPlane;
+let space: LocalSpace;
 beforeAll(async () => {
-  plane = await startPlane("--open");
+  space = await startLocalSpace("--open");
 });
 afterAll(async () => {
-  await plane.stop();
+  await space.stop();
   stopAllProcesses();
 });
 
 async function streams<T>(change: (jsm: Awaited<ReturnType<typeof jetstreamManager>>) => Promise<T>): Promise<T> {
-  const nc = await connect({ servers: plane.server });
+  const nc = await connect({ servers: space.url });
   try {
     return await change(await jetstreamManager(nc));
   } finally {
@@ -35,18 +36,18 @@ async function obstructed(): Promise<void> {
     await jsm.streams.delete("TASK_main");
     await jsm.streams.add({ name: OTHER, subjects: config.subjects });
   });
-  await plane.run("down");
+  await space.run("down");
 }
 
 test("A.12 cotal up reports which daemon is blocked and why, and continues once fixed", async () => {
   await obstructed();
-  const shown = plane.start("up");
+  const shown = space.start("up");
   await shown.waitForOutput(`Waiting for the provisioner: ${WHY}`, 60_000);
   expect(shown.out()).not.toContain("is ready");
   shown.process.kill("SIGINT");
   await shown.ended;
   // The same when detached, with JSON output.
-  const up = plane.start("up", "--detach", "--json");
+  const up = space.start("up", "--detach", "--json");
   await up.waitForOutput(`"kind":"waiting"`, 60_000);
   await streams((jsm) => jsm.streams.delete(OTHER));
   const { code, items, err } = await up.ended;

@@ -8,33 +8,34 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { findRecipient } from "../../cli/messaging/recipient.ts";
 import { createOutput } from "../../cli/core/output/output.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
-import { type TestPlane, eventually, matching, startPlane } from "../support/cli.ts";
+import { eventually, matching } from "../support/cli.ts";
 import { take } from "../support/sessions.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const BIN = join(import.meta.dirname, "..", "..", "cli", "bin.js");
 const POLL = { timeout: 30_000 };
 
-let plane: TestPlane;
+let space: LocalSpace;
 
 function useSpace(auth: string): void {
   beforeAll(async () => {
-    plane = await startPlane("--auth", auth);
+    space = await startLocalSpace("--auth", auth);
   });
-  afterAll(() => plane.stop());
+  afterAll(() => space.stop());
 }
 
 /** Connects with the identity that the CLI uses for `--as`. */
 async function sessionOf(actor: string, options: Partial<SessionOptions> = {}): Promise<Session> {
-  const credentials = await memberCredentials(resolveTarget({ state: plane.state }), { as: actor }, createOutput(true));
-  const session = await connect({ servers: [plane.server], space: "main", credentials, ...options });
+  const credentials = await memberCredentials(resolveTarget({ state: space.state }), { as: actor }, createOutput(true));
+  const session = await connect({ servers: [space.url], space: "main", credentials, ...options });
   onTestFinished(() => session.close());
   return session;
 }
 
 async function expectRefused(who: string, code: string, message: RegExp): Promise<void> {
-  const ran = await plane.run("dm", who, "hi", "--as", "alice", "--json");
+  const ran = await space.run("dm", who, "hi", "--as", "alice", "--json");
   expect([ran.code, ran.items()]).toMatchObject([1, [{ code, message: matching(message), outcome: "not-executed" }]]);
 }
 
@@ -42,12 +43,12 @@ async function checkSendResults(): Promise<void> {
   const bob = await sessionOf("bob", { limits: { pullExpiresMs: 500 } });
   await bob.listen();
   await expectRefused(`${bob.me.principal.owner}.never`, "not-found", /\.never cannot receive messages/);
-  const output = (command: string, to: string) => async () => (await plane.run(command, to, "hi", "--as", "alice")).out;
+  const output = (command: string, to: string) => async () => (await space.run(command, to, "hi", "--as", "alice")).out;
   await expect.poll(output("dm", "bob"), POLL).toMatch(/^Sent to bob \(id \w+\)\. The recipient is online/);
   await bob.drain();
   // A slow lookup is reported as unknown. The first definite answer must be offline.
   const sent = await eventually(
-    () => plane.json("dm", "bob", "hi", "--as", "alice"),
+    () => space.json("dm", "bob", "hi", "--as", "alice"),
     (items) => !JSON.stringify(items).includes('"state":"unknown"'),
   );
   expect(sent).toMatchObject([{ audience: { state: "offline" } }]);
@@ -58,7 +59,7 @@ async function checkSendResults(): Promise<void> {
 async function expectRetiredIsRefused(...command: string[]): Promise<void> {
   const { me, close } = await sessionOf("gone");
   await close();
-  await plane.json(...command, me.id);
+  await space.json(...command, me.id);
   await expectRefused(me.id, "not-found", /it was retired/);
 }
 
@@ -68,12 +69,12 @@ describe("a space with sign-in", () => {
   test("dm refuses a retired actor", () => expectRetiredIsRefused("actor", "retire"));
 
   test("dm to a granted actor is refused with that cause until its first sign-in", async () => {
-    const [granted] = await plane.json("actor", "grant", "hugo", "--subscribe", "general");
+    const [granted] = await space.json("actor", "grant", "hugo", "--subscribe", "general");
     for (const who of ["hugo", String(granted?.["principal"])]) {
       await expectRefused(who, "failed-precondition", /granted but has not signed in yet/);
     }
     const hugo = await sessionOf("hugo");
-    await plane.json("dm", "hugo", "welcome", "--as", "alice");
+    await space.json("dm", "hugo", "welcome", "--as", "alice");
     expect(await take(hugo, 1)).toMatchObject([{ text: "welcome" }]);
   });
 
@@ -86,7 +87,7 @@ describe("a space with sign-in", () => {
       resolve: (who) => (who.includes(".") ? jon.resolve(who) : Promise.resolve(stranger)),
       audience: () => Promise.resolve({ state: "unknown" }),
     };
-    const target = resolveTarget({ state: plane.state });
+    const target = resolveTarget({ state: space.state });
     expect(await findRecipient(target, session, "jon")).toEqual(jon.me.principal);
     expect(await findRecipient(target, session, "karl")).toEqual(stranger);
   });
@@ -98,20 +99,20 @@ describe("a space with static credentials", () => {
   test("dm refuses a retired actor", () => expectRetiredIsRefused("deprovision"));
 
   test("every view tells another owner's carol from the real one", async () => {
-    const file = join(plane.state, "other.creds");
-    await plane.json("mint", "--owner", "other", "--actor", "carol", "--out", file);
+    const file = join(space.state, "other.creds");
+    await space.json("mint", "--owner", "other", "--actor", "carol", "--out", file);
     const real = await sessionOf("carol");
     const other = await sessionOf("carol", { credentials: { kind: "static", file } });
     for (const session of [real, other]) await session.join("general");
     await real.send("general", "real");
     await other.send("general", "other");
-    const view = async (...args: string[]) => (await plane.run(...args, "--as", "alice")).out;
+    const view = async (...args: string[]) => (await space.run(...args, "--as", "alice")).out;
     for (const out of [await view("history", "general"), await view("tail", "--count", "2", "--timeout", "30")]) {
       expect(out).toContain("#general carol: real");
       expect(out).toContain(`#general carol (${other.me.id}): other`);
     }
     const { id } = await (await sessionOf("alice")).send("general", "hi");
-    for (const out of [await view("who"), await view("trace", id), (await plane.run("pending", "carol")).out]) {
+    for (const out of [await view("who"), await view("trace", id), (await space.run("pending", "carol")).out]) {
       expect(out).toContain(other.me.id);
     }
     expect(await view("dm", "carol", "hi")).toMatch(/^Sent to carol \(id /);
@@ -123,7 +124,7 @@ describe("a space with static credentials", () => {
   test("tail returns the messages that it could not write to the inbox", async () => {
     const reader = await sessionOf("reader");
     for (let index = 0; index < 100; index += 1) await reader.dm(reader.me.id, `${index} ${"x".repeat(10_000)}`);
-    const tail = [process.execPath, BIN, "tail", "--dm", "--json", "--as", "reader", "--state", plane.state];
+    const tail = [process.execPath, BIN, "tail", "--dm", "--json", "--as", "reader", "--state", space.state];
     await promisify(execFile)("bash", ["-o", "pipefail", "-c", '"$@" | (read l; sleep 2)', "bash", ...tail]);
     const [inbox] = (await reader.proof.pending()).member.tiers;
     const left = inbox?.state === "known" ? inbox.waiting + inbox.handed : 0;

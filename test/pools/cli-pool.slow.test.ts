@@ -6,9 +6,9 @@ import { signedIn } from "../../cli/signed-in.ts";
 import { agentsOf } from "../../shared/agents/client/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { defineCluster, registerVirtualEndpoint } from "../../shared/sdk/endpoint/index.ts";
-import { startPlane } from "../support/cli.ts";
 import { type ManagedSpace, startManagedSpace, untilAgent } from "../support/managed-space.ts";
 import { POOL_ENDPOINT as endpoint, textPool } from "../support/pool-endpoint.ts";
+import { startLocalSpace } from "../support/local-space.ts";
 
 const sourceUrl = (folder: string): string => new URL(`../../shared/${folder}/index.ts`, import.meta.url).href;
 const WORKER = `
@@ -21,15 +21,15 @@ let space: ManagedSpace;
 let user: Session;
 beforeAll(async () => {
   space = await startManagedSpace();
-  const { json, server, state } = space.plane;
+  const { json, url, state } = space;
   await json("endpoint", "assign", endpoint, "--owner", space.session.me.principal.owner);
   await json("actor", "grant", "user", "--capability", `serve,spawn,${endpoint},${endpoint}:worker`);
   const credentials = signedIn({ actor: "user", state });
   const clusters = [
     defineCluster({ urn: `${endpoint}.v1`, revision: 1, commands: [textPool("shout", { leaseMs: 4000 })] }),
   ];
-  await registerVirtualEndpoint({ servers: [server], credentials }, { endpoint, clusters });
-  user = await space.open(credentials);
+  await registerVirtualEndpoint({ servers: [url], credentials }, { endpoint, clusters });
+  user = await space.openSession(credentials);
   await submit("first");
 }, 120_000);
 afterAll(() => space.stop());
@@ -37,11 +37,11 @@ afterAll(() => space.stop());
 const submit = (id: string) => user.submit(endpoint, "shout", id, { id });
 
 test("cotal pool lists pools and their items", async () => {
-  expect(await space.plane.json("pool", endpoint)).toMatchObject([
+  expect(await space.json("pool", endpoint)).toMatchObject([
     { kind: "pool", endpoint, pool: "shout", depth: 1, started: 0, capacity: 10_000 },
     { kind: "item", id: "first", attempts: 0 },
   ]);
-  expect((await space.plane.run("pool", endpoint, "other")).err).toContain("has no pool other");
+  expect((await space.run("pool", endpoint, "other")).err).toContain("has no pool other");
 }, 60_000);
 
 test("PC.06 the manager stops an idle worker, and starts it for the next item", async () => {
@@ -61,8 +61,8 @@ test("PC.06 the manager stops an idle worker, and starts it for the next item", 
 test("after a restore, results are readable and unfinished items are uncertain", async () => {
   const folder = join(space.root, "backup");
   await submit("open");
-  await space.plane.json("backup", "main", folder);
-  const restored = await startPlane("--space", "other");
+  await space.json("backup", "main", folder);
+  const restored = await startLocalSpace("--space", "other");
   onTestFinished(restored.stop);
   await restored.json("restore", folder);
   const show = (id: string) => restored.json("goal", "show", id, "--as", "user", "--space", "main");

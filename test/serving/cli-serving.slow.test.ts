@@ -8,19 +8,20 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { ServingClient } from "../../shared/serving/index.ts";
-import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
+import { cli, withDaemons } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/published.ts";
 import { atAnyRevision } from "./support/gateway-space.ts";
+import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/local-space.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-serving-"));
 const handled: string[] = [];
-let plane: TestPlane;
+let space: LocalSpace;
 let host: Host;
 
 beforeAll(async () => {
-  plane = await startPlane(withDaemons("serving"));
-  host = await publishJobs(plane, ({ payload }) => {
+  space = await startLocalSpace(withDaemons("serving"));
+  host = await publishJobs(space, ({ payload }) => {
     if (String(payload) === "stuck") throw new Error("stuck");
     handled.push(String(payload));
     return `done ${String(payload)}`;
@@ -29,13 +30,13 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await host.drain();
-  await plane.stop();
+  await space.stop();
   rmSync(folder, { recursive: true });
 });
 
 async function enrol(actor: string) {
-  const { flags } = await enrolCaller(plane, actor, folder);
-  return (...args: string[]) => plane.run("serving", ...args, ...flags);
+  const { flags } = await enrolCaller(space, actor, folder);
+  return (...args: string[]) => space.run("serving", ...args, ...flags);
 }
 
 const refused = (reason: string) => ({ code: 1, out: "", err: expect.stringContaining(`(${reason})`) as unknown });
@@ -55,12 +56,12 @@ test("S.15 sends, reads and cancels, and logs no payload", async () => {
   expect((await ci("status", "2", "--follow")).out).toContain("was cancelled");
   expect(await ci("result", "2")).toMatchObject(refused("result_not_completed"));
   expect(await ci("send", "x")).toMatchObject({ code: 2 });
-  await plane.json("serving", "expire", "jobs", "ci", "1");
+  await space.json("serving", "expire", "jobs", "ci", "1");
   expect(await ci("result", "1")).toMatchObject(refused("expired"));
-  expect(await plane.run("serving", "publish", "jobs", ENDPOINT, "--routes", "Flight")).toMatchObject(
+  expect(await space.run("serving", "publish", "jobs", ENDPOINT, "--routes", "Flight")).toMatchObject(
     refused("flight_unsupported"),
   );
-  expect(readFileSync(join(plane.state, "logs", "serving.log"), "utf8")).not.toMatch(
+  expect(readFileSync(join(space.state, "logs", "serving.log"), "utf8")).not.toMatch(
     /private|70726976617465|stuck|[0-9a-f]{128}/,
   );
 });
@@ -81,8 +82,8 @@ test("the shell client completes a command once and reads its result", async () 
 
 test("using the wrong key does not replace a saved request that was admitted", async () => {
   const journal = join(folder, "journal");
-  await new ServingClient({ ...(await enrolCaller(plane, "rekeyed", folder)), journal }).send(1, "a");
-  const options = { ...(await enrolCaller(plane, "rekeyed", folder)), journal };
+  await new ServingClient({ ...(await enrolCaller(space, "rekeyed", folder)), journal }).send(1, "a");
+  const options = { ...(await enrolCaller(space, "rekeyed", folder)), journal };
   const mistaken = new ServingClient({ ...options, key: generateKeyPairSync("ed25519").privateKey });
   await expect(mistaken.send(1, "a")).rejects.toMatchObject({ reason: "bad_signature" });
   expect(await new ServingClient(options).send(1, "a")).toMatchObject({ stage: "completed" });
@@ -91,19 +92,19 @@ test("using the wrong key does not replace a saved request that was admitted", a
 test("S.06 a narrowed, rotated or revoked caller cannot read its earlier results", async () => {
   const ci = await enrol("leaver");
   await ci("send", "1", "a");
-  await plane.json("actor", "grant", "leaver");
+  await space.json("actor", "grant", "leaver");
   expect(await ci("result", "1")).toMatchObject(refused("grant_denied"));
-  await plane.json("whoami", "--as", "leaver");
-  await plane.json("actor", "rotate", "leaver");
+  await space.json("whoami", "--as", "leaver");
+  await space.json("actor", "rotate", "leaver");
   expect(await ci("result", "1")).toMatchObject(refused("revoked"));
   await enrol("leaver");
   expect(await ci("result", "1")).toMatchObject({ out: "done a\n" });
 
-  await plane.json("actor", "revoke", "leaver");
+  await space.json("actor", "revoke", "leaver");
   expect(await ci("result", "1")).toMatchObject(refused("revoked"));
   // Neither a new actor of that name nor a policy change revives the key.
-  await plane.json("actor", "grant", "leaver", "--capability", ENDPOINT);
-  await plane.json("serving", "policy", "jobs", "leaver", "--active", "2");
+  await space.json("actor", "grant", "leaver", "--capability", ENDPOINT);
+  await space.json("serving", "policy", "jobs", "leaver", "--active", "2");
   for (const args of [
     ["result", "1"],
     ["send", "1", "a"],
@@ -114,7 +115,7 @@ test("S.06 a narrowed, rotated or revoked caller cannot read its earlier results
 test("commands complete at the same address after the broker or the gateway is killed", async () => {
   const ci = await enrol("patient");
   for (const [id, child] of (["broker", "serving"] as const).entries()) {
-    process.kill(plane.pid(child), "SIGKILL");
+    process.kill(space.pid(child), "SIGKILL");
     expect(await ci("send", String(id), "a", "--wait", "80s")).toMatchObject({ code: 0, out: "done a\n" });
   }
 }, 180_000);
@@ -123,24 +124,24 @@ test("a restore keeps outcomes and pending operations, and needs callers' keys r
   const ci = await enrol("saved");
   await ci("send", "2", "stuck", "--wait", "1ms");
   const before = await ci("send", "1", "a", "--json");
-  await plane.json("serving", "retire", "jobs");
-  await plane.json("backup", "main", join(folder, "backup"));
+  await space.json("serving", "retire", "jobs");
+  await space.json("backup", "main", join(folder, "backup"));
   await host.drain();
-  await plane.stop();
+  await space.stop();
 
-  plane = planeOn(join(folder, "restored"), plane.port);
-  await plane.json("restore", join(folder, "backup"));
+  space = localSpaceAt(join(folder, "restored"), space.port);
+  await space.json("restore", join(folder, "backup"));
   const port = String(await freePort());
-  const up = ["up", "--detach", "--state", plane.state, "--port", String(plane.port), withDaemons("serving")];
+  const up = ["up", "--detach", "--state", space.state, "--port", String(space.port), withDaemons("serving")];
   expect(await cli(up, { env: { COTAL_SERVING_PORT: port } })).toMatchObject({ code: 0 });
-  const [service] = await plane.json("serving", "list");
+  const [service] = await space.json("serving", "list");
   expect(service).toMatchObject({ retired: true, pending: 1, url: `http://127.0.0.1:${port}` });
   expect(await ci("result", "1", "--url", String(service?.["url"]))).toMatchObject(refused("revoked"));
-  await plane.json("serving", "publish", "jobs", ENDPOINT);
-  expect((await plane.run("doctor")).out).toContain(`bound to ${ENDPOINT}, which is not registered`);
+  await space.json("serving", "publish", "jobs", ENDPOINT);
+  expect((await space.run("doctor")).out).toContain(`bound to ${ENDPOINT}, which is not registered`);
 
   await enrol("saved");
-  host = await publishJobs(plane, () => "after the restore");
+  host = await publishJobs(space, () => "after the restore");
   expect((await ci("send", "1", "a", "--json")).items()).toEqual(atAnyRevision(before.items()));
   expect(await ci("send", "2", "stuck")).toMatchObject({ out: "after the restore\n" });
 }, 180_000);

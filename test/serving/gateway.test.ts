@@ -16,16 +16,16 @@ import { commandRequest, signRead, signSend } from "../../shared/serving/client/
 import { newAuthority } from "../support/certificates.ts";
 import {
   type Answer,
-  type Rig,
+  type GatewaySpace,
   type TestService,
   atAnyRevision,
   createService,
   post,
-  startRig,
+  startGatewaySpace,
 } from "./support/gateway-space.ts";
 import { until } from "../support/until.ts";
 
-let rig: Rig;
+let space: GatewaySpace;
 let service: TestService;
 let url: string;
 const DISCOVERY = "/serving/v1/discovery?name=guarded";
@@ -33,12 +33,12 @@ const POST = { method: "POST", headers: { "content-type": "application/json" } }
 const otherKey = generateKeyPairSync("ed25519").privateKey;
 
 beforeAll(async () => {
-  rig = await startRig();
-  ({ url } = rig.gateway);
-  service = await createService(rig, "guarded");
+  space = await startGatewaySpace();
+  ({ url } = space.gateway);
+  service = await createService(space, "guarded");
   await service.caller.client.send(1, "private");
 }, 120_000);
-afterAll(() => rig.stop());
+afterAll(() => space.stop());
 
 /** The whole response must be the fixed text of this refusal. */
 async function expectRefusal(answer: Promise<Answer>, code: number, reason: Reason): Promise<void> {
@@ -84,13 +84,13 @@ test("S.15 Host, Origin and TLS are checked independently", async () => {
     "foreign_host",
   );
   await expectRefusal(http(url + DISCOVERY, { headers: { origin: url } }), 403, "foreign_origin");
-  await expect(rig.parts.startGateway({ host: "0.0.0.0" })).rejects.toThrow("needs a certificate");
+  await expect(space.parts.startGateway({ host: "0.0.0.0" })).rejects.toThrow("needs a certificate");
 
   const { ca, issue } = newAuthority();
   const { cert, key } = issue();
-  const pem = join(rig.space.state, "gateway.pem");
+  const pem = join(space.state, "gateway.pem");
   writeFileSync(pem, cert + key, { mode: 0o600 });
-  const secure = await rig.parts.startGateway({ tlsCert: pem, tlsKey: pem, origins: ["https://a.example"] });
+  const secure = await space.parts.startGateway({ tlsCert: pem, tlsKey: pem, origins: ["https://a.example"] });
   const from = (origin: string) => http(secure.url + DISCOVERY, { ca, headers: { origin } });
   expect(await from("https://a.example")).toMatchObject({ code: 200, name: "guarded" });
   await expectRefusal(from("https://a.example:444"), 403, "foreign_origin");
@@ -112,7 +112,7 @@ test("oversized, malformed and slow bodies are refused, and delay no other opera
   for (const { request } of stalled) request.end();
   for (const { answer } of stalled) await expectRefusal(answer, 400, "malformed");
 
-  const slow = open(`${(await rig.parts.startGateway({ bodyTimeoutMs: 20 })).url}/serving/v1/command`, POST);
+  const slow = open(`${(await space.parts.startGateway({ bodyTimeoutMs: 20 })).url}/serving/v1/command`, POST);
   slow.request.write("{");
   await expectRefusal(slow.answer, 408, "body_timeout");
 });
@@ -121,7 +121,7 @@ test("S.09 S.29 each fault in a command has its own refusal, and nothing is stor
   const { profile, key, sign: signSubmit, offer } = service.caller;
   const signed = signSubmit(3, "a");
   const valid = commandRequest(signed, 0);
-  const writes = rig.gateway.store.writer.count();
+  const writes = space.gateway.store.writer.count();
   const withBytes = (send: string) => post(url, "command", { ...valid, send });
   const signedAs = (changes: object, signer = key) =>
     offer(signSend({ ...profile, ...changes }, signer, signed.send.command));
@@ -138,7 +138,7 @@ test("S.09 S.29 each fault in a command has its own refusal, and nothing is stor
   await expectRefusal(withBytes(valid.send.toUpperCase()), 400, "malformed");
   await expectRefusal(post(url, "command", { ...valid, principal: 1 }), 400, "malformed");
   await expectRefusal(offer(signSend(profile, key, { kind: "retire", expectedRevision: 1 })), 403, "unauthorized");
-  expect(rig.gateway.store.writer.count()).toBe(writes);
+  expect(space.gateway.store.writer.count()).toBe(writes);
 });
 
 test("S.11 each field of a read's proof is checked", async () => {
@@ -199,11 +199,11 @@ test("S.12 a caller that is revoked during a read gets nothing, and its event st
   const events = caller.client.follow(2);
   expect((await events.next()).value).toMatchObject({ phase: "pending" });
 
-  const { store, url: at } = await rig.parts.startGateway();
+  const { store, url: at } = await space.parts.startGateway();
   const readRecord = store.readOutcome.bind(store);
   store.readOutcome = async (...args) => {
     const found = await readRecord(...args);
-    await rig.space.call("deprovision", caller.who);
+    await space.call("deprovision", caller.who);
     return found;
   };
   await expectRefusal(read(caller, { kind: "result", operation: 1 }, at), 401, "revoked");
@@ -213,7 +213,7 @@ test("S.12 a caller that is revoked during a read gets nothing, and its event st
 
 test("S.23 a caller's open requests are limited, and a disconnect frees one without ending the operation", async () => {
   const caller = await service.addCaller("busy");
-  const { url: at } = await rig.parts.startGateway({ perCaller: 1 });
+  const { url: at } = await space.parts.startGateway({ perCaller: 1 });
   await caller.offer(caller.sign(1, "hold"));
   await caller.client.send(2, "a");
   const body = JSON.stringify(signRead(caller.profile, caller.key, { kind: "follow", operation: 1 }));
@@ -226,16 +226,16 @@ test("S.23 a caller's open requests are limited, and a disconnect frees one with
 });
 
 test("S.14 the application refuses any other origin, even one that the broker allows", async () => {
-  const { text } = await rig.space.mint({ actor: "direct", capabilities: [`${service.endpoint}:ingress`] });
-  const session = await connect({ servers: [rig.space.url], credentials: { kind: "static", text } });
-  rig.cleanups.push(() => session.close());
+  const { text } = await space.mint({ actor: "direct", capabilities: [`${service.endpoint}:ingress`] });
+  const session = await connect({ servers: [space.url], credentials: { kind: "static", text } });
+  space.defer(() => session.close());
   const args = { ...service.application.invocations[0], payload: "" };
   const call = session.endpoints.call(service.endpoint, "serving-invoke", args);
   await expect(call).rejects.toThrow("only from its configured service");
 });
 
 test("a saved port is reused, and replaced if it is taken", async () => {
-  const start = () => rig.parts.startGateway({ portFile: join(rig.space.state, "port") });
+  const start = () => space.parts.startGateway({ portFile: join(space.state, "port") });
   const [first, second] = [await start(), await start()];
   expect(second.port).not.toBe(first.port);
   await second.close();

@@ -11,26 +11,32 @@ import { servingKey } from "../../shared/serving/rows/keys.ts";
 import { type Command, SignedSend } from "../../shared/serving/rows/records.ts";
 import { ServingClient } from "../../shared/serving/index.ts";
 import { publicKeyHex, signSend } from "../../shared/serving/client/signing.ts";
-import { type Rig, type TestService, atAnyRevision, createService, startRig } from "./support/gateway-space.ts";
+import {
+  type GatewaySpace,
+  type TestService,
+  atAnyRevision,
+  createService,
+  startGatewaySpace,
+} from "./support/gateway-space.ts";
 import { until } from "../support/until.ts";
 
-let rig: Rig;
-beforeAll(async () => void (rig = await startRig()), 120_000);
-afterAll(() => rig.stop());
+let space: GatewaySpace;
+beforeAll(async () => void (space = await startGatewaySpace()), 120_000);
+afterAll(() => space.stop());
 
 const untilPending = ({ slots }: TestService, count: number) =>
   until(`${count} operations are pending`, async () => (await slots())?.length === count);
 
 async function rejectionOf({ configuration }: TestService, principal: number, input: number) {
-  const read = () => rig.parts.store.read(configuration.service, servingKey.rejection(principal, input));
+  const read = () => space.parts.store.read(configuration.service, servingKey.rejection(principal, input));
   await until("the input is rejected", async () => (await read()) !== undefined);
   return (await read())?.value;
 }
 
 test("S.09 S.14 S.21 a receipt names only the stage reached, and the signed bytes are stored unchanged", async () => {
-  const service = await createService(rig, "stages");
+  const service = await createService(space, "stages");
   const { caller, application } = service;
-  const { nc, stream } = rig.parts.store;
+  const { nc, stream } = space.parts.store;
   await service.stopProcessor();
   const signed = caller.sign(1, "hold");
   const accepted = await caller.offer(signed);
@@ -64,8 +70,8 @@ test("S.09 S.14 S.21 a receipt names only the stage reached, and the signed byte
 });
 
 test("S.05 S.16 S.17 S.36 a hundred identical commands through two gateways admit one; other content conflicts, also after retirement", async () => {
-  const { caller, application, admin, slots } = await createService(rig, "duplicates");
-  const urls = [rig.gateway.url, (await rig.parts.startGateway()).url];
+  const { caller, application, admin, slots } = await createService(space, "duplicates");
+  const urls = [space.gateway.url, (await space.parts.startGateway()).url];
   // Each sequence is sent four times, so there are both exact retries and new submissions.
   const answers = await Promise.all(
     Array.from({ length: 100 }, (_, n) => caller.settle(caller.sign(1, "a", {}, n % 25), urls[n % 2])),
@@ -97,7 +103,7 @@ test("S.05 S.16 S.17 S.36 a hundred identical commands through two gateways admi
 });
 
 test("S.01 S.02 S.03 only the administrator changes a binding, conditionally, and commands must fit it", async () => {
-  const { caller, admin, endpoint, configuration } = await createService(rig, "bindings");
+  const { caller, admin, endpoint, configuration } = await createService(space, "bindings");
   const reasonFor = async (changes: object) => (await caller.settle(caller.sign(1, "a", changes)))["reason"];
   expect(await reasonFor({ codec: 2 })).toBe("codec_mismatch");
   expect(await reasonFor({ deadline: 1 })).toBe("deadline_out_of_range");
@@ -113,13 +119,13 @@ test("S.01 S.02 S.03 only the administrator changes a binding, conditionally, an
   expect(await reasonFor({})).toBe("revision_mismatch");
   await admin("retire");
   expect(await reasonFor({ revision: 3, codec: 7 })).toBe("not_published");
-  const first = await fetch(`${rig.gateway.url}/serving/v1/discovery?name=bindings&revision=1`);
+  const first = await fetch(`${space.gateway.url}/serving/v1/discovery?name=bindings&revision=1`);
   expect(await first.json()).toMatchObject({ revision: 1, codec: 1, retired: false });
   expect(await caller.history(1)).toEqual([]);
 });
 
 test("S.07 S.31 S.32 limits refuse new work with evidence, and the client can try again later", async () => {
-  const service = await createService(rig, "limits");
+  const service = await createService(space, "limits");
   const { caller } = service;
   const small = await service.addCaller("small", { activeLimit: 1 });
   await small.offer(small.sign(1, "hold"));
@@ -148,10 +154,10 @@ test("S.07 S.31 S.32 limits refuse new work with evidence, and the client can tr
 });
 
 test("S.08 full quotas refuse new commands, but not retries, reads or cancellations", async () => {
-  const service = await createService(rig, "quotas");
+  const service = await createService(space, "quotas");
   const { caller } = service;
   // The binding and the policy are the first two inputs.
-  const { url } = await rig.parts.startGateway({ maxBacklog: 2, maxInputs: 4 });
+  const { url } = await space.parts.startGateway({ maxBacklog: 2, maxInputs: 4 });
   await service.stopProcessor();
   const first = caller.sign(1, "hold");
   for (const signed of [first, caller.sign(2, "hold"), first])
@@ -167,9 +173,9 @@ test("S.08 full quotas refuse new commands, but not retries, reads or cancellati
 });
 
 test("a full backlog accepts a limited number of cancellations for a pending operation", async () => {
-  const service = await createService(rig, "backlog");
+  const service = await createService(space, "backlog");
   const { caller } = service;
-  const { url } = await rig.parts.startGateway({ maxBacklog: 1 });
+  const { url } = await space.parts.startGateway({ maxBacklog: 1 });
   const cancel = async (operation: number): Promise<number> =>
     (await caller.offer(signSend(caller.profile, caller.key, { kind: "cancel", operation }), url)).code;
   await caller.offer(caller.sign(1, "hold"));
@@ -184,9 +190,9 @@ test("a full backlog accepts a limited number of cancellations for a pending ope
 });
 
 test("one caller cannot use up a service's storage", async () => {
-  const service = await createService(rig, "reserve");
+  const service = await createService(space, "reserve");
   const [busy, quiet] = [service.caller, await service.addCaller("quiet")];
-  const { url } = await rig.parts.startGateway({ maxInputs: 40 });
+  const { url } = await space.parts.startGateway({ maxInputs: 40 });
   const full = { code: 507, reason: "storage_full" };
   await service.stopProcessor();
   // The binding and the policies are three inputs, and two are reserved.
@@ -197,7 +203,7 @@ test("one caller cannot use up a service's storage", async () => {
 });
 
 test("S.22 S.23 S.24 S.25 S.33 S.34 S.35 each way of ending has its own outcome, which late replies do not change", async () => {
-  const service = await createService(rig, "outcomes");
+  const service = await createService(space, "outcomes");
   const { caller, application } = service;
   const { client } = caller;
   await client.send(1, "x".repeat(64));
@@ -253,9 +259,9 @@ async function expectTimeout({ caller }: TestService, id: number): Promise<void>
 }
 
 test("S.19 S.20 S.24 malformed, unauthorised, stray and late inputs leave evidence and change nothing", async () => {
-  const service = await createService(rig, "stray");
+  const service = await createService(space, "stray");
   const { caller, configuration } = service;
-  const { store } = rig.parts;
+  const { store } = space.parts;
   const { principal } = caller.profile;
   await caller.offer(caller.sign(1, "hold"));
   await untilPending(service, 1);
@@ -284,10 +290,10 @@ test("S.19 S.20 S.24 malformed, unauthorised, stray and late inputs leave eviden
 });
 
 test("S.06 S.10 a policy change takes effect in input order", async () => {
-  const service = await createService(rig, "order");
+  const service = await createService(space, "order");
   const { caller, configuration } = service;
   const { principal } = caller.profile;
-  const { store } = rig.parts;
+  const { store } = space.parts;
   await service.stopProcessor();
   const policy = await store.read(configuration.service, servingKey.policy(principal));
   await caller.offer(caller.sign(1, "hold"));
@@ -303,8 +309,8 @@ test("S.06 S.10 a policy change takes effect in input order", async () => {
 });
 
 test("S.18 S.30 a processor that is out of date or cannot read a record commits nothing", async () => {
-  const { caller, configuration, stopProcessor, startProcessor } = await createService(rig, "fenced");
-  const { store } = rig.parts;
+  const { caller, configuration, stopProcessor, startProcessor } = await createService(space, "fenced");
+  const { store } = space.parts;
   const { principal } = caller.profile;
   const stale = await ServiceState.load(store, configuration);
   await caller.client.send(9, "a");
@@ -325,7 +331,7 @@ test("S.18 S.30 a processor that is out of date or cannot read a record commits 
 });
 
 test("S.13 S.17 clients that share a journal send the same bytes, and recover them with a new key", async () => {
-  const { caller, admin } = await createService(rig, "journal");
+  const { caller, admin } = await createService(space, "journal");
   const [receipt, other] = await Promise.all(
     [caller.client, new ServingClient(caller)].map((client) => client.send(1, "a")),
   );

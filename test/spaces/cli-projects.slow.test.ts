@@ -6,18 +6,19 @@ import { execa } from "execa";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { readPlane, writePlane } from "../../launcher/plane-record.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { type CliResult, type Item, type TestPlane, cli, planeOn, textsOf, withDaemons } from "../support/cli.ts";
+import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/cli.ts";
 import { personaText } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
 import { sourceFile } from "../support/programs.ts";
 import { createRepository, writeFiles } from "../support/repository.ts";
+import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 });
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-projects-")));
 const [first, second, third] = [join(root, "app"), join(root, "Café Menü"), join(root, "fork", "cafe menu")];
 const outside = join(root, "notes");
-let plane: TestPlane;
+let local: LocalSpace;
 
 beforeAll(async () => {
   for (const project of [first, second, third]) {
@@ -28,14 +29,14 @@ beforeAll(async () => {
     });
   }
   mkdirSync(outside);
-  plane = planeOn(join(root, "state"), await freePort());
+  local = localSpaceAt(join(root, "state"), await freePort());
 });
 afterAll(async () => {
-  await plane.stop();
+  await local.stop();
   rmSync(root, { recursive: true });
 });
 
-const run = (cwd: string, ...args: string[]): Promise<CliResult> => cli([...args, "--state", plane.state], { cwd });
+const run = (cwd: string, ...args: string[]): Promise<CliResult> => cli([...args, "--state", local.state], { cwd });
 
 async function json(cwd: string, ...args: string[]): Promise<Item[]> {
   const ran = await run(cwd, ...args, "--json");
@@ -43,7 +44,7 @@ async function json(cwd: string, ...args: string[]): Promise<Item[]> {
   return ran.items();
 }
 
-const upArgs = (): string[] => ["up", "--detach", "--port", String(plane.port), withDaemons("manager", "workflow")];
+const upArgs = (): string[] => ["up", "--detach", "--port", String(local.port), withDaemons("manager", "workflow")];
 
 /** The directory of each agent's process, by its name without the suffix that a run adds. */
 async function workingDirectories(cwd: string, ...args: string[]): Promise<Record<string, string>> {
@@ -98,8 +99,8 @@ test("programs and MCP clients use the project's space, unless they name main", 
     import { connect } from ${JSON.stringify(sourceFile("shared/sdk/index"))};
     import { signedIn } from ${JSON.stringify(sourceFile("cli/signed-in"))};
     for (const space of [undefined, "main"]) {
-      const credentials = signedIn({ actor: "scout", state: ${JSON.stringify(plane.state)} });
-      const session = await connect({ servers: ["${plane.server}"], space, credentials });
+      const credentials = signedIn({ actor: "scout", state: ${JSON.stringify(local.state)} });
+      const session = await connect({ servers: ["${local.url}"], space, credentials });
       await session.send("general", "to " + space);
       await session.drain();
     }`;
@@ -117,7 +118,7 @@ test("--space, --server and a directory outside any project reach main, and name
   for (const ran of await Promise.all([
     run(outside, ...start),
     run(third, ...start, "--space", "main"),
-    run(third, ...start, "--server", plane.server),
+    run(third, ...start, "--server", local.url),
     run(outside, ...upArgs()),
   ])) {
     expect(ran.code).toBe(0);
@@ -150,7 +151,7 @@ test("spawn and ps show an agent's complete detail on a line of its own", async 
 });
 
 test("a second up names the keys and options that the agents do not get", async () => {
-  const args = [...upArgs(), "--state", plane.state];
+  const args = [...upArgs(), "--state", local.state];
   expect((await cli(args, { cwd: second })).err).toBe("");
   const { err } = await cli([...args, "--personas", outside], { cwd: second, env: { OPENAI_API_KEY: "another" } });
   expect(err).toContain("agents do not get your --personas, OPENAI_API_KEY");
@@ -158,14 +159,14 @@ test("a second up names the keys and options that the agents do not get", async 
 });
 
 test("services that an earlier version started refuse work for another project", async () => {
-  const record = readPlane(plane.state);
+  const record = readPlane(local.state);
   if (record === undefined) throw new Error("no space is running");
   const fourth = join(root, "fourth");
   createRepository(fourth);
-  writePlane(plane.state, { ...record, manager: undefined });
+  writePlane(local.state, { ...record, manager: undefined });
   const refused = await run(fourth, "run", "start", join(root, "empty.js"));
   const chosen = await run(fourth, "run", "start", join(root, "empty.js"), "--space", "main");
-  writePlane(plane.state, record);
+  writePlane(local.state, record);
   expect([refused.code, chosen.code]).toEqual([1, 0]);
   expect(refused.err).toContain("run cotal down and cotal up");
 });
@@ -174,7 +175,7 @@ test("down names every project, and each keeps its space and agents after up in 
   const { out } = await run(first, "down");
   for (const project of [first, second, third]) expect(out).toContain(project);
   // An earlier version wrote no record.
-  rmSync(planePaths(plane.state).project("main"));
+  rmSync(planePaths(local.state).project("main"));
   expect(await json(third, ...upArgs())).toMatchObject([{ project: third }]);
   for (const project of [first, second, third]) await expectAgents(project, { coder: project });
 });

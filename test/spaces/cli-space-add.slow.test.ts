@@ -2,17 +2,18 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { readPlane } from "../../launcher/plane-record.ts";
-import { type TestPlane, eventually, startPlane, withDaemons } from "../support/cli.ts";
+import { eventually, withDaemons } from "../support/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
-let plane: TestPlane;
+let local: LocalSpace;
 beforeAll(async () => {
-  plane = await startPlane(withDaemons("manager", "workflow", "serving"));
+  local = await startLocalSpace(withDaemons("manager", "workflow", "serving"));
 });
-afterAll(() => plane.stop());
+afterAll(() => local.stop());
 
 /** Runs `during` while the daemon is paused. */
 async function paused<T>(daemon: string, during: () => Promise<T>): Promise<T> {
-  const child = readPlane(plane.state)?.children.find(({ name }) => name === daemon);
+  const child = readPlane(local.state)?.children.find(({ name }) => name === daemon);
   if (child === undefined) throw new Error(`${daemon} is not running`);
   process.kill(child.process.pid, "SIGSTOP");
   try {
@@ -28,9 +29,9 @@ test.each([
 ])("waits for a slow $daemon daemon to open a $auth space", async ({ daemon, auth, commands }) => {
   const space = `slow-${daemon}`;
   const adding = await paused(daemon, async () => {
-    const started = plane.start("space", "add", space, "--auth", auth);
+    const started = local.start("space", "add", space, "--auth", auth);
     const shown = await eventually(
-      () => plane.run("space", "show", "--space", space),
+      () => local.run("space", "show", "--space", space),
       ({ code }) => code === 0,
       60_000,
     );
@@ -40,9 +41,9 @@ test.each([
   });
 
   expect(await adding.ended).toMatchObject({ code: 0 });
-  for (const command of commands) expect(await plane.run(...command, "--space", space)).toMatchObject({ code: 0 });
+  for (const command of commands) expect(await local.run(...command, "--space", space)).toMatchObject({ code: 0 });
   // The alert about missing daemons depends on it.
-  const port = readPlane(plane.state)?.children.find(({ name }) => name === "provisioner")?.health;
+  const port = readPlane(local.state)?.children.find(({ name }) => name === "provisioner")?.health;
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   expect(metrics).toContain(`cotal_provisioner_space_info{space="${space}",auth="${auth}"} 1`);
 });

@@ -17,14 +17,14 @@ import { ensureConsumer } from "../../shared/core/broker/streams/ensure.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
-import { startFanoutRig } from "../support/fanout.ts";
+import { startFanout } from "../support/fanout.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
 
 const AHEAD = 6;
 
-async function startRig() {
-  const { nc, member, stop } = await startFanoutRig();
+async function setUp() {
+  const { nc, member, stop } = await startFanout();
   onTestFinished(stop);
   const context = { space: "main", store: nc, names: spaceNames("main"), subjects: spaceSubjects("main") };
   const rewound: string[] = [];
@@ -80,65 +80,65 @@ async function distinctTime(): Promise<number> {
 }
 
 test("two instances rewind each kind of consumer once, and leave a healthy one alone", async () => {
-  const rig = await startRig();
-  const [{ principal, uid }, other] = [await rig.member("used"), await rig.member("healthy")];
+  const fanout = await setUp();
+  const [{ principal, uid }, other] = [await fanout.member("used"), await fanout.member("healthy")];
   const inboxes = [dmConsumer("main", principal, uid, 1), dlvConsumer("main", principal, uid)];
   const stale = [...inboxes, roleConsumer("main", "worker"), recordWriterConsumer("main")];
   const healthy = dmConsumer("main", other.principal, other.uid, 1);
-  for (const spec of [...stale, healthy]) await ensureConsumer(rig.nc, spec);
-  for (const spec of [...inboxes, healthy]) await rig.send(spec, "old");
-  await rig.next(healthy);
+  for (const spec of [...stale, healthy]) await ensureConsumer(fanout.nc, spec);
+  for (const spec of [...inboxes, healthy]) await fanout.send(spec, "old");
+  await fanout.next(healthy);
   const validAtMs = await distinctTime();
   for (const spec of stale) {
-    await rig.reset(spec, AHEAD);
-    await rig.send(spec, "new");
+    await fanout.reset(spec, AHEAD);
+    await fanout.send(spec, "new");
   }
-  const before = await rig.state(healthy);
-  expect(await rig.findings()).toMatchObject(
+  const before = await fanout.state(healthy);
+  expect(await fanout.findings()).toMatchObject(
     stale.map(({ name }) => ({
       level: "error",
       message: expect.stringContaining(`${name} skips new messages`) as unknown,
     })),
   );
 
-  await Promise.all([rig.repair(validAtMs), rig.repair(validAtMs, undefined, "second")]);
-  await rig.repair(validAtMs, undefined, "second");
-  expect(rig.rewound).toEqual(stale.map(({ name }) => name));
-  for (const spec of stale) expect(await rig.next(spec)).toBe("new");
-  expect(await rig.state(healthy)).toEqual(before);
-  expect(await rig.findings()).toMatchObject([{ level: "warning" }]);
+  await Promise.all([fanout.repair(validAtMs), fanout.repair(validAtMs, undefined, "second")]);
+  await fanout.repair(validAtMs, undefined, "second");
+  expect(fanout.rewound).toEqual(stale.map(({ name }) => name));
+  for (const spec of stale) expect(await fanout.next(spec)).toBe("new");
+  expect(await fanout.state(healthy)).toEqual(before);
+  expect(await fanout.findings()).toMatchObject([{ level: "warning" }]);
 });
 
 test("the broker rejects a reset below a consumer's start", async () => {
-  const rig = await startRig();
-  await expect(rig.reset((await rig.unusedInbox()).spec, 1)).rejects.toThrow("below start seq");
+  const fanout = await setUp();
+  await expect(fanout.reset((await fanout.unusedInbox()).spec, 1)).rejects.toThrow("below start seq");
 });
 
 test.each([1, 2, 3, 4, 5])(
   "a repair that crashes after write %i is completed, although the stream has grown",
   async (at) => {
-    const rig = await startRig();
-    const { spec } = await rig.unusedInbox();
-    await expect(rig.repair(0, createWriter({ nc: rig.nc, crashAt: { at, when: "after" } }))).rejects.toThrow(
+    const fanout = await setUp();
+    const { spec } = await fanout.unusedInbox();
+    await expect(fanout.repair(0, createWriter({ nc: fanout.nc, crashAt: { at, when: "after" } }))).rejects.toThrow(
       SimulatedCrash,
     );
-    for (let n = 0; n < AHEAD; n += 1) await rig.send(spec, "later");
-    await rig.repair(0);
-    expect(await rig.next(spec)).toBe("new");
-    expect(await rig.state(spec)).toMatchObject({ pending: AHEAD });
-    expect(await rig.findings()).toMatchObject([{ level: "warning" }]);
+    for (let n = 0; n < AHEAD; n += 1) await fanout.send(spec, "later");
+    await fanout.repair(0);
+    expect(await fanout.next(spec)).toBe("new");
+    expect(await fanout.state(spec)).toMatchObject({ pending: AHEAD });
+    expect(await fanout.findings()).toMatchObject([{ level: "warning" }]);
   },
 );
 
 test.each([1, 2])("an inbox retired before consumer change %i of its repair stays deleted", async (at) => {
-  const rig = await startRig();
-  const { spec, retire } = await rig.unusedInbox();
+  const fanout = await setUp();
+  const { spec, retire } = await fanout.unusedInbox();
   let changes = 0;
   const effect: Writer["effect"] = async (run) => {
     changes += 1;
     if (changes === at) await retire();
     return run();
   };
-  await rig.repair(0, { ...createWriter({ nc: rig.nc }), effect });
-  expect(await rig.state(spec)).toBeUndefined();
+  await fanout.repair(0, { ...createWriter({ nc: fanout.nc }), effect });
+  expect(await fanout.state(spec)).toBeUndefined();
 });

@@ -1,20 +1,17 @@
 /**
- * Runs CLI commands and local spaces as real processes, with temporary state directories and free ports.
+ * Runs CLI commands as real processes.
  *
  * `stopAllProcesses` stops every process started here, and `processesUsing` finds leaked ones.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Subprocess, execa } from "execa";
 import { expect } from "vitest";
 import { timingsEnv } from "../../shared/core/async/timings.ts";
-import { type DaemonName, OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
-import { freePort } from "./nats-server.ts";
-import { auditIssues } from "./issued-audit.ts";
-import { recordState, printed } from "./printed.ts";
+import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
+import { printed } from "./printed.ts";
 import { programFile } from "./programs.ts";
 import { canRunInProcess, runInProcess } from "./cli-in-process.ts";
 
@@ -104,7 +101,7 @@ export function cli(args: readonly string[], options: CliOptions = {}): Promise<
 }
 
 /** Like `cli`, but in this process where the command and the test project allow it. */
-async function runCommand(args: readonly string[]): Promise<CliResult> {
+export async function runCommand(args: readonly string[]): Promise<CliResult> {
   if (!process.env["COTAL_TEST_CLI_IN_PROCESS"] || !canRunInProcess(args)) return cli(args);
   const { code, out, err } = await runInProcess(args);
   printed("cli", out + err);
@@ -127,73 +124,9 @@ function cleanEnv(): Record<string, string> {
   return { ...Object.fromEntries(kept), COTAL_WITHOUT: OPTIONAL_DAEMONS.join(",") };
 }
 
-/** The argument that makes `up` or `startPlane` start these optional daemons. */
+/** The argument that makes `up` or `startLocalSpace` start these optional daemons. */
 export function withDaemons(...names: string[]): string {
   return `--without=${OPTIONAL_DAEMONS.filter((name) => !names.includes(name)).join(",")}`;
-}
-
-export type TestPlane = {
-  readonly state: string;
-  readonly port: number;
-  readonly server: string;
-  /** Runs a command on this state directory. */
-  readonly run: (...args: string[]) => Promise<CliResult>;
-  /** Runs a command with `--json`. Throws on a non-zero exit. */
-  readonly json: (...args: string[]) => Promise<Item[]>;
-  readonly start: (...args: string[]) => Running;
-  readonly pid: (child: "launcher" | "broker" | DaemonName) => number;
-  readonly stop: () => Promise<void>;
-};
-
-/** Starts the broker and daemons in the background. */
-export async function startPlane(...args: string[]): Promise<TestPlane> {
-  const state = mkdtempSync(join(tmpdir(), "cotal-plane-"));
-  const port = await freePort();
-  const up = await cli(["up", "--detach", "--json", "--state", state, "--port", String(port), ...args]);
-  if (up.code !== 0) throw new Error(`up ended with ${up.code}: ${up.out} ${up.err}`);
-  const plane = planeOn(state, port);
-  const audit = await auditIssues(state, plane.server);
-  return {
-    ...plane,
-    stop: async () => {
-      await audit.end();
-      await plane.stop();
-    },
-  };
-}
-
-export function planeOn(state: string, port: number): TestPlane {
-  const run = (...rest: string[]): Promise<CliResult> => runCommand([...rest, "--state", state]);
-  return {
-    state,
-    port,
-    server: `nats://127.0.0.1:${port}`,
-    run,
-    json: async (...rest) => {
-      const ran = await run(...rest, "--json");
-      if (ran.code !== 0) throw new Error(`${rest.join(" ")} ended with ${ran.code}: ${ran.out} ${ran.err}`);
-      return ran.items();
-    },
-    start: (...rest) => startCli([...rest, "--state", state]),
-    pid: (child) => recordedPid(state, child),
-    stop: async () => {
-      await run("down");
-      stopAllProcesses();
-      recordState(state);
-      rmSync(state, { recursive: true, force: true, maxRetries: 3 });
-    },
-  };
-}
-
-type Recorded = { readonly launcher: { pid: number }; readonly children: { name: string; process: { pid: number } }[] };
-
-/** The pid that the plane's record names now; 0 if it names none. */
-function recordedPid(state: string, name: string): number {
-  const path = join(state, "run", "plane.json");
-  if (!existsSync(path)) return 0;
-  const record = JSON.parse(readFileSync(path, "utf8")) as Recorded;
-  if (name === "launcher") return record.launcher.pid;
-  return record.children.find((child) => child.name === name)?.process.pid ?? 0;
 }
 
 /** Stops every process started by this module. */

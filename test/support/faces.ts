@@ -15,10 +15,10 @@ import type { PublicFace } from "../../services/auth/public-faces.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
 import type { Face } from "../../shared/endpoints/contract/wire/views.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type EdgeRig, edgeRig } from "./memory-auth.ts";
+import { type MemoryAuth, memoryAuth } from "./memory-auth.ts";
 
 export type TestFaces = {
-  readonly rig: EdgeRig;
+  readonly service: MemoryAuth;
   readonly url: (face: Face) => string;
   readonly capability: () => string;
   readonly file: string;
@@ -35,7 +35,7 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
   const { space = "main", ...settings } = options;
   const folder = mkdtempSync(join(tmpdir(), "cotal-faces-"));
   const account = newKey("account");
-  const rig = edgeRig({ space, authAccount: account.publicKey });
+  const service = memoryAuth({ space, authAccount: account.publicKey });
   const tlsEvents: TlsEvent[] = [];
   let notices = 0;
   const faces = await openFaces({
@@ -44,14 +44,14 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
       folder,
       file: { auth: account.publicKey },
       authSigner: account,
-      bearer: rig.signer,
-      bearerKeys: [rig.signer],
+      bearer: service.signer,
+      bearerKeys: [service.signer],
       ownerSecret: randomBytes(32),
     },
-    authority: rig.authority,
-    chat: rig.chat,
-    limits: rig.limits,
-    scope: { issuer: rig.issuer, audience: rig.audience },
+    authority: service.authority,
+    chat: service.chat,
+    limits: service.limits,
+    scope: { issuer: service.issuer, audience: service.audience },
     isReady: () => true,
     idp: undefined,
     devIssuer: false,
@@ -77,7 +77,7 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
   });
   const file = join(folder, `exchange-${space}.json`);
   return {
-    rig,
+    service,
     url: (face) => faces.urls[face] ?? "",
     capability: () => LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8"))).capability,
     file,

@@ -23,7 +23,8 @@ import type { Membership } from "../../shared/messaging/contract/delivery-shapes
 import type { AclRow } from "../../shared/identity/rows/ledger.ts";
 import { type Lifecycle, groupOf } from "../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { startBroker } from "./nats-server.ts";
+import { extend } from "./fixture.ts";
+import { type TestBrokers, startBrokers } from "./space.ts";
 import { markerOf } from "./stored-copies.ts";
 import { LONG_TIMEOUT } from "./request-timeout.ts";
 
@@ -47,9 +48,11 @@ export type RunOptions = {
   readonly through?: NatsConnection;
 };
 
-export async function startFanoutRig() {
-  const broker = await startBroker();
-  const nc = await connect({ servers: broker.url, reconnect: true, maxReconnectAttempts: -1, reconnectTimeWait: 50 });
+export const startFanout = async () => extend(await startBrokers({ auth: "open" }), addFanout);
+
+async function addFanout({ url, defer }: TestBrokers) {
+  const nc = await connect({ servers: url, reconnect: true, maxReconnectAttempts: -1, reconnectTimeWait: 50 });
+  defer(() => nc.close());
   const names = spaceNames("main");
   // No limits, so that a duplicate copy is visible instead of evicting another.
   const specs = spaceStreams("main", { replicas: 1 });
@@ -148,8 +151,7 @@ export async function startFanoutRig() {
     return (answer.json() as { state: { last_seq: number } }).state.last_seq;
   };
   return {
-    nc: nc satisfies NatsConnection,
-    broker,
+    nc,
     member,
     list,
     post,
@@ -179,14 +181,10 @@ export async function startFanoutRig() {
       }
     },
     groupOf: (lifecycle: Lifecycle, groups: number) => groupOf(lifecycle.key, groups),
-    stop: async () => {
-      await nc.close();
-      await broker.stop();
-    },
   };
 }
 
-export type FanoutRig = Awaited<ReturnType<typeof startFanoutRig>>;
+export type TestFanout = Awaited<ReturnType<typeof startFanout>>;
 
 export const joining = (lifecycle: Lifecycle, pattern: string, cursor: number): Change => ({
   kind: "join",

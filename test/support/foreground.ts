@@ -1,55 +1,24 @@
-/**
- * A local broker and daemons per test, with a temporary state directory, a free port and signal helpers. All processes,
- * including paused ones, are stopped after each test.
- */
-import { mkdtempSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterEach, beforeEach, expect } from "vitest";
-import { type Running, type TestPlane, eventually, processesUsing, planeOn, startCli } from "./cli.ts";
-import { freePort } from "./nats-server.ts";
+/** Runs `cotal up` in the foreground, as in a terminal, and checks what it leaves behind. */
+import { expect } from "vitest";
+import { type Running, eventually, processesUsing, startCli } from "./cli.ts";
+import { createLocalSpace } from "./local-space.ts";
 
-export type PlaneRig = {
-  readonly plane: TestPlane;
-  readonly state: string;
-  readonly port: number;
-  /** Arguments of `up` for this state. */
-  readonly up: (...args: string[]) => string[];
-  /** Runs `up` in the foreground in its own process group and waits until it is ready. */
-  readonly foreground: (options?: { readonly node?: string }) => Promise<Running>;
-  readonly expectNothingLeft: () => Promise<void>;
-};
+export type ForegroundSpace = Awaited<ReturnType<typeof createForegroundSpace>>;
 
 const CHILDREN = ["launcher", "broker", "provisioner", "auth"] as const;
 
-/** Registers the test hooks. The rig's fields refer to the current test. `mode` optionally selects the auth mode. */
-export function planeRig(mode: readonly string[] = []): PlaneRig {
-  let state = "";
-  let port = 0;
-  let plane = planeOn("", 0);
-  beforeEach(async () => {
-    state = mkdtempSync(join(tmpdir(), "cotal-up-"));
-    port = await freePort();
-    plane = planeOn(state, port);
-  });
-  afterEach(async () => {
-    for (const child of CHILDREN) resume(plane.pid(child));
-    await plane.stop();
-  });
-  const up = (...args: string[]): string[] => ["up", "--state", state, "--port", String(port), ...mode, ...args];
+/** Nothing runs yet. `mode` selects the auth mode. Stopping it also stops processes that the test has paused. */
+export async function createForegroundSpace(...mode: string[]) {
+  const space = await createLocalSpace();
+  const { state, port } = space;
+  space.defer(() => CHILDREN.forEach((child) => resume(space.pid(child))));
+  const upArgs = (...args: string[]): string[] => ["up", "--state", state, "--port", String(port), ...mode, ...args];
   return {
-    get plane() {
-      return plane;
-    },
-    get state() {
-      return state;
-    },
-    get port() {
-      return port;
-    },
-    up,
-    foreground: async (options = {}) => {
-      const running = startCli(up("--json"), { group: true, ...options });
+    ...space,
+    upArgs,
+    /** Runs `up` in its own process group and waits until it is ready. */
+    foreground: async (options: { readonly node?: string } = {}): Promise<Running> => {
+      const running = startCli(upArgs("--json"), { group: true, ...options });
       // Three daemons start at once, which takes time on a slow machine.
       await running.waitForOutput('"kind":"ready"', 60_000);
       return running;
@@ -58,7 +27,6 @@ export function planeRig(mode: readonly string[] = []): PlaneRig {
       const left = await eventually(
         () => processesUsing(state),
         (found) => found.length === 0,
-        5000,
       );
       expect(left).toEqual([]);
     },

@@ -1,6 +1,5 @@
 /** A local space with a manager, a temporary workspace, and personas that need no model. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
 import { signedIn } from "../../cli/signed-in.ts";
@@ -8,13 +7,14 @@ import { managerEnv } from "../../launcher/managed-agents.ts";
 import { readPlane } from "../../launcher/plane-record.ts";
 import { daemonEnv } from "../../launcher/plane-settings.ts";
 import { type AgentInfo, type Agents, agentsOf } from "../../shared/agents/client/index.ts";
-import { type InboxItem, type SessionCredentials, type Session, connect } from "../../shared/sdk/index.ts";
+import type { InboxItem, SessionCredentials, Session } from "../../shared/sdk/index.ts";
 import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { cli, planeOn, withDaemons } from "./cli.ts";
+import { withDaemons } from "./cli.ts";
 import { spawnDaemon } from "./daemon-process.ts";
-import { freePort } from "./nats-server.ts";
 import { until } from "./until.ts";
+import { type LocalSpace, createLocalSpace } from "./local-space.ts";
+import { extend } from "./fixture.ts";
 
 export type ManagedSpace = Awaited<ReturnType<typeof startManagedSpace>>;
 
@@ -28,52 +28,39 @@ export async function startManagedSpace(
   prepare?: (state: string, port: number) => Promise<void>,
   otherDaemons: readonly string[] = [],
 ) {
-  const cleanup = new AsyncDisposableStack();
-  const root = mkdtempSync(join(tmpdir(), "cotal-agents-"));
-  cleanup.defer(() => rmSync(root, { recursive: true, force: true, maxRetries: 3 }));
-  const [state, workspace, personas] = [join(root, "state"), join(root, "workspace"), join(root, "personas")];
+  return extend(await createLocalSpace(), async (space) => {
+    await prepare?.(space.state, space.port);
+    return addManager(space, env, otherDaemons);
+  });
+}
+
+async function addManager(space: LocalSpace, env: Readonly<Record<string, string>>, otherDaemons: readonly string[]) {
+  const { root, state } = space;
+  const [workspace, personas] = [join(root, "workspace"), join(root, "personas")];
   for (const directory of [workspace, personas]) mkdirSync(directory);
   const writePersona = (name: string, ...fields: string[]): void =>
     writeFileSync(join(personas, `${name}.md`), personaText(...fields));
   writePersona("helper", "agent: scripted");
-  const plane = planeOn(state, await freePort());
-  const up = async (): Promise<void> => {
-    const args = [
-      "--state",
-      state,
-      "--port",
-      String(plane.port),
-      "--personas",
-      personas,
-      withDaemons("manager", ...otherDaemons),
-    ];
-    const { code, err } = await cli(["up", "--detach", ...args], {
-      env: { COTAL_MANAGER_WORKSPACE: workspace, ...env },
+  const up = (): Promise<void> =>
+    space.up(["--personas", personas, withDaemons("manager", ...otherDaemons)], {
+      COTAL_MANAGER_WORKSPACE: workspace,
+      ...env,
     });
-    if (code !== 0) throw new Error(`up failed: ${err}`);
-  };
-  await prepare?.(state, plane.port);
   await up();
-  cleanup.defer(plane.stop);
 
-  const open = async (credentials: SessionCredentials): Promise<Session> =>
-    cleanup.adopt(
-      await connect({ servers: [plane.server], credentials, reconnect: { kind: "endless", capMs: 500 } }),
-      (opened) => opened.close(),
-    );
-  const session = await open(signedIn({ actor: "cli", state }));
+  const openSession = (credentials: SessionCredentials): Promise<Session> => space.sessions.own({ credentials });
+  const session = await openSession(signedIn({ actor: "cli", state }));
   const items: InboxItem[] = [];
   session.onItem((item) => void items.push(item));
   return {
-    root,
-    plane,
     workspace,
     session,
     /** What `session` has received. */
     items,
     agents: agentsOf(session),
+    /** Starts the space again, with the same settings. */
     up,
-    open,
+    openSession,
     writePersona,
     /** Waits until `session` has received a message that contains the text. */
     untilReceived: (text: string) =>
@@ -89,14 +76,14 @@ export async function startManagedSpace(
     },
     /** Opens a session of another owner. */
     openStranger: async (subject: string, capabilities: string): Promise<Session> => {
-      const { owner } = (await open(credentialsOf(state, subject, "first"))).me.principal;
-      await plane.json("actor", "grant", `${owner}.cli`, "--capability", capabilities);
-      return open(credentialsOf(state, subject, "cli"));
+      const { owner } = (await openSession(credentialsOf(state, subject, "first"))).me.principal;
+      await space.json("actor", "grant", `${owner}.cli`, "--capability", capabilities);
+      return openSession(credentialsOf(state, subject, "cli"));
     },
     /** Starts another manager. The same name gets the same data directory. */
     startManager: (name: string, overrides: Readonly<Record<string, string>> = {}) => {
       const daemon = spawnDaemon("manager", {
-        ...daemonEnv("manager", state, plane.server, { auth: "user", spaces: [] }),
+        ...daemonEnv("manager", state, space.url, { auth: "user", spaces: [] }),
         ...managerEnv(state, personas),
         COTAL_SPACES: "main",
         COTAL_HEALTH_PORT: "0",
@@ -104,9 +91,9 @@ export async function startManagedSpace(
         COTAL_MANAGER_WORKSPACE: workspace,
         ...overrides,
       });
-      return cleanup.adopt(daemon, () => daemon.kill("SIGTERM"));
+      space.defer(daemon.stop);
+      return daemon;
     },
-    stop: () => cleanup.disposeAsync(),
   };
 }
 

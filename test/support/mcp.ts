@@ -5,21 +5,21 @@ import { Client } from "@modelcontextprotocol/client";
 import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
 import { expect, onTestFinished } from "vitest";
 import { z } from "zod";
-import type { TestPlane } from "./cli.ts";
+import type { LocalSpace } from "./local-space.ts";
 
 const ServerCommand = z.object({ command: z.string(), args: z.array(z.string()) });
 export type Row = Record<string, unknown>;
 export type McpAgent = Awaited<ReturnType<typeof startMcp>>;
 
-async function serverCommand(plane: TestPlane, flags: readonly string[]) {
-  return ServerCommand.parse((await plane.json("mcp", "config", "claude", ...flags))[0]);
+async function serverCommand(space: LocalSpace, flags: readonly string[]) {
+  return ServerCommand.parse((await space.json("mcp", "config", "claude", ...flags))[0]);
 }
 
 /** Connects the official MCP client. */
-export async function startMcp(plane: TestPlane, ...flags: string[]) {
+export async function startMcp(space: LocalSpace, ...flags: string[]) {
   const client = new Client({ name: "test", version: "1" });
   await client.connect(
-    new StdioClientTransport({ ...(await serverCommand(plane, flags)), cwd: tmpdir(), stderr: "ignore" }),
+    new StdioClientTransport({ ...(await serverCommand(space, flags)), cwd: tmpdir(), stderr: "ignore" }),
   );
   const call = async (tool: string, args: Row = {}, options: { signal?: AbortSignal } = {}) => {
     const { content, isError = false } = await client.callTool({ name: `cotal_${tool}`, arguments: args }, options);
@@ -58,8 +58,8 @@ export async function startMcp(plane: TestPlane, ...flags: string[]) {
 }
 
 /** Drives the server's pipes directly, for faults that the official client cannot produce. */
-export async function startRawMcp(plane: TestPlane, ...flags: string[]) {
-  const { command, args } = await serverCommand(plane, flags);
+export async function startRawMcp(space: LocalSpace, ...flags: string[]) {
+  const { command, args } = await serverCommand(space, flags);
   const child = spawn(command, args, { stdio: ["pipe", "pipe", "ignore"] });
   onTestFinished(() => void child.kill("SIGKILL"));
   const exitCode = new Promise<number | null>((resolve) => {

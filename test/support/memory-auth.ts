@@ -33,7 +33,7 @@ import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
 import { EXECUTOR } from "./plane-dependencies.ts";
 import type { ActorPermissions } from "../../services/auth/plane/envelope.ts";
 
-export type EdgeRig = {
+export type MemoryAuth = {
   readonly space: string;
   readonly ledger: MemoryLedger;
   readonly authority: Authority & ActorAdministration;
@@ -52,7 +52,7 @@ export type EdgeRig = {
   readonly exchangeWith: (over: Partial<ExchangeOptions>) => ReturnType<typeof createExchange>;
 };
 
-export type EdgeRigOptions = {
+export type MemoryAuthOptions = {
   readonly space?: string;
   readonly authAccount?: string;
   readonly idp?: IdentityProvider;
@@ -85,7 +85,7 @@ export const ACCEPT_ALL_PROVIDER: IdentityProvider = {
   },
 };
 
-export function edgeRig(options: EdgeRigOptions = {}): EdgeRig {
+export function memoryAuth(options: MemoryAuthOptions = {}): MemoryAuth {
   const { space = "main", idp = ACCEPT_ALL_PROVIDER, policy = "auto", around = (store) => store } = options;
   const clock = { now: Date.now() };
   const limits = options.limits ?? createConnectLimits(DEFAULT_LIMIT_SIZES, () => clock.now);
@@ -189,7 +189,7 @@ export function edgeRig(options: EdgeRigOptions = {}): EdgeRig {
 
 /** Calls an exchange and reads its bearer; throws if it gave none. */
 export async function bearerOf(
-  rig: Pick<EdgeRig, "exchange" | "space">,
+  auth: Pick<MemoryAuth, "exchange" | "space">,
   actor: string,
   idToken = "subject:person",
 ): Promise<{
@@ -198,8 +198,8 @@ export async function bearerOf(
   readonly uid: string;
   readonly sentinel: string;
 }> {
-  const { status, body } = await rig.exchange(
-    { space: rig.space, idToken, actor },
+  const { status, body } = await auth.exchange(
+    { space: auth.space, idToken, actor },
     { face: Face.Loopback, address: "127.0.0.1" },
   );
   if (status !== 200) throw new Error(`the exchange refused: ${JSON.stringify(body)}`);

@@ -25,7 +25,7 @@ export function writeAskingPersona({ folder }: Pick<WorkflowSpace, "folder">): v
 
 /** Completes a run with one spawn, one turn and one tool approval. Needs `writeAskingPersona`. */
 export async function finishAgentRun(space: WorkflowSpace): Promise<string> {
-  const runId = await space.start('await turn(await spawn("builder"), { name: "build", prompt: "make" });');
+  const runId = await space.startRun('await turn(await spawn("builder"), { name: "build", prompt: "make" });');
   const approvals = approvalsOf(space.session);
   await until(
     "the agent asks for an approval",

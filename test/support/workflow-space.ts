@@ -1,18 +1,19 @@
 /** A local space for workflow tests, with hosts in the test's process and an endpoint that records its calls. */
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { signedIn } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { pause } from "../../shared/core/async/wait.ts";
-import { CotalError, ErrorCode, Outcome, type Session, connect } from "../../shared/sdk/index.ts";
+import { CotalError, ErrorCode, Outcome, type Session } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
 import type { RunState } from "../../shared/workflows/contract/shapes.ts";
-import { startPlane, withDaemons } from "./cli.ts";
+import { withDaemons } from "./cli.ts";
 import { until } from "./until.ts";
 import { type TestHost, type TestHostSettings, openTestHost } from "./workflow-host.ts";
+import { type LocalSpace, createLocalSpace } from "./local-space.ts";
+import { deferGroup, extend } from "./fixture.ts";
 
 export const ENDPOINT = "com.example.steps";
 export const ALL_CHANNELS = ["--subscribe", ">", "--publish", ">"];
@@ -33,25 +34,25 @@ export type WorkflowSpace = Awaited<ReturnType<typeof startWorkflowSpace>>;
 
 /** `daemons` are the optional daemons to start as processes. The manager gets the personas `coder` and `reviewer`. */
 export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[]) {
-  const folder = mkdtempSync(join(tmpdir(), "cotal-workflow-"));
+  return extend(await createLocalSpace(), (space) => addWorkflows(space, daemons));
+}
+
+async function addWorkflows(space: LocalSpace, daemons: readonly string[]) {
+  const folder = join(space.root, "files");
+  mkdirSync(folder);
   for (const name of ["coder", "reviewer"]) {
     const header = `name: ${name}\nagent: scripted\nallowPublish: [replies]`;
     writeFileSync(join(folder, `${name}.md`), `---\n${header}\n---\nHelp.\n`);
   }
-  const plane = await startPlane(
-    withDaemons(...daemons),
-    ...(daemons.includes("manager") ? ["--personas", folder] : []),
-  );
-  const [sessions, hosts]: [Session[], TestHost[]] = [[], []];
-  const login = (actor: string) => ({ servers: [plane.server], credentials: signedIn({ actor, state: plane.state }) });
+  await space.up([withDaemons(...daemons), ...(daemons.includes("manager") ? ["--personas", folder] : [])]);
+  await space.audit();
+  const login = (actor: string) => ({ servers: [space.url], credentials: signedIn({ actor, state: space.state }) });
   const actor = async (name: string, capabilities: string[], access = ALL_CHANNELS): Promise<Session> => {
-    await plane.json("actor", "grant", name, ...access, ...capabilities.flatMap((each) => ["--capability", each]));
-    const opened = await connect({ ...login(name), presence: false });
-    sessions.push(opened);
-    return opened;
+    await space.json("actor", "grant", name, ...access, ...capabilities.flatMap((each) => ["--capability", each]));
+    return space.sessions.own({ ...login(name), presence: false });
   };
   const { owner } = (await actor("steps", ["serve"])).me.principal;
-  await plane.json("endpoint", "assign", ENDPOINT, "--owner", owner);
+  await space.json("endpoint", "assign", ENDPOINT, "--owner", owner);
   const { handlers, ...endpoint } = recordingEndpoint();
   const troubles: string[] = [];
   let refusals = 0;
@@ -62,9 +63,12 @@ export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[])
     onServed: ({ result }) => void (result === ErrorCode.ResourceExhausted && (refusals += 1)),
     onTrouble: ({ message }) => void troubles.push(message),
   });
+  // A test may have left the space stopped or full.
+  space.defer(() => served.drain().catch(() => undefined));
+  const keep = deferGroup<TestHost>(space, (host) => host.close().catch(() => undefined));
   const session = await actor("person", ["run", "approve", "spawn", ENDPOINT]);
   const runs = runsOf(session);
-  const start = async (source: string): Promise<string> =>
+  const startRun = async (source: string): Promise<string> =>
     (await runs.start({ source, input: { endpoint: ENDPOINT } })).runId;
   return {
     ...endpoint,
@@ -72,17 +76,15 @@ export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[])
     /** How many requests the endpoint has refused for lack of capacity. */
     refusals: () => refusals,
     served,
-    plane,
     folder,
     session,
     runs,
     actor,
-    start,
-    finish: async (source: string) => runs.result(await start(source)),
+    startRun,
+    finish: async (source: string) => runs.result(await startRun(source)),
     openHost: async (settings?: TestHostSettings): Promise<TestHost> => {
-      const host = await openTestHost({ url: plane.server, state: plane.state }, settings);
-      hosts.push(host);
-      return host;
+      const host = await openTestHost(space, settings);
+      return keep(host);
     },
     /** For a final state, also waits for the cleanup. */
     untilState: (runId: string, state: RunState) =>
@@ -99,11 +101,6 @@ export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[])
         },
         60_000,
       ),
-    stop: async (): Promise<void> => {
-      await Promise.allSettled([served.drain(), ...[...hosts, ...sessions].map((each) => each.close())]);
-      await plane.stop();
-      rmSync(folder, { recursive: true, force: true });
-    },
   };
 }
 

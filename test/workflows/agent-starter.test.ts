@@ -28,10 +28,10 @@ test(
     const agents = agentsOf(space.session);
     writeFileSync(join(space.folder, "lead.md"), personaText("agent: scripted", "capabilities: [spawn, run]"));
     await agents.spawn({ persona: "lead" });
-    const [accessFile] = globSync(join(space.plane.state, "spaces/main/managed/agents/*/access.json"));
+    const [accessFile] = globSync(join(space.state, "spaces/main/managed/agents/*/access.json"));
     const lead = await connect(managedAgent(accessFile));
     onTestFinished(() => lead.close());
-    const run = await space.start('await spawn("coder"); await sleep("1d", { name: "rest" });');
+    const run = await space.startRun('await spawn("coder"); await sleep("1d", { name: "rest" });');
     await space.untilPending(run, "rest");
     const [coder] = (await agents.list({ run })).agents;
     const input = {

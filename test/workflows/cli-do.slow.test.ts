@@ -6,17 +6,18 @@ import { execaSync } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { EDIT_OPTION } from "../../services/manager/runner/scripted/script.ts";
 import { timingsEnv } from "../../shared/core/async/timings.ts";
-import { cli, planeOn } from "../support/cli.ts";
+import { cli } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { programFile } from "../support/programs.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../support/repository.ts";
 import { type Terminal, startTerminal } from "../support/terminal.ts";
+import { localSpaceAt } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const home = mkdtempSync(join(tmpdir(), "cotal-do-"));
 const [bin, cwd, state] = [join(home, "bin"), join(home, "project"), join(home, "state")];
-const plane = planeOn(state, await freePort());
+const space = localSpaceAt(state, await freePort());
 /** Its PATH has no agent program. */
 const env = { ...timingsEnv(process.env), PATH: bin, HOME: home, COTAL_STATE: state, COTAL_WITHOUT: "serving" };
 const cotal = (...args: string[]) => cli(args, { cwd, env });
@@ -37,13 +38,13 @@ beforeAll(async () => {
   }
   createRepository(cwd);
   // The state directory remembers the port.
-  const { code, err } = await cotal("up", "--detach", "--port", String(plane.port));
+  const { code, err } = await cotal("up", "--detach", "--port", String(space.port));
   if (code !== 0) throw new Error(`up failed: ${err}`);
   await cotal("down");
 });
 
 afterAll(async () => {
-  await plane.stop();
+  await space.stop();
   rmSync(home, { recursive: true, force: true, maxRetries: 3 });
 });
 

@@ -2,21 +2,22 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
+import { withDaemons } from "../support/cli.ts";
 import { programFile } from "../support/programs.ts";
 import { startTerminal } from "../support/terminal.ts";
 import { until } from "../support/until.ts";
+import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
-let plane: TestPlane;
+let space: LocalSpace;
 
 beforeAll(async () => {
-  plane = await startPlane(withDaemons("workflow", "manager"));
+  space = await startLocalSpace(withDaemons("workflow", "manager"));
 }, 90_000);
 
-afterAll(() => plane.stop());
+afterAll(() => space.stop());
 
 function program(name: string, source: string): string {
-  const file = join(plane.state, name);
+  const file = join(space.state, name);
   writeFileSync(file, source);
   return file;
 }
@@ -26,51 +27,51 @@ test("A.12 start follows a run until it is answered, and show and fork report it
     "ship.js",
     'log("hello");\nawait checkpoint("ship", "Ship it?");\nawait sleep("1ms", { name: "last" });\ncotal.output(cotal.input);',
   );
-  const following = plane.start("run", "start", file, "--input", "7");
+  const following = space.start("run", "start", file, "--input", "7");
   await following.waitForOutput("next: cotal run answer");
-  const runId = String((await plane.json("run", "list", "--name", "ship"))[0]?.["runId"]);
-  const { out } = await plane.run("run", "show", runId);
+  const runId = String((await space.json("run", "list", "--name", "ship"))[0]?.["runId"]);
+  const { out } = await space.run("run", "show", runId);
   expect(out).toMatch(/^2 +checkpoint ship +pending/m);
   expect(out).toContain("Waiting for a person: Ship it?");
-  await plane.json("run", "answer", runId, "ship");
+  await space.json("run", "answer", runId, "ship");
   expect((await following.ended).code).toBe(0);
   expect(following.out()).toMatch(/log +hello[^]*Output: 7\n$/);
-  expect((await plane.json("run", "show", runId)).at(-1)).toMatchObject({ runId, state: "completed", output: 7 });
-  expect((await plane.json("run", "fork", runId, "last")).at(-1)).toMatchObject({ state: "completed", output: 7 });
+  expect((await space.json("run", "show", runId)).at(-1)).toMatchObject({ runId, state: "completed", output: 7 });
+  expect((await space.json("run", "fork", runId, "last")).at(-1)).toMatchObject({ state: "completed", output: 7 });
 }, 90_000);
 
 test("start runs a program in the language that --language selects", async () => {
   const file = program("language.js", "cotal.output(keys(await race({ x: () => 1 })));");
-  const outputOf = async (...options) => (await plane.json("run", "start", file, ...options)).at(-1).output;
+  const outputOf = async (...options) => (await space.json("run", "start", file, ...options)).at(-1).output;
   expect(await outputOf()).toEqual(["winner", "index", "value"]);
   expect(await outputOf("--language", "2")).toEqual(["index", "value"]);
-  const refused = await plane.run("run", "start", program("var.js", "var x;"), "--language", "2");
+  const refused = await space.run("run", "start", program("var.js", "var x;"), "--language", "2");
   expect(refused).toMatchObject({ code: 1, out: expect.stringContaining("L1003") });
 }, 90_000);
 
 test("start and show say that an agent waits for an approval, or is paused", async () => {
-  await plane.json("persona", "add", program("builder.md", "---\nagent: scripted\n---\n"));
+  await space.json("persona", "add", program("builder.md", "---\nagent: scripted\n---\n"));
   const source = `const agent = await spawn("builder");
     await turn(agent, { name: "first", prompt: "run npm test" });
     await turn(agent, { name: "second", prompt: "work 0" });`;
-  const following = plane.start("run", "start", program("ask.js", source));
+  const following = space.start("run", "start", program("ask.js", source));
   await following.waitForOutput("or cotal deny");
   const [, name, id] = /^(\w+) is waiting for your approval: Run npm test[^]*cotal approve (\w+)/m.exec(
     following.out(),
   );
-  const [{ runId }] = await plane.json("run", "list", "--name", "ask.js");
-  expect((await plane.run("run", "show", runId)).out).toContain(`cotal approve ${id}`);
-  await plane.json("agent", "pause", name);
-  await plane.json("approve", id);
+  const [{ runId }] = await space.json("run", "list", "--name", "ask.js");
+  expect((await space.run("run", "show", runId)).out).toContain(`cotal approve ${id}`);
+  await space.json("agent", "pause", name);
+  await space.json("approve", id);
   await following.waitForOutput(`${name}: paused by cli`);
-  await plane.json("agent", "resume", name);
+  await space.json("agent", "resume", name);
   expect((await following.ended).code).toBe(0);
   expect(following.out().match(/waiting for your approval/g)).toHaveLength(1);
 }, 90_000);
 
 /** Starts a run, and returns its id once `run show` prints the text. */
 async function startUntil(name: string, source: string, text: string): Promise<string> {
-  const [{ runId }] = await plane.json("run", "start", program(name, source), "--detach");
+  const [{ runId }] = await space.json("run", "start", program(name, source), "--detach");
   await shown(runId, text);
   return runId;
 }
@@ -79,7 +80,7 @@ async function shown(runId: string, text: string): Promise<string> {
   let out = "";
   await until(
     `show prints ${text}`,
-    async () => (out = (await plane.run("run", "show", runId)).out).includes(text) || out,
+    async () => (out = (await space.run("run", "show", runId)).out).includes(text) || out,
     60_000,
   );
   return out;
@@ -89,7 +90,7 @@ test("the command that show offers answers only its own question, and only with 
   const source = 'for (const stage of ["staging", "production"]) { await checkpoint("deploy", `To ${stage}?`); }';
   const runId = await startUntil("stages.js", source, "To staging?");
   expect(await shown(runId, "To staging?")).toContain(`next: cotal run answer ${runId} '/checkpoint:deploy#0'\n`);
-  const answer = (...options: string[]) => plane.run("run", "answer", runId, "/checkpoint:deploy#0", ...options);
+  const answer = (...options: string[]) => space.run("run", "answer", runId, "/checkpoint:deploy#0", ...options);
   expect((await answer("--value", '{"approved":"no"}')).err).toContain("approved must be true or false");
   expect((await answer()).code).toBe(0);
   await shown(runId, "To production?");
@@ -97,7 +98,7 @@ test("the command that show offers answers only its own question, and only with 
     code: 1,
     err: expect.stringMatching(/answered\n +next: nothing was changed/),
   });
-  expect((await plane.json("run", "show", runId)).at(-1)).toMatchObject({ waitingFor: ["/checkpoint:deploy#1"] });
+  expect((await space.json("run", "show", runId)).at(-1)).toMatchObject({ waitingFor: ["/checkpoint:deploy#1"] });
 }, 90_000);
 
 test("answer warns about a value without a verdict, and asks for a value that a schema needs", async () => {
@@ -106,10 +107,10 @@ test("answer warns about a value without a verdict, and asks for a value that a 
     const typed = await checkpoint("typed", "Typed?", { schema: { why: "string" } });
     cotal.output([plain.value, typed.value]);`;
   const runId = await startUntil("values.js", source, "Plain?");
-  await until("the question is listed", async () => (await plane.run("approvals")).out.includes(runId), 60_000);
-  expect((await plane.run("approvals")).out).toContain(`(run ${runId}), does not expire`);
-  const answer = (...options: string[]) => plane.run("run", "answer", runId, ...options);
-  const command = ["run", "answer", runId, "--value", '"yes"', "--state", plane.state];
+  await until("the question is listed", async () => (await space.run("approvals")).out.includes(runId), 60_000);
+  expect((await space.run("approvals")).out).toContain(`(run ${runId}), does not expire`);
+  const answer = (...options: string[]) => space.run("run", "answer", runId, ...options);
+  const command = ["run", "answer", runId, "--value", '"yes"', "--state", space.state];
   const terminal = startTerminal([process.execPath, programFile("cli/main"), ...command], {});
   onTestFinished(terminal.kill);
   await terminal.next("[n] no: ");
@@ -131,14 +132,14 @@ test("answer warns about a value without a verdict, and asks for a value that a 
 test("show says why a run is retrying", async () => {
   const source = 'await cotal.call("com.example.down", "x", {}, { name: "s", retry: { attempts: 2, backoff: "1h" } });';
   const runId = await startUntil("retry.js", source, "is waiting.");
-  expect((await plane.run("run", "show", runId)).out).toMatch(/Retrying after unavailable: .*com.example.down/);
+  expect((await space.run("run", "show", runId)).out).toMatch(/Retrying after unavailable: .*com.example.down/);
 }, 90_000);
 
 test("a migration that would repeat a step is refused, or asked about on a terminal", async () => {
   const source = (name: string): string => `await cotal.post("news", "Hi", { name: "${name}" }); await sleep("1h");`;
   const runId = await startUntil("greet.js", source("greet"), "Waiting for sleep");
   const migrate = ["run", "migrate", runId, program("hello.js", source("hello"))];
-  expect(await plane.run(...migrate)).toMatchObject({
+  expect(await space.run(...migrate)).toMatchObject({
     code: 1,
     out: expect.stringContaining("/post:greet#0 would run again, as /post:hello#0"),
     err: expect.stringContaining("--override '/post:greet#0'"),
@@ -147,7 +148,7 @@ test("a migration that would repeat a step is refused, or asked about on a termi
     ["n", 1],
     ["y", 0],
   ] as const) {
-    const terminal = startTerminal([process.execPath, programFile("cli/main"), ...migrate, "--state", plane.state], {});
+    const terminal = startTerminal([process.execPath, programFile("cli/main"), ...migrate, "--state", space.state], {});
     onTestFinished(terminal.kill);
     await terminal.next("[n] no: ");
     terminal.type(key);
@@ -157,19 +158,19 @@ test("a migration that would repeat a step is refused, or asked about on a termi
 }, 90_000);
 
 test("a failed run exits with 1 and shows its source line", async () => {
-  const { code, out } = await plane.run("run", "start", program("fail.js", 'assert(cotal.input, "no input");'));
+  const { code, out } = await space.run("run", "start", program("fail.js", 'assert(cotal.input, "no input");'));
   expect(code).toBe(1);
   expect(out).toMatch(/L4012: .*no input\n +1 \| assert/);
 }, 90_000);
 
 test("a detached run can be migrated, resumed and cancelled, and a program can be scheduled", async () => {
   const file = program("nap.js", 'await sleep("1h");');
-  const runId = String((await plane.json("run", "start", file, "--detach"))[0]?.["runId"]);
+  const runId = String((await space.json("run", "start", file, "--detach"))[0]?.["runId"]);
   const longer = program("longer.js", 'await sleep("1h"); await sleep("2h");');
-  expect(await plane.json("run", "migrate", runId, longer)).toMatchObject([{ applied: true }]);
-  await plane.json("run", "resume", runId);
-  expect(await plane.json("run", "cancel", runId, "--operator")).toMatchObject([{ state: "cancelled" }]);
-  await plane.json("run", "schedule", "set", file, "--cron", "0 9 1 1 *");
-  expect(await plane.json("run", "schedule", "list")).toMatchObject([{ schedule: "nap", name: "nap.js" }]);
-  expect(await plane.json("run", "schedule", "delete", "nap")).toMatchObject([{ deleted: true }]);
+  expect(await space.json("run", "migrate", runId, longer)).toMatchObject([{ applied: true }]);
+  await space.json("run", "resume", runId);
+  expect(await space.json("run", "cancel", runId, "--operator")).toMatchObject([{ state: "cancelled" }]);
+  await space.json("run", "schedule", "set", file, "--cron", "0 9 1 1 *");
+  expect(await space.json("run", "schedule", "list")).toMatchObject([{ schedule: "nap", name: "nap.js" }]);
+  expect(await space.json("run", "schedule", "delete", "nap")).toMatchObject([{ deleted: true }]);
 }, 90_000);

@@ -8,7 +8,7 @@ import { agentsOf } from "../../shared/agents/client/agents.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { Admission, RunStatus, mayActivate } from "../../shared/workflows/rows/records.ts";
-import { matching, planeOn } from "../support/cli.ts";
+import { matching } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { until } from "../support/until.ts";
 import {
@@ -23,6 +23,7 @@ import { approveWhenAsked, expectSampleResult } from "./support/workflow-samples
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
 import { hash } from "node:crypto";
 import { z } from "zod";
+import { localSpaceAt } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 150_000 });
 
@@ -51,7 +52,7 @@ const crash = (): Promise<never> => Promise.reject(new Error("crashed"));
 test.each(["before", "after"])("F1.04 F2.06 F2.12 a crash %s every append changes no result", async (when) => {
   const { host } = await openHost({ wrapJournal: (writer) => crashAtEachAppend(writer, when, crash) });
   const check = async (sample: (typeof SAMPLE_PROGRAMS)[number]): Promise<void> => {
-    const runId = await space.start(sample.source);
+    const runId = await space.startRun(sample.source);
     if (sample.needs === "approver") await approveWhenAsked(space, runId);
     await expectSampleResult(space, sample, runId);
     const { entries, high } = await readJournal(host.store, runId);
@@ -70,7 +71,7 @@ test("a write whose result was lost is not sent again", async () => {
 test("a host that shuts down finishes the call in progress, and leaves the next to another host", async () => {
   const first = await openHost();
   const release = space.hold("in progress");
-  const runId = await space.start(`await ${callStep("write", "in progress")}; await ${callStep("write", "next")};`);
+  const runId = await space.startRun(`await ${callStep("write", "in progress")}; await ${callStep("write", "next")};`);
   await until("the call has arrived", () => space.callsWith("in progress").length > 0);
   const closing = first.close();
   release();
@@ -83,7 +84,7 @@ test("a host that shuts down finishes the call in progress, and leaves the next 
 
 test("a run that stays loaded makes room for a queued one", async () => {
   await openHost({ maxLoaded: 1, unloadMs: 3_600_000 });
-  const resident = await space.start('await sleep("30m", { name: "nap" });');
+  const resident = await space.startRun('await sleep("30m", { name: "nap" });');
   await space.untilPending(resident, "nap");
   expect((await space.finish("cotal.output(1);")).output).toBe(1);
   await space.runs.cancel(resident);
@@ -100,7 +101,7 @@ test("F1.05 the journal rejects a stalled driver after a takeover", async () => 
     return appending;
   };
   await openHost({ wrapJournal: (writer) => interceptSteps(writer, stall) });
-  const runId = await space.start(`await ${callStep("write", "fenced")}; await checkpoint("last", "Done?");`);
+  const runId = await space.startRun(`await ${callStep("write", "fenced")}; await checkpoint("last", "Done?");`);
   await stalled.promise;
   const { host } = await openHost({ unloadMs: 600_000 });
   await host.table.update(runId, () => ({ host: "unreachable" }));
@@ -124,7 +125,7 @@ test("F1.05 the journal rejects a stalled driver after a takeover", async () => 
 
 test("F2.08 a post made while no host runs still wakes its wait", async () => {
   const first = await openHost();
-  const runId = await space.start('cotal.output((await wait(message("outage"), { timeout: "1h" })).text);');
+  const runId = await space.startRun('cotal.output((await wait(message("outage"), { timeout: "1h" })).text);');
   await space.untilState(runId, "waiting");
   await first.close();
   await space.session.send("outage", "meanwhile");
@@ -134,16 +135,14 @@ test("F2.08 a post made while no host runs still wakes its wait", async () => {
 
 test("F1.01 a run whose journal has lost its end is paused, reported, and can be cancelled", async () => {
   const { records } = (await openHost()).host.store;
-  const runId = await space.start('await sleep("1h");');
+  const runId = await space.startRun('await sleep("1h");');
   await space.untilState(runId, "waiting");
   const key = `run.workflow.${runId}.status`;
   const { value, revision } = await records.require(key, RunStatus);
   await records.put(key, { ...value, journalHigh: value.journalHigh + 1 }, { ifRevision: revision });
   await space.runs.resume(runId);
   await space.untilState(runId, "paused");
-  expect((await space.plane.run("doctor")).out).toContain(
-    `run ${runId} (workflow) is paused: the run's journal is damaged`,
-  );
+  expect((await space.run("doctor")).out).toContain(`run ${runId} (workflow) is paused: the run's journal is damaged`);
   await space.runs.cancel(runId);
   await space.untilState(runId, "cancelled");
 });
@@ -166,7 +165,7 @@ test("F1.06 F2.06 F2.08 F2.14 a failed run keeps its agent, a fork adopts it, an
   await space.untilPending(runId, "slow");
   const [agent] = (await agents.list({ run: failed.runId })).agents;
   await until("the agent is working", async () => (await agents.get(agent ?? "")).state === "working");
-  expect((await space.plane.run("logs", agent?.name ?? "")).out).toContain("Notice from the workflow");
+  expect((await space.run("logs", agent?.name ?? "")).out).toContain("Notice from the workflow");
   const { requestId } = (await readJournal(store, failed.runId)).entries.find(({ kind }) => kind === "notify") ?? {};
   const ids = [{ agent: agent?.name }, { addressee: agent?.name, requestId }].map((value) =>
     hash("sha256", JSON.stringify(value), "base64url"),
@@ -187,13 +186,13 @@ test("F1.06 F2.06 F2.08 F2.14 a failed run keeps its agent, a fork adopts it, an
 test("after a restore, results are readable and an unfinished run waits to be resumed", async () => {
   await openHost();
   const finished = await space.finish("cotal.output(7);");
-  const runId = await space.start(
+  const runId = await space.startRun(
     'await checkpoint("go", "Go?", { timeout: "1d" }); await cotal.post("after", "hi", { name: "p" });',
   );
   await space.untilState(runId, "waiting");
   const { steps } = await space.runs.steps(runId);
   const parent =
-    await space.start(`if (cotal.input !== "child") { cotal.output(await cotal.child("child", { name: "sub" })); } else {
+    await space.startRun(`if (cotal.input !== "child") { cotal.output(await cotal.child("child", { name: "sub" })); } else {
     await wait(message("restore", { matches: "old" }), { since: "start" });
     await sleep("5ms");
     await checkpoint("go", "Go?");
@@ -208,16 +207,16 @@ test("after a restore, results are readable and an unfinished run waits to be re
   await space.untilPending(child, "go");
   await space.session.send("restore", "old 2");
   const backup = join(space.folder, "backup");
-  await space.plane.json("backup", "main", backup);
+  await space.json("backup", "main", backup);
 
-  const restored = planeOn(join(space.folder, "restored"), await freePort());
+  const restored = localSpaceAt(join(space.folder, "restored"), await freePort());
   onTestFinished(restored.stop);
   await restored.json("restore", backup, "--port", String(restored.port));
   await restored.json("up", "--detach");
-  const { host, close } = await openTestHost({ url: restored.server, state: restored.state });
+  const { host, close } = await openTestHost({ url: restored.url, state: restored.state });
   onTestFinished(close);
   const session = await connect({
-    servers: [restored.server],
+    servers: [restored.url],
     credentials: signedIn({ actor: "person", state: restored.state }),
   });
   onTestFinished(session.close);

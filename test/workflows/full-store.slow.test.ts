@@ -19,7 +19,7 @@ let store: NatsConnection;
 
 beforeAll(async () => {
   space = await startWorkflowSpace("manager", "workflow");
-  ({ nc: store } = await connectStoreObserver(space.plane.state, space.plane.server));
+  ({ nc: store } = await connectStoreObserver(space.state, space.url));
 }, 120_000);
 afterAll(() => store.close().then(space.stop), 60_000);
 
@@ -39,7 +39,7 @@ async function fill(): Promise<void> {
 }
 
 const limitAccount = (bytes: number) =>
-  runTrust(space.plane.state, "space", ["--space", "main", "--server", space.plane.server, `--disk-bytes=${bytes}`]);
+  runTrust(space.state, "space", ["--space", "main", "--server", space.url, `--disk-bytes=${bytes}`]);
 
 /** A daemon writes as it starts, and the earlier steps of these tests have used up the reserve that is kept for that. */
 async function untilDaemonsAnswer(): Promise<void> {
@@ -47,25 +47,25 @@ async function untilDaemonsAnswer(): Promise<void> {
     ["actor", "list"],
     ["run", "list", "--operator"],
   ])
-    await expect.poll(() => space.plane.run(...command), POLL).toMatchObject({ code: 0 });
+    await expect.poll(() => space.run(...command), POLL).toMatchObject({ code: 0 });
 }
 
 async function expectFull(): Promise<void> {
   for (const command of [["dm", "person", "hello"], ["ps"]]) {
-    expect(await space.plane.run(...command)).toMatchObject({
+    expect(await space.run(...command)).toMatchObject({
       code: 1,
       err: matching(/storage is full[^]*cotal run prune/),
     });
   }
-  expect((await space.plane.run("doctor")).out).toMatch(/free space with cotal run prune/);
+  expect((await space.run("doctor")).out).toMatch(/free space with cotal run prune/);
 }
 
 async function expectPruneFrees(): Promise<void> {
   await expect
-    .poll(() => space.plane.json("run", "prune", "--older-than", "0s").catch(String), POLL)
+    .poll(() => space.json("run", "prune", "--older-than", "0s").catch(String), POLL)
     .toMatchObject([{ pruned: RUNS }]);
-  await expect.poll(() => space.plane.run("dm", "person", "hello"), POLL).toMatchObject({ code: 0 });
-  expect(await space.plane.run("ps")).toMatchObject({ code: 0 });
+  await expect.poll(() => space.run("dm", "person", "hello"), POLL).toMatchObject({ code: 0 });
+  expect(await space.run("ps")).toMatchObject({ code: 0 });
 }
 
 test("a space that has filled its quota starts again, and can be pruned", async () => {
@@ -73,12 +73,12 @@ test("a space that has filled its quota starts again, and can be pruned", async 
   await limitAccount((await storedBytes(store)) + 50_000);
   await fill();
   await expectFull();
-  await space.plane.json("down");
-  await space.plane.json(
+  await space.json("down");
+  await space.json(
     "up",
     "--detach",
     "--port",
-    String(space.plane.port),
+    String(space.port),
     "--personas",
     space.folder,
     withDaemons("manager", "workflow"),
@@ -101,7 +101,7 @@ test("a broker that has reached its own limit can be pruned", async () => {
   await limitAccount(-1);
   await storeRuns();
   // The launcher restarts a broker that exits, with the same configuration file.
-  const pid = space.plane.pid("broker");
+  const pid = space.pid("broker");
   const file =
     readFileSync(`/proc/${pid}/cmdline`, "utf8")
       .split("\0")
@@ -109,7 +109,7 @@ test("a broker that has reached its own limit can be pruned", async () => {
   const limit = `jetstream { max_file_store: ${(await storedBytes(store)) + 200_000},`;
   writeFileSync(file, readFileSync(file, "utf8").replace("jetstream {", limit));
   process.kill(pid, "SIGTERM");
-  await until("the broker has restarted", () => ![pid, 0].includes(space.plane.pid("broker")), 60_000);
+  await until("the broker has restarted", () => ![pid, 0].includes(space.pid("broker")), 60_000);
   await untilDaemonsAnswer();
   await until("the test is connected again", () => storedBytes(store).then(Boolean, () => false), 60_000);
   await fill();

@@ -174,7 +174,7 @@ describe("a wait", () => {
 });
 
 describe("a wait with since, when a channel keeps three posts per sender,", () => {
-  const keep = (count: string) => space.plane.json("limits", "set", "chat", "--count", count);
+  const keep = (count: string) => space.json("limits", "set", "chat", "--count", count);
   beforeAll(() => keep("3"));
   afterAll(() => keep("1000"));
   const next = (event: string, options = ""): string =>
@@ -220,8 +220,8 @@ test("posts count as lost by age only if the run last looked before the age limi
   onTestFinished,
 }) => {
   await send("aging", "post");
-  await space.plane.json("limits", "set", "chat", "--age", "1d");
-  onTestFinished(async () => void (await space.plane.json("limits", "set", "chat", "--age", "none")));
+  await space.json("limits", "set", "chat", "--age", "1d");
+  onTestFinished(async () => void (await space.json("limits", "set", "chat", "--age", "none")));
   const stream = spaceNames(host.store.space).chat;
   const { firstSeq } = await streamState(host.store.nc, stream);
   const lossAfter = (after: number, seenAt: number) =>
@@ -347,12 +347,12 @@ describe("a child run", () => {
       try { await cotal.post("other", "no", { name: "other" }); } catch (error) { log(error.kind); }
       await sleep("1h", { name: "nap" });`;
     const { runId } = await runs.start({ source });
-    await space.plane.json("actor", "grant", "narrow", "--subscribe", ">", "--publish", ">", "--capability", "run");
+    await space.json("actor", "grant", "narrow", "--subscribe", ">", "--publish", ">", "--capability", "run");
     await send("grown", "go");
     const child = await firstChild(runId);
     await space.untilPending(child, "nap");
     expect([await textsIn("allowed"), await textsIn("other")]).toEqual([["yes"], []]);
-    await space.plane.json("actor", "grant", "narrow", "--subscribe", ">");
+    await space.json("actor", "grant", "narrow", "--subscribe", ">");
     for (const id of [runId, child]) await space.untilState(id, "failed");
     expect((await space.runs.get(child)).error?.message).toMatch(/revoked/);
   });
@@ -399,10 +399,10 @@ describe("a run that continues", () => {
   test("is followed to its end by run start, and linked by run show", async () => {
     const file = join(space.folder, "twice.js");
     writeFileSync(file, 'if (!cotal.input) { cotal.continueAsNew(1); } cotal.output("second");');
-    const { out } = await space.plane.run("run", "start", file);
+    const { out } = await space.run("run", "start", file);
     const [, first = "", second = ""] = /Started run (\w+)\.[^]*Continued as run (\S+)\./.exec(out) ?? [];
     expect(out).toContain(`It continues run ${first}.\nOutput: "second"`);
-    expect((await space.plane.run("run", "show", first)).out).toContain(`continued as run ${second}.`);
+    expect((await space.run("run", "show", first)).out).toContain(`continued as run ${second}.`);
   });
 
   test("is cancelled by its first id", async () => {

@@ -26,9 +26,9 @@ afterAll(() => space.stop());
 
 /** Connects a new actor that is in the roster, and may only run workflows. */
 async function onlineActor(actor: string): Promise<Session> {
-  const { server, state, json } = space.plane;
+  const { url, state, json } = space;
   await json("actor", "grant", actor, "--capability", "run");
-  const session = await connect({ servers: [server], credentials: signedIn({ actor, state }) });
+  const session = await connect({ servers: [url], credentials: signedIn({ actor, state }) });
   onTestFinished(() => session.close());
   return session;
 }
@@ -93,7 +93,7 @@ test("the tool cannot answer a checkpoint, and cancelling a run withdraws its tu
 
 test("there is no participant if the starter is offline, a schedule or another run", async () => {
   const source = "try { await participant(); } catch (error) { cotal.output(error.code); }";
-  const offline = await space.start(source);
+  const offline = await space.startRun(source);
   const runs = runsOf(await onlineActor("planner"));
   const parent = await runs.start({
     source: 'cotal.output(await cotal.child(null, { name: "child", source: cotal.input }));',
@@ -109,12 +109,12 @@ test("there is no participant if the starter is offline, a schedule or another r
 test("run start is online for its participant, and says how to answer", async () => {
   const file = join(space.folder, "personal.js");
   writeFileSync(file, 'cotal.output((await turn(await participant(), { name: "go", prompt: "Deploy." })).note);');
-  const started = space.plane.start("run", "start", file);
+  const started = space.start("run", "start", file);
   await started.waitForOutput(`"note":"TEXT"}'`, 60_000);
   expect(started.out()).toContain("Waiting for cli, who started the run: Deploy.");
   const [, runId = "", step = "", value = ""] =
     /run answer (\S+) '?([^\s']+)'? --value '(.+)'/.exec(started.out()) ?? [];
-  await space.plane.json("run", "answer", runId, step, "--value", value);
+  await space.json("run", "answer", runId, step, "--value", value);
   expect(await started.ended).toMatchObject({ code: 0, out: expect.stringContaining('Output: "TEXT"') });
 });
 

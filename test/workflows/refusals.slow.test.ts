@@ -62,7 +62,7 @@ describe("a refused step", () => {
   });
 
   test("is retried during an outage, and the run says why", async () => {
-    const slow = await space.start(
+    const slow = await space.startRun(
       `await ${callStep("write", "busy for long", 'retry: { attempts: 2, backoff: "1h" }')};`,
     );
     await space.untilState(slow, "waiting");
@@ -76,7 +76,7 @@ describe("a busy endpoint", () => {
     const release = space.hold(text);
     const before = space.refusals();
     const runId =
-      await space.start(`const replies = await fanOut(range(${calls}), () => ${callStep("write", text, options)},
+      await space.startRun(`const replies = await fanOut(range(${calls}), () => ${callStep("write", text, options)},
       { name: "all", key: (index) => "n" + index }); cotal.output(replies.length);`);
     await until("a call is refused", () => space.refusals() > before, 60_000);
     return { runId, release, refusals: () => space.refusals() - before };
@@ -104,7 +104,7 @@ describe("a busy endpoint", () => {
 
   test("delays a call only until its deadline", async () => {
     const release = space.hold("blocking");
-    const runId = await space.start(`await race({
+    const runId = await space.startRun(`await race({
       many: () => fanOut(range(32), () => ${callStep("write", "blocking", 'deadline: "10m"')},
         { name: "all", key: (index) => "n" + index }),
       late: async () => {
@@ -135,7 +135,7 @@ test("a handler's exception reaches the endpoint's log and not the run", async (
 });
 
 test("text that was sliced through an emoji is posted, sent and asked", async () => {
-  const runId = await space.start(`const text = "ok 😀".slice(0, 4);
+  const runId = await space.startRun(`const text = "ok 😀".slice(0, 4);
     await cotal.post("sliced", text, { name: "post" });
     log(text);
     const replies = [await ${call("write", "{ text }")}, await ${call("job", "{ text }")}];
@@ -145,11 +145,11 @@ test("text that was sliced through an emoji is posted, sent and asked", async ()
   await space.runs.answer(runId);
   const text = "ok \ufffd";
   expect(await space.runs.result(runId)).toMatchObject({ output: [text, [{ text }, { text }]], log: [{ text }] });
-  expect(JSON.stringify(await space.plane.json("history", "sliced"))).toContain(text);
+  expect(JSON.stringify(await space.json("history", "sliced"))).toContain(text);
 });
 
 test.each(["", ', { schema: { n: "number" } }'])("approved must be a boolean in checkpoint(…%s)", async (options) => {
-  const runId = await space.start(`cotal.output((await checkpoint("go", "Go?"${options})).value.approved);`);
+  const runId = await space.startRun(`cotal.output((await checkpoint("go", "Go?"${options})).value.approved);`);
   await space.untilState(runId, "waiting");
   const approvals = approvalsOf(space.session);
   const [approval] = (await approvals.list()).filter((each) => each.approval.source === `run ${runId}`);
@@ -167,7 +167,7 @@ test("a migration may rename a finished read, but repeats a write only if that i
     await cotal.call("${ENDPOINT}", "echo", { text: "renamed read" }, { name: "${read}" });
     await cotal.call("${ENDPOINT}", "write", { text: "renamed write" }, { name: "${write}" });
     await checkpoint("go", "Go?");`;
-  const runId = await space.start(program("get", "charge"));
+  const runId = await space.startRun(program("get", "charge"));
   await space.untilPending(runId, "go");
   expect(await space.runs.migrate(runId, { source: program("fetch", "charge"), dryRun: true })).toMatchObject({
     runId,

@@ -12,7 +12,7 @@ import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { runActor } from "../../shared/identity/rows/runs.ts";
-import { matching, planeOn } from "../support/cli.ts";
+import { matching } from "../support/cli.ts";
 import { collect } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
 import { put } from "../support/raw-jetstream.ts";
@@ -21,6 +21,7 @@ import { finishAgentRun, storedBytes, storedSubjects, writeAskingPersona } from 
 import { until } from "../support/until.ts";
 import { openTestHost } from "../support/workflow-host.ts";
 import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import { localSpaceAt } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 const POLL = { timeout: 60_000, interval: 200 };
@@ -32,12 +33,12 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startWorkflowSpace("manager");
   ({ host } = await space.openHost());
-  ({ nc: store } = await connectStoreObserver(space.plane.state, space.plane.server));
+  ({ nc: store } = await connectStoreObserver(space.state, space.url));
   writeAskingPersona(space);
 }, 120_000);
 afterAll(() => store.close().then(space.stop), 60_000);
 
-const prune = () => space.plane.json("run", "prune", "--older-than", "0s");
+const prune = () => space.json("run", "prune", "--older-than", "0s");
 const submit = (id: string, session = space.session) => session.submit(ENDPOINT, "job", { text: id }, { id });
 const subjectsWith = async (...texts: string[]): Promise<string[]> =>
   (await storedSubjects(store)).filter((subject) => texts.some((text) => subject.includes(text)));
@@ -55,8 +56,8 @@ const kindsOf = (subjects: readonly string[]): string[] =>
 
 /** Sets a limit until the test ends. */
 async function limit(what: string, option: string, value: string): Promise<void> {
-  await space.plane.json("limits", "set", what, option, value);
-  onTestFinished(async () => void (await space.plane.json("limits", "set", what, option, "none")));
+  await space.json("limits", "set", what, option, value);
+  onTestFinished(async () => void (await space.json("limits", "set", what, option, "none")));
 }
 
 describe("run prune", () => {
@@ -111,7 +112,7 @@ describe("run prune", () => {
   });
 
   test("removes what an earlier version's prune left", async () => {
-    const runId = await space.start(`await ${callStep("job", "left")};`);
+    const runId = await space.startRun(`await ${callStep("job", "left")};`);
     await space.untilState(runId, "completed");
     await put(store, `$KV.cotal_workflow_main.state.${runId}`, JSON.stringify({ pruned: runId }));
     expect(await prune()).toMatchObject([{ pruned: 0 }]);
@@ -122,7 +123,7 @@ describe("run prune", () => {
 });
 
 test("a host keeps open runs in memory, and lists finished ones from the bucket", async () => {
-  const sleeping = await space.start('await sleep("1h");');
+  const sleeping = await space.startRun('await sleep("1h");');
   await space.untilState(sleeping, "waiting");
   const row = await host.table.read(sleeping);
   const ids = Array.from({ length: 600 }, (_, index) => `finished${index}`);
@@ -163,7 +164,7 @@ describe("retention", () => {
     expect(await goal.result()).toEqual({ text: "once" });
     const keyed = { source: "cotal.output(1);", key: "finished" };
     const finished = await space.runs.start(keyed);
-    expect(await space.plane.json("limits", "show")).toMatchObject([{ work: { retentionSeconds: null } }]);
+    expect(await space.json("limits", "show")).toMatchObject([{ work: { retentionSeconds: null } }]);
 
     await limit("work", "--age", "1s");
     await expect
@@ -173,8 +174,8 @@ describe("retention", () => {
     const removed = { code: "expired", outcome: "executed", message: matching(/already ended as succeeded/) };
     // The first session still remembers the result.
     const retrying = await connect({
-      servers: [space.plane.server],
-      credentials: signedIn({ actor: "person", state: space.plane.state }),
+      servers: [space.url],
+      credentials: signedIn({ actor: "person", state: space.state }),
       presence: false,
     });
     onTestFinished(retrying.close);
@@ -190,14 +191,14 @@ describe("retention", () => {
     expect(space.callsWith("once")).toHaveLength(1);
 
     const backup = join(space.folder, "backup");
-    await space.plane.json("backup", "main", backup);
-    const restored = planeOn(join(space.folder, "restored"), await freePort());
+    await space.json("backup", "main", backup);
+    const restored = localSpaceAt(join(space.folder, "restored"), await freePort());
     onTestFinished(async () => void (await restored.run("down")));
     await restored.json("restore", backup, "--port", String(restored.port));
     await restored.json("up", "--detach");
-    onTestFinished((await openTestHost({ url: restored.server, state: restored.state })).close);
+    onTestFinished((await openTestHost({ url: restored.url, state: restored.state })).close);
     const session = await connect({
-      servers: [restored.server],
+      servers: [restored.url],
       credentials: signedIn({ actor: "person", state: restored.state }),
     });
     onTestFinished(session.close);
@@ -211,7 +212,7 @@ describe("retention", () => {
     const slow = await submit("slow");
     await space.served.checkpoints.create({ token: "earlier", deadline: Date.now() + 3_600_000 });
     await space.served.checkpoints.cancel("earlier");
-    const runId = await space.start(`
+    const runId = await space.startRun(`
       const job = await ${callStep("job", "kept")};
       const first = await checkpoint("first", "First?");
       await checkpoint("second", "Second?");
@@ -230,7 +231,7 @@ describe("retention", () => {
       await expect.poll(async () => (await later.status()).data, POLL).toEqual({ evicted: true });
     }
     expect((await needed()).toSorted()).toEqual(before);
-    await space.plane.json("limits", "set", "work", "--age", "none");
+    await space.json("limits", "set", "work", "--age", "none");
     release();
     await space.runs.answer(runId);
     expect(await space.runs.result(runId)).toMatchObject({ output: ["kept", "resolved"] });
@@ -241,7 +242,7 @@ describe("retention", () => {
     const agents = agentsOf(space.session);
     const agent = await agents.spawn({ persona: "coder", name: "twice" });
     await limit("work", "--age", "1s");
-    const [accessFile = ""] = globSync(join(space.plane.state, "spaces/main/managed/agents/*/access.json"));
+    const [accessFile = ""] = globSync(join(space.state, "spaces/main/managed/agents/*/access.json"));
     const stolen = join(space.folder, "access.json");
     writeFileSync(stolen, readFileSync(accessFile), { mode: 0o600 });
     await (await connect({ ...managedAgent(stolen), presence: false })).close();
@@ -253,7 +254,7 @@ describe("retention", () => {
     const left = async () => kindsOf(await subjectsWith(agent.uid, ".twice", ".goaleff."));
     await expect.poll(left, POLL).toEqual(["acl", "auth gate", "records frontier", "records lifecycle", "records uid"]);
     await expect(connect(managedAgent(stolen))).rejects.toMatchObject({ code: "unauthenticated" });
-    await space.plane.json("limits", "set", "work", "--age", "none");
+    await space.json("limits", "set", "work", "--age", "none");
     const successor = await agents.spawn({ persona: "coder", name: "twice" });
     await expect(connect(managedAgent(stolen))).rejects.toMatchObject({ code: "unauthenticated" });
     await agents.despawn(successor);
@@ -305,8 +306,8 @@ test.each([
   [["work", "--age", "1d", "--dry-run"], /--dry-run is not available/],
   [["work", "--age", "0s"], /./],
 ])("limits set %j is rejected and changes nothing", async (args, message) => {
-  const { code, err } = await space.plane.run("limits", "set", ...args);
+  const { code, err } = await space.run("limits", "set", ...args);
   expect([code === 0, err]).toEqual([false, matching(message)]);
   const work = { retentionSeconds: null, workPerOwner: null, agentsPerOwner: null };
-  expect(await space.plane.json("limits", "show")).toMatchObject([{ work }]);
+  expect(await space.json("limits", "show")).toMatchObject([{ work }]);
 });

@@ -63,7 +63,7 @@ describe("a run", () => {
 
   test("with a long journal replays from chunks, which agree with the stream", async () => {
     const step = callStep("echo", "x".repeat(50_000));
-    const runId = await space.start(`for (const i of range(7)) { await ${step}; } await checkpoint("go", "Go?");`);
+    const runId = await space.startRun(`for (const i of range(7)) { await ${step}; } await checkpoint("go", "Go?");`);
     await space.untilState(runId, "waiting");
     await space.runs.answer(runId);
     await space.untilState(runId, "completed");
@@ -75,7 +75,7 @@ describe("a run", () => {
   test.each(
     Object.entries({ version: { v: 2 }, run: { run: "other" }, gap: { n: 2 }, kind: { kind: "x" }, field: { x: 1 } }),
   )("F1.03 has a damaged journal if a record has an unexpected %s", async (run, change) => {
-    const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
+    const { nc, close } = await connectStoreObserver(space.state, space.url);
     onTestFinished(close);
     const append = (fields: object) => {
       const record = JSON.stringify({ v: 1, kind: "step", run, at: 1, entry: {}, ...fields });
@@ -164,7 +164,7 @@ describe("effects", () => {
 
   test("a call to an action is awaited while the run is unloaded", async () => {
     const release = space.hold("long job");
-    const runId = await space.start(`cotal.output(await ${callStep("job", "long job")});`);
+    const runId = await space.startRun(`cotal.output(await ${callStep("job", "long job")});`);
     await space.untilState(runId, "waiting");
     release();
     expect(await space.runs.result(runId)).toMatchObject({ output: { text: "long job" } });
@@ -172,7 +172,9 @@ describe("effects", () => {
 
   test("F2.08 a wait returns the first matching post after it began", async () => {
     await space.session.send("news", "ready: too early");
-    const runId = await space.start('cotal.output(await wait(message("news", { from: "person", matches: "ready" })));');
+    const runId = await space.startRun(
+      'cotal.output(await wait(message("news", { from: "person", matches: "ready" })));',
+    );
     await space.untilState(runId, "waiting");
     await (await space.actor("other", [])).send("news", "ready: wrong sender");
     for (const text of ["unrelated", "ready: first", "ready: second"]) await space.session.send("news", text);
@@ -180,7 +182,7 @@ describe("effects", () => {
   });
 
   test("F1.06 F2.07 a checkpoint is listed as an approval and takes exactly one valid answer", async () => {
-    const runId = await space.start(
+    const runId = await space.startRun(
       'cotal.output(await checkpoint("size", "How many?", { schema: { n: "number" } }));',
     );
     await space.untilState(runId, "waiting");
@@ -194,7 +196,7 @@ describe("effects", () => {
 
   test.each(["cancelled", "completed"] as const)("F2.09 open steps are stopped when a run is %s", async (state) => {
     space.hold(state);
-    const runId = await space.start(`await race({
+    const runId = await space.startRun(`await race({
       job: () => ${callStep("job", state)},
       question: () => checkpoint("question", "Well?"),
       signal: () => wait(message("finish")),
@@ -215,7 +217,7 @@ describe("permissions", () => {
     const earlier = runsOf(await space.actor("reused", ["run"]));
     await earlier.start({ source: "" });
     await earlier.setSchedule({ schedule: "left", source: "", cron: "0 0 1 1 *" });
-    await space.plane.json("actor", "revoke", "reused");
+    await space.json("actor", "revoke", "reused");
     const later = runsOf(await space.actor("reused", ["run"]));
     expect([(await later.list()).total, await later.schedules()]).toEqual([0, []]);
     const { workflow } = first.host.store;
@@ -234,7 +236,7 @@ describe("permissions", () => {
     await expect(space.runs.deleteSchedule("one", { owner })).rejects.toMatchObject({ code: "not-found" });
     const admin = runsOf(await space.actor("chief", ["run", "admin"]));
     expect(await admin.deleteSchedule("one", { owner })).toMatchObject({ createdBy: `${owner}.cli` });
-    await space.plane.json("run", "schedule", "delete", "two", "--owner", owner, "--as", "chief");
+    await space.json("run", "schedule", "delete", "two", "--owner", owner, "--as", "chief");
     await expect(admin.deleteSchedule("two", { owner })).rejects.toMatchObject({ code: "not-found" });
   });
 
@@ -246,7 +248,7 @@ describe("permissions", () => {
     const { runId } = await narrow.start({ source });
     await space.untilState(runId, "waiting");
     await expect(narrow.answer(runId)).rejects.toMatchObject({ code: "permission-denied" });
-    await expect(narrow.cancel(await space.start(""))).rejects.toMatchObject({ code: "not-found" });
+    await expect(narrow.cancel(await space.startRun(""))).rejects.toMatchObject({ code: "not-found" });
     await expect(space.runs.migrate(runId, { source })).rejects.toMatchObject({ code: "permission-denied" });
     expect((await narrow.list()).total).toBe(1);
     await space.actor("narrow", ["run"]);
@@ -263,7 +265,7 @@ describe("permissions", () => {
     const source = `${errorOf('checkpoint("never", "Well?")')} await cotal.post("leak", "x", { name: "p" });`;
     const { runId } = await runsOf(await space.actor("leaver", ["run"])).start({ source });
     await space.untilState(runId, "waiting");
-    await space.plane.json("actor", "revoke", "leaver");
+    await space.json("actor", "revoke", "leaver");
     await space.untilState(runId, "failed");
     expect(await first.host.store.admission.read(`revoked.v1.workflow.${runId}`, z.unknown())).toBeDefined();
     expect([await space.session.history("leak"), await approvalsFor(runId)]).toEqual([[], []]);
@@ -273,7 +275,7 @@ describe("permissions", () => {
 describe("changing a run", () => {
   test("F1.06 F2.13 a migration must agree with the journal, and cancels the steps that it drops", async () => {
     const before = `await ${callStep("write", "migrated")};`;
-    const runId = await space.start(`${before} await checkpoint("old", "Well?");`);
+    const runId = await space.startRun(`${before} await checkpoint("old", "Well?");`);
     await space.untilPending(runId, "old");
     await expect(space.runs.migrate(runId, { source: `await ${callStep("write", "changed")};` })).rejects.toThrow(
       /L5001/,
@@ -323,11 +325,11 @@ describe("changing a run", () => {
 
   test("the operator prunes finished runs only, and their keys cannot start them again", async () => {
     const args = { source: 'await sleep("1ms");', key: "pruned", name: "pruned.js" };
-    const [{ runId }, sleeping] = [await space.runs.start(args), await space.start('await sleep("1h");')];
+    const [{ runId }, sleeping] = [await space.runs.start(args), await space.startRun('await sleep("1h");')];
     await space.untilState(runId, "completed");
     await expect(space.runs.prune(0)).rejects.toMatchObject({ code: "permission-denied" });
-    expect(await space.plane.json("run", "prune", "--older-than", "1d")).toMatchObject([{ pruned: 0 }]);
-    await space.plane.json("run", "prune", "--older-than", "0s");
+    expect(await space.json("run", "prune", "--older-than", "1d")).toMatchObject([{ pruned: 0 }]);
+    await space.json("run", "prune", "--older-than", "0s");
     expect((await space.runs.list({ name: "pruned" })).total).toBe(0);
     expect((await readJournal(first.host.store, runId)).high).toBe(-1);
     await expect(space.runs.start(args)).rejects.toThrow(`run ${runId}, which has already finished and was pruned`);

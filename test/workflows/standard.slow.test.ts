@@ -103,7 +103,7 @@ test("language 2 despawns a loser's agent, withdraws its notice, and takes the s
 });
 
 test("after a restart, a person gives the result of an ask inside once", async () => {
-  const runId = await space.start(`
+  const runId = await space.startRun(`
     const coder = await spawn("coder");
     await checkpoint("go", "Go?");
     cotal.output(await once(() => ask(coder, { name: "pay", schema: { n: "number" } }), { name: "o" }));`);

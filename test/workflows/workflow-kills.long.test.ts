@@ -16,7 +16,7 @@ test.each(["before", "after"])(
     onTestFinished(space.stop);
     // This host drives nothing. It stores the runs, and reports when they have ended.
     const { host, close } = await space.openHost({ maxLoaded: 0 });
-    const runIds = await Promise.all(SAMPLE_PROGRAMS.map(({ source }) => space.start(source)));
+    const runIds = await Promise.all(SAMPLE_PROGRAMS.map(({ source }) => space.startRun(source)));
     for (const runId of runIds) await host.table.update(runId, () => ({ host: undefined }));
     const done = new AbortController();
     const finishing = Promise.all([
@@ -25,7 +25,7 @@ test.each(["before", "after"])(
     ]).finally(() => done.abort());
     let kills = 0;
     while (!done.signal.aborted) {
-      const args = [sourceFile("test/workflows/support/workflow-child"), space.plane.server, space.plane.state, when];
+      const args = [sourceFile("test/workflows/support/workflow-child"), space.url, space.state, when];
       const { signal } = await execa(process.execPath, args, { reject: false, cancelSignal: done.signal });
       if (signal === "SIGKILL") kills += 1;
     }
@@ -43,12 +43,12 @@ test("F1.05 a frozen host loses its run, and does not drive it after it resumes"
   const space = await startWorkflowSpace("workflow");
   onTestFinished(space.stop);
   const [releaseFirst, releaseSecond] = [space.hold("1"), space.hold("3")];
-  const runId = await space.start(`
+  const runId = await space.startRun(`
     for (const i of range(50)) {
       await cotal.call("${ENDPOINT}", i === 1 ? "echo" : "write", { text: "" + i }, { name: "step", deadline: "2m" });
     }`);
   await until("the first host is in a call", () => space.callsWith("1").length > 0);
-  const frozen = space.plane.pid("workflow");
+  const frozen = space.pid("workflow");
   process.kill(frozen, "SIGSTOP");
   releaseFirst();
   const { host } = await space.openHost();

@@ -95,7 +95,7 @@ test("an approved change lands on a branch that has moved, and leaves no worktre
   const runId = await startChange("approved.json");
   const [worktree] = await worktreesOf(runId);
   expect(worktree).toMatchObject({ worktree: "fix", target: "main", inUse: true });
-  expect((await space.plane.run("run", "show", runId)).out).toMatch(
+  expect((await space.run("run", "show", runId)).out).toMatch(
     /1 file changed, \+1 -0.*\n +approved\.json\n +Read it with: git diff/,
   );
   const moved = commitFiles(space.workspace, { "other.txt": "other" });
@@ -163,7 +163,7 @@ test("a run reports the tokens and cost of each step and agent, and its own", { 
     { tokens: 40, cost: usd(0.5) },
     { tokens: 10 },
   ]);
-  expect((await space.plane.run("run", "show", runId)).out).toMatch(
+  expect((await space.run("run", "show", runId)).out).toMatch(
     /turn code .* 30 +0\.25 USD[^]*turn review .* 10 +unknown[^]*priced_\w+ +70 +0\.75 USD\n.* 10 +unknown\ntotal +80 +unknown/i,
   );
 });
@@ -202,10 +202,8 @@ test("unlanded work is listed and removed only by its owner", { timeout: 120_000
   for (const use of [stranger.diff, stranger.removeWorktree])
     await expect(use(ref)).rejects.toMatchObject({ code: "not-found" });
   const { commit, branch } = await space.agents.diff(ref);
-  expect(await space.plane.json("run", "worktree", "list")).toContainEqual(expect.objectContaining({ ...ref, branch }));
-  expect(await space.plane.json("run", "worktree", "remove", "kept", "--run", runId)).toMatchObject([
-    { branch, commit },
-  ]);
+  expect(await space.json("run", "worktree", "list")).toContainEqual(expect.objectContaining({ ...ref, branch }));
+  expect(await space.json("run", "worktree", "remove", "kept", "--run", runId)).toMatchObject([{ branch, commit }]);
   expect(await worktreesOf(runId)).toEqual([]);
 });
 
@@ -233,9 +231,7 @@ test(
       cotal.output([change.ignored, await cotal.land(change, { name: "land", check: "test" })]);`,
     });
     await untilAsked(runId);
-    expect((await space.plane.run("run", "show", runId)).out).toMatch(
-      /Left out because Git ignores them.*\n +used\.local\n/,
-    );
+    expect((await space.run("run", "show", runId)).out).toMatch(/Left out because Git ignores them.*\n +used\.local\n/);
     await approveWhenAsked(space, runId);
     // `setup` created node_modules, which is ignored too.
     expect((await runs.result(runId)).output).toMatchObject([["used.local"], { landed: true, checked: false }]);

@@ -13,12 +13,12 @@ import { until } from "../../support/until.ts";
 const names = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, n) => `${prefix}${n}`);
 
 /** Kills the manager and waits until the launcher's replacement answers. */
-export async function killManager({ plane, agents }: ManagedSpace): Promise<void> {
-  const pid = plane.pid("manager");
+export async function killManager({ pid: pidOf, agents }: ManagedSpace): Promise<void> {
+  const pid = pidOf("manager");
   sigkill(pid);
   await until(
     "a new manager answers",
-    async () => ![0, pid].includes(plane.pid("manager")) && agents.list().then(() => true, String),
+    async () => ![0, pid].includes(pidOf("manager")) && agents.list().then(() => true, String),
     80_000,
   );
 }
@@ -42,8 +42,8 @@ export async function expectAdoptionAfterKill(space: ManagedSpace, count: number
 }
 
 /** Asserts that no agent has a process, file or consumer. `prefix` begins the names of the agents that were spawned. */
-export async function expectNothingLeft({ plane, agents }: ManagedSpace, prefix: string): Promise<void> {
-  const data = planePaths(plane.state).managed("main");
+export async function expectNothingLeft({ state, url, agents }: ManagedSpace, prefix: string): Promise<void> {
+  const data = planePaths(state).managed("main");
   expect((await agents.list()).agents).toEqual([]);
   expect(readdirSync(data, { recursive: true, encoding: "utf8" }).toSorted()).toEqual([
     "agents",
@@ -55,7 +55,7 @@ export async function expectNothingLeft({ plane, agents }: ManagedSpace, prefix:
     "worktrees",
   ]);
   await expect.poll(() => processesUsing(data), { timeout: 30_000 }).toEqual([]);
-  const store = await connectStoreObserver(plane.state, plane.server);
+  const store = await connectStoreObserver(state, url);
   const consumers = async (): Promise<string[]> => {
     const { dm, dlv } = spaceNames("main");
     return (await Promise.all([dm, dlv].map((stream) => collect(consumerNames(store.nc, stream))))).flat();

@@ -57,11 +57,11 @@ export async function expectOutageSurvived(laptop: Laptop, name: string): Promis
   await expect(agents.get("refused")).rejects.toMatchObject({ code: "not-found" });
 }
 
-export async function expectRevocationDisconnects({ plane }: ManagedSpace, laptop: Laptop): Promise<void> {
+export async function expectRevocationDisconnects({ json }: ManagedSpace, laptop: Laptop): Promise<void> {
   await expect.poll(laptop.connections, POLL).toBeGreaterThanOrEqual(2);
-  await plane.json("actor", "revoke", dotForm(laptop.session.me.principal));
+  await json("actor", "revoke", dotForm(laptop.session.me.principal));
   await expect.poll(() => [laptop.connections(), laptop.isDegraded()], POLL).toEqual([0, true]);
-  const listed = (await plane.json("manager", "list")).find(({ instanceId }) => instanceId === laptop.instanceId);
+  const listed = (await json("manager", "list")).find(({ instanceId }) => instanceId === laptop.instanceId);
   expect(listed).toMatchObject({ name: "laptop" });
   expect(listed).not.toHaveProperty("status");
 }

@@ -6,10 +6,11 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { SYNC_INTERVAL } from "../../../services/trust/server-config.ts";
 import { connect } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import { type TestPlane, startPlane, withDaemons } from "../../support/cli.ts";
+import { withDaemons } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import { ask, endChild } from "../child.ts";
 import type { Engine } from "./engine.ts";
+import { type LocalSpace, startLocalSpace } from "../../support/local-space.ts";
 
 const ENDPOINT = "com.example.steps";
 const source = `
@@ -22,19 +23,19 @@ const source = `
 
 export async function withCotal<T>(sync: "default" | "always", use: (engine: Engine) => Promise<T>): Promise<T> {
   await using cleanup = new AsyncDisposableStack();
-  const plane = await startPlane(withDaemons("workflow"));
-  cleanup.defer(plane.stop);
-  if (sync === "always") await syncEveryWrite(plane);
+  const space = await startLocalSpace(withDaemons("workflow"));
+  cleanup.defer(space.stop);
+  if (sync === "always") await syncEveryWrite(space);
   const general = ["--subscribe", "general", "--publish", "general"];
-  await plane.json("actor", "grant", "person", ...general, "--capability", `run,${ENDPOINT}`);
-  await plane.json("actor", "grant", "steps", "--capability", "serve");
+  await space.json("actor", "grant", "person", ...general, "--capability", `run,${ENDPOINT}`);
+  await space.json("actor", "grant", "steps", "--capability", "serve");
   const session = await connect({
-    servers: [plane.server],
-    credentials: signedIn({ actor: "person", state: plane.state }),
+    servers: [space.url],
+    credentials: signedIn({ actor: "person", state: space.state }),
   });
   cleanup.defer(session.close);
-  await plane.json("endpoint", "assign", ENDPOINT, "--owner", session.me.principal.owner);
-  const service = fork(join(import.meta.dirname, "step-service.ts"), [plane.server, plane.state, ENDPOINT]);
+  await space.json("endpoint", "assign", ENDPOINT, "--owner", session.me.principal.owner);
+  const service = fork(join(import.meta.dirname, "step-service.ts"), [space.url, space.state, ENDPOINT]);
   cleanup.defer(() => endChild(service));
   const runs = runsOf(session);
   const finish = async (runId: string, steps: number): Promise<void> => {
@@ -53,8 +54,8 @@ export async function withCotal<T>(sync: "default" | "always", use: (engine: Eng
 }
 
 /** The launcher restarts a broker that exits, with the same configuration file. */
-async function syncEveryWrite(plane: TestPlane): Promise<void> {
-  const pid = plane.pid("broker");
+async function syncEveryWrite(space: LocalSpace): Promise<void> {
+  const pid = space.pid("broker");
   const file =
     readFileSync(`/proc/${pid}/cmdline`, "utf8")
       .split("\0")
@@ -64,7 +65,7 @@ async function syncEveryWrite(plane: TestPlane): Promise<void> {
   process.kill(pid, "SIGTERM");
   await until(
     "the space is back",
-    async () => plane.pid("broker") !== pid && (await plane.run("doctor")).code === 0,
+    async () => space.pid("broker") !== pid && (await space.run("doctor")).code === 0,
     60_000,
   );
   if (!readFileSync(file, "utf8").includes(always)) throw new Error("the broker's configuration was replaced");

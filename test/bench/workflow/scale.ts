@@ -4,12 +4,13 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { connect } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import { startPlane, withDaemons } from "../../support/cli.ts";
+import { withDaemons } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import { type Metric, type Report, benchLine } from "../line.ts";
 import { peakMiB } from "../resident.ts";
 import { withCotal } from "./cotal.ts";
 import { replayMs } from "./engine.ts";
+import { startLocalSpace } from "../../support/local-space.ts";
 
 const SLEEPING_RUNS = 10_000;
 
@@ -27,11 +28,11 @@ export async function workflowReplay(report: Report): Promise<void> {
 
 export async function workflowMemory(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
-  const plane = await startPlane(withDaemons("workflow"));
-  cleanup.defer(plane.stop);
+  const space = await startLocalSpace(withDaemons("workflow"));
+  cleanup.defer(space.stop);
   const session = await connect({
-    servers: [plane.server],
-    credentials: signedIn({ actor: "cli", state: plane.state }),
+    servers: [space.url],
+    credentials: signedIn({ actor: "cli", state: space.state }),
   });
   cleanup.defer(session.close);
   const runs = runsOf(session);
@@ -47,5 +48,5 @@ export async function workflowMemory(report: Report): Promise<void> {
     aim: "< 300",
     note: `${SLEEPING_RUNS} runs, including their start`,
   };
-  report(benchLine("workflow", about, [peakMiB(plane.pid("workflow"))]), about);
+  report(benchLine("workflow", about, [peakMiB(space.pid("workflow"))]), about);
 }

@@ -26,17 +26,14 @@ afterAll(async () => {
   await space.stop();
 });
 
-const listed = () => space.plane.json("environment", "list");
+const listed = () => space.json("environment", "list");
 const create = (...args: string[]) =>
-  cli(
-    ["environment", "create", join(space.root, "boxed.md"), "--state", space.plane.state, "--image", IMAGE, ...args],
-    {
-      env: { MODEL_KEY: "for-the-agent", OTHER_KEY: "for-the-host" },
-    },
-  );
+  cli(["environment", "create", join(space.root, "boxed.md"), "--state", space.state, "--image", IMAGE, ...args], {
+    env: { MODEL_KEY: "for-the-agent", OTHER_KEY: "for-the-host" },
+  });
 
 async function expectNothingLeft(): Promise<void> {
-  expect([await listed(), await space.plane.json("manager", "list")]).toEqual([[], []]);
+  expect([await listed(), await space.json("manager", "list")]).toEqual([[], []]);
   expect(await space.agents.list()).toEqual({ agents: [], unreachable: [] });
 }
 
@@ -47,7 +44,7 @@ test("W136R.08 an agent in a container answers messages and takes turns", async 
   await space.untilReceived("I am boxed");
   expect(await space.agents.turn({ agent: { name: "boxed" }, prompt: "work 0" })).toMatchObject({ status: "done" });
   // The roster leaves out this field, so read the stored heartbeat.
-  const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
+  const { nc, close } = await connectStoreObserver(space.state, space.url);
   onTestFinished(close);
   const heartbeat = () => new Bucket(nc, "cotal_presence_main").get(`${space.session.me.principal.owner}.boxed`);
   await expect
@@ -72,7 +69,7 @@ test("W131M.17 the agent has its own user, and none of its manager's or the host
 });
 
 test("removing the environment ends its agent, its manager and its container", async () => {
-  await space.plane.json("environment", "remove", "boxed");
+  await space.json("environment", "remove", "boxed");
   await expectNothingLeft();
 });
 
@@ -88,6 +85,6 @@ test("at the expiry the container stops and the agent is revoked", async () => {
   await expect
     .poll(() => space.agents.get("brief").catch((error: unknown) => error), POLL)
     .toMatchObject({ code: "not-found" });
-  await space.plane.json("environment", "remove", "brief");
+  await space.json("environment", "remove", "brief");
   await expectNothingLeft();
 });

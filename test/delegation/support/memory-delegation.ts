@@ -9,7 +9,7 @@ import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export const MANAGER_INSTANCE = "m".repeat(26);
 
-export async function delegationRig() {
+export async function memoryDelegation() {
   const ledger = memoryLedger();
   const clock = { now: Date.now() };
   const depsOn = (store: LedgerStore): DelegationDeps => ({

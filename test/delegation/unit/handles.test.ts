@@ -21,7 +21,7 @@ import {
 import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
 import { keyIdOf, signArtifact, verifyArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { newKey, rawPublicKey } from "../../../shared/core/keys/keys.ts";
-import { delegationRig } from "../support/memory-delegation.ts";
+import { memoryDelegation } from "../support/memory-delegation.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "../support/handle-grants.ts";
 import { crashLoop } from "../../support/memory-ledger.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
@@ -32,8 +32,8 @@ const idOf = (text: string): string => fullIdOf(leafOf(parseChain(text)));
 const stop = { name: "stop", targetOwner: OWNER };
 
 async function setUp() {
-  const rig = await delegationRig();
-  const { deps, alice, bob } = rig;
+  const delegation = await memoryDelegation();
+  const { deps, alice, bob } = delegation;
   const keyFor = createHandleKeys(deps);
   const lend = (from: Caller, to: Caller, args: Partial<IssueArgs> = {}) =>
     issue(deps, keyFor, from, { to: dotForm(to.principal), grants: grantsOf({ name: "say" }), ...args });
@@ -49,7 +49,7 @@ async function setUp() {
     const key = await keyFor(by, [ECHO]);
     return signArtifact({ ...root, id: "other", issuer: { keyId: keyIdOf(key.publicKey) }, ...change }, key);
   };
-  return { ...rig, lend, text, root, use, sign };
+  return { ...delegation, lend, text, root, use, sign };
 }
 
 test("PG.02 PG.03 an artifact needs a signature over its canonical JSON, by a current anchor with its role and scope", () => {

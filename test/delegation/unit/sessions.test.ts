@@ -11,7 +11,7 @@ import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
 import type { SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
 import { signArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { MANAGER_INSTANCE, delegationRig } from "../support/memory-delegation.ts";
+import { MANAGER_INSTANCE, memoryDelegation } from "../support/memory-delegation.ts";
 import { SimulatedCrash } from "../../support/memory-ledger.ts";
 
 const sessionId = "s".repeat(26);
@@ -19,8 +19,8 @@ const key = newKey("user");
 const keys = { holderKey: newKey("user").publicKey, servingKey: newKey("user").publicKey };
 
 async function setUp() {
-  const rig = await delegationRig();
-  const { deps, ledger, manager, bob } = rig;
+  const delegation = await memoryDelegation();
+  const { deps, ledger, manager, bob } = delegation;
   const { keyId, validFrom: iat } = await certifyKey(deps, manager, key.publicKey, {
     role: "sessions",
     names: ["manager"],
@@ -45,7 +45,7 @@ async function setUp() {
     key,
   );
   return {
-    ...rig,
+    ...delegation,
     grant,
     open: (presented = grant, using = deps) => openSession(using, manager, { grant: presented, ...keys }),
     row: () => SessionRow.safeParse(ledger.row("sessions", `session.${sessionId}`)).data,
@@ -55,7 +55,7 @@ async function setUp() {
       ),
   };
 }
-type Rig = Awaited<ReturnType<typeof setUp>>;
+type Setup = Awaited<ReturnType<typeof setUp>>;
 
 test("W136H.07 PG.03 refuses a forged, foreign, expired or replayed grant with the reason", async () => {
   const { open, grant } = await setUp();
@@ -98,7 +98,7 @@ test("W136H.08 an opening that races a close releases nothing", async () => {
   expect(row()?.state).toBe("closed");
 });
 
-test.for<[string, string, (rig: Rig) => unknown]>([
+test.for<[string, string, (delegation: Setup) => unknown]>([
   ["its time is up", "expired", ({ clock }) => (clock.now += 60_000)],
   ["its manager restarts", "superseded", ({ startManager }) => startManager(2)],
   [
@@ -110,15 +110,15 @@ test.for<[string, string, (rig: Rig) => unknown]>([
 ])(
   "W136H.09 when %s, a session is %s, and is marked revoked only once it is disconnected",
   async ([, state, change]) => {
-    const rig = await setUp();
-    await rig.open();
-    await sweepSessions(rig.deps);
-    expect(rig.row()?.state).toBe("active");
-    await change(rig);
-    expect(await sweepSessions({ ...rig.deps, endConnections: async () => false })).toHaveLength(1);
-    expect(rig.row()).toMatchObject({ state, revoked: { holder: false, serving: false } });
-    await sweepSessions(rig.deps);
-    expect(rig.row()).toMatchObject({ state, revoked: { holder: true, serving: true } });
-    expect(rig.credentials()).toEqual(["revoked", "revoked"]);
+    const delegation = await setUp();
+    await delegation.open();
+    await sweepSessions(delegation.deps);
+    expect(delegation.row()?.state).toBe("active");
+    await change(delegation);
+    expect(await sweepSessions({ ...delegation.deps, endConnections: async () => false })).toHaveLength(1);
+    expect(delegation.row()).toMatchObject({ state, revoked: { holder: false, serving: false } });
+    await sweepSessions(delegation.deps);
+    expect(delegation.row()).toMatchObject({ state, revoked: { holder: true, serving: true } });
+    expect(delegation.credentials()).toEqual(["revoked", "revoked"]);
   },
 );

@@ -2,7 +2,6 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/endpoints/client/endpoint-client.ts";
 import {
@@ -11,12 +10,10 @@ import {
   createTransport,
 } from "../../../shared/endpoints/client/transport.ts";
 import type { RetryClock } from "../../../shared/core/async/retry.ts";
-import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
 import {
   OPEN_OWNER,
   type Principal,
   generateLifecycleUid,
-  generateNonce,
   principal,
 } from "../../../shared/core/contract/principals.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
@@ -50,21 +47,15 @@ export const CLERK = defineCluster({
 });
 export const contract = compileContract([CLERK], createValidators());
 
-/** An open broker's connection, as a caller has it. */
-export async function connectToBroker(url: string, name: string): Promise<Connection> {
-  const prefix = inboxPrefix(generateLifecycleUid(randomBytes), generateNonce(randomBytes));
-  return openConnection({ servers: [url], inboxPrefix: prefix, name, reconnect: { kind: "endless" } });
-}
+export type TestCaller = { readonly transport: RequestTransport; readonly client: EndpointClient };
 
-export type CallerRig = { readonly transport: RequestTransport; readonly client: EndpointClient };
-
-export type CallerRigOptions = {
+export type TestCallerOptions = {
   readonly transport?: Partial<TransportOptions>;
   readonly peer?: (who: Principal) => Promise<{ readonly protocolVersion?: string } | undefined>;
   readonly clock?: Partial<RetryClock>;
 };
 
-export function callerOn(nc: NatsConnection, prefix: string, options: CallerRigOptions = {}): CallerRig {
+export function callerOn(nc: NatsConnection, prefix: string, options: TestCallerOptions = {}): TestCaller {
   const transport = createTransport({
     nc,
     space: SPACE,

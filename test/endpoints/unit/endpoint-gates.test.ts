@@ -20,7 +20,7 @@ const A = userKey("A");
 const B = userKey("B");
 
 /** A space whose check can run at a given time, in milliseconds after its rows were written. */
-function world() {
+function setUp() {
   const ledger = memoryLedger();
   const pages: number[] = [];
   const gatePage = (cursor = 0) => {
@@ -36,7 +36,7 @@ function world() {
 
 /** A first registration that crashed with its gate frozen. */
 async function unborn() {
-  const made = world();
+  const made = setUp();
   await assigned(made.serving);
   const { instanceId } = await made.serving.begin({ endpoint: ENDPOINT, owner: OWNER, userKey: A });
   return { ...made, instanceId };
@@ -44,7 +44,7 @@ async function unborn() {
 
 /** A serving instance with an unfinished takeover. */
 async function taken() {
-  const made = world();
+  const made = setUp();
   await assigned(made.serving);
   const { instanceId } = await registered(made.serving, { userKey: A });
   await made.serving.begin({ endpoint: ENDPOINT, owner: OWNER, userKey: B, instanceId });
@@ -84,7 +84,7 @@ describe("A.08 frozen instance gates", () => {
   });
 
   test("A.08 reports a revocation until the instance is confirmed disconnected", async () => {
-    const { ledger, found } = world();
+    const { ledger, found } = setUp();
     const deps = registrationDeps(memoryPlaneDeps(ledger.store()));
     const ref = { family: "environment-manager", owner: OWNER, instanceId: "i".repeat(26) } as const;
     await bindAuthority(deps, { ...ref, endpoint: "manager", name: "box" });

@@ -36,7 +36,7 @@ const caller = (actor: string): Caller => ({
 type Answer = readonly string[] | null | "away";
 
 /** A fake space that replies per actor, with a manual clock. */
-function rig(answers: Record<string, Answer>, over: Partial<TrustedViewOptions> = {}) {
+function setUp(answers: Record<string, Answer>, over: Partial<TrustedViewOptions> = {}) {
   const asked: unknown[] = [];
   const faults: string[] = [];
   const clock = { now: 0 };
@@ -59,7 +59,7 @@ function rig(answers: Record<string, Answer>, over: Partial<TrustedViewOptions> 
   return { view, asked, clock, faults, answers };
 }
 
-const shown = async ({ view }: ReturnType<typeof rig>, actor: string) => {
+const shown = async ({ view }: ReturnType<typeof setUp>, actor: string) => {
   const described = { endpoint: ENDPOINT, registrationRevision: 1, contract };
   const { commands } = describeFor(described, await view(caller(actor)));
   return commands.map(({ name, modes }) => (modes === undefined ? name : `${name} ${modes.join(" ")}`));
@@ -67,7 +67,7 @@ const shown = async ({ view }: ReturnType<typeof rig>, actor: string) => {
 
 describe("filtering by caller", () => {
   test("PA.10 each caller sees only its permitted commands on this endpoint", async () => {
-    const at = rig({
+    const at = setUp({
       plain: [ENDPOINT],
       auditor: [`${ENDPOINT}:audit`],
       both: [ENDPOINT, `${ENDPOINT}:audit`],
@@ -84,7 +84,7 @@ describe("filtering by caller", () => {
   });
 
   test("PA.10 hides ungrantable modes and unknown commands", async () => {
-    const view = await rig({ plain: [ENDPOINT] }).view(caller("plain"));
+    const view = await setUp({ plain: [ENDPOINT] }).view(caller("plain"));
     const open = Object.values(AuthzMode).filter((mode) => view?.admits("poke", mode) === true);
     expect(open).toEqual(["self", "owner"]);
     expect(view?.admits("nothing", undefined)).toBe(false);
@@ -92,14 +92,14 @@ describe("filtering by caller", () => {
   });
 
   test("shows everything in an open space", async () => {
-    const at = rig({ anybody: null });
+    const at = setUp({ anybody: null });
     expect(await shown(at, "anybody")).toEqual(["say", "audit", "poke any exact owner self"]);
   });
 });
 
 describe("lookup failures", () => {
   test("PA.10 describe is unavailable with a reason, and the failure is not cached", async () => {
-    const at = rig({ plain: "away" });
+    const at = setUp({ plain: "away" });
     expect(await failure(shown(at, "plain"))).toMatchObject({ code: "unavailable", outcome: "not-executed" });
     expect(at.faults).toEqual(["unavailable"]);
     at.answers["plain"] = [ENDPOINT];
@@ -108,11 +108,11 @@ describe("lookup failures", () => {
 
   test("PA.10 rejects a malformed response", async () => {
     const call: Call = () => Promise.resolve({ data: { capabilities: "all" }, instanceId: "p".repeat(26), epoch: 1 });
-    expect(await rig({}, { call }).view(caller("plain"))).toBeUndefined();
+    expect(await setUp({}, { call }).view(caller("plain"))).toBeUndefined();
   });
 
   test("PA.10 an issued caller gets no view and causes no lookup", async () => {
-    const at = rig({ plain: [ENDPOINT] });
+    const at = setUp({ plain: [ENDPOINT] });
     const issued = { ...caller("plain"), generation: "0".repeat(32) };
     expect(await at.view(issued)).toBeUndefined();
     expect(at.asked).toEqual([]);
@@ -127,7 +127,7 @@ describe("lookup failures", () => {
       if (broken) throw new Error("no rail");
       return Promise.resolve({ data: { capabilities: [] }, instanceId: "p".repeat(26), epoch: 1 });
     };
-    const at = rig({}, { call });
+    const at = setUp({}, { call });
     expect(await at.view(caller("plain"))).toBeUndefined();
     broken = false;
     expect(await at.view(caller("plain"))).toBeDefined();
@@ -136,7 +136,7 @@ describe("lookup failures", () => {
 
 describe("caching", () => {
   test("PA.10 concurrent lookups are shared and refreshed after a second", async () => {
-    const at = rig({ plain: [ENDPOINT], other: [] });
+    const at = setUp({ plain: [ENDPOINT], other: [] });
     await Promise.all([...Array.from({ length: 50 }, () => at.view(caller("plain"))), at.view(caller("other"))]);
     expect(at.asked).toHaveLength(2);
     expect(at.asked[0]).toEqual([
@@ -154,7 +154,7 @@ describe("caching", () => {
   });
 
   test("each lifecycle of a name is looked up separately", async () => {
-    const at = rig({ plain: [ENDPOINT] });
+    const at = setUp({ plain: [ENDPOINT] });
     await at.view(caller("plain"));
     await at.view({ ...caller("plain"), uid: "v".repeat(26) });
     expect(at.asked).toHaveLength(2);
@@ -166,7 +166,7 @@ describe("caching", () => {
       asked += 1;
       return new Promise(() => undefined);
     };
-    const at = rig({}, { call });
+    const at = setUp({}, { call });
     const views = Array.from({ length: 300 }, (_, n) => at.view(caller(`a${n}`)));
     expect(asked).toBe(256);
     expect(await views[299]).toBeUndefined();

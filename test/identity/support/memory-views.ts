@@ -23,7 +23,7 @@ import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { type BearerClaims, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type EdgeRig, type EdgeRigOptions, edgeRig } from "../../support/memory-auth.ts";
+import { type MemoryAuth, type MemoryAuthOptions, memoryAuth } from "../../support/memory-auth.ts";
 import { SYSTEM } from "../../support/plane-dependencies.ts";
 import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
@@ -45,7 +45,7 @@ export type Registered = {
   readonly status?: object;
 };
 
-export type ViewRig = EdgeRig & {
+export type MemoryViews = MemoryAuth & {
   readonly owner: string;
   /** An ID token of the issuer; a claim that is `undefined` is left out. */
   readonly token: (claims?: TokenClaims) => Promise<string>;
@@ -61,7 +61,7 @@ export type ViewRig = EdgeRig & {
   readonly manager: (registered: Registered, instanceId?: string) => Promise<string>;
   readonly session: (row: Partial<SessionRow> & Pick<SessionRow, "holder" | "serving">) => SessionRow;
   readonly ask: (body: object, face?: Face) => Promise<FaceResponse>;
-  readonly askWith: (over: Partial<ExchangeOptions>) => ViewRig["ask"];
+  readonly askWith: (over: Partial<ExchangeOptions>) => MemoryViews["ask"];
   /** Returns the issued token. Throws if the exchange rejected the request. */
   readonly bearer: (body: object, face?: Face) => Promise<{ readonly bearer: string; readonly claims: BearerClaims }>;
   readonly claimsOf: (bearer: string) => BearerClaims;
@@ -69,23 +69,23 @@ export type ViewRig = EdgeRig & {
   readonly connect: (bearer: string) => Promise<Verdict>;
 };
 
-export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
+export async function memoryViews(options: MemoryAuthOptions = {}): Promise<MemoryViews> {
   const { privateKey, publicKey } = await generateKeyPair("ES256");
   const keys = createLocalJWKSet({ keys: [{ ...(await exportJWK(publicKey)), kid: "k1", alg: "ES256" }] });
-  const now = (): number => rig.clock.now;
+  const now = (): number => auth.clock.now;
   const of = (audience: string): IdpOptions => ({ issuer: ISSUER, audience, keys, now });
   const idp = createIdentityProvider(of(AUDIENCE));
   const dmReader = createDmReaderVerifier(of(DM_AUDIENCE));
   const rate = { burst: 1e6, perMinute: 1e6 };
-  const rig = edgeRig({
+  const auth = memoryAuth({
     idp,
     policy: "granted",
     limits: createConnectLimits({ actor: rate, owner: rate, host: rate, keys: 1000 }, () => 0),
     ...options,
     plane: { isReservedOwner: (owner) => owner === HOST, ...options.plane },
   });
-  const owner = rig.ownerOf("person");
-  const seconds = (): number => Math.floor(rig.clock.now / 1000);
+  const owner = auth.ownerOf("person");
+  const seconds = (): number => Math.floor(auth.clock.now / 1000);
   const token = (claims: TokenClaims = {}): Promise<string> => {
     const whole = { iss: ISSUER, aud: AUDIENCE, sub: "person", iat: seconds(), exp: seconds() + 3600, ...claims };
     return new SignJWT(JSON.parse(JSON.stringify(whole)) as TokenClaims)
@@ -93,7 +93,7 @@ export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
       .sign(privateKey);
   };
   const grant = (actor: string, over: Partial<Grant> = {}): Promise<ActorRow> =>
-    rig.authority.grant({
+    auth.authority.grant({
       owner,
       actor,
       name: actor,
@@ -103,25 +103,25 @@ export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
       capabilities: [...EVERY_SCOPE],
       ...over,
     });
-  const askWith = (over: Partial<ExchangeOptions>): ViewRig["ask"] => {
-    const exchange = rig.exchangeWith({ dmReader, ...over });
-    return (body, face = Face.Loopback) => exchange({ space: rig.space, ...body }, { face, address: "192.0.2.7" });
+  const askWith = (over: Partial<ExchangeOptions>): MemoryViews["ask"] => {
+    const exchange = auth.exchangeWith({ dmReader, ...over });
+    return (body, face = Face.Loopback) => exchange({ space: auth.space, ...body }, { face, address: "192.0.2.7" });
   };
   const ask = askWith({});
   const claimsOf = (bearer: string): BearerClaims => {
-    const { issuer, audience, signer: key } = rig;
+    const { issuer, audience, signer: key } = auth;
     const verified = verifyBearer(bearer, { issuer, audience, keys: [key], nowSeconds: seconds() });
     if (!verified.ok) throw new Error(verified.fault);
     return verified.claims;
   };
   const front = newKey("account");
   return {
-    ...rig,
-    exchange: (body, peer) => rig.exchangeWith({ dmReader })(body, peer),
+    ...auth,
+    exchange: (body, peer) => auth.exchangeWith({ dmReader })(body, peer),
     owner,
     token,
     dmToken: (actor, lifecycle, claims = {}) =>
-      token({ aud: DM_AUDIENCE, purpose: "dm-reader", actor, lifecycle, space: rig.space, ...claims }),
+      token({ aud: DM_AUDIENCE, purpose: "dm-reader", actor, lifecycle, space: auth.space, ...claims }),
     grant,
     agent: async (actor, over = {}) => {
       const secret = randomBytes(24).toString("hex");
@@ -131,17 +131,17 @@ export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
     manager: async (registered, instanceId = generateLifecycleUid(randomBytes)) => {
       const { epoch = 1 } = registered;
       const spec = endpointKey.spec("manager", instanceId);
-      rig.ledger.put("records", spec, { endpoint: "manager", owner: registered.owner, ...registered.spec });
-      rig.ledger.put("records", endpointKey.status("manager", instanceId), {
+      auth.ledger.put("records", spec, { endpoint: "manager", owner: registered.owner, ...registered.spec });
+      auth.ledger.put("records", endpointKey.status("manager", instanceId), {
         epoch,
         state: "ready",
         ...registered.status,
       });
-      rig.ledger.put("auth", endpointKey.gate("manager", instanceId), {
+      auth.ledger.put("auth", endpointKey.gate("manager", instanceId), {
         state: "open",
         generation: 1,
         processEpoch: epoch,
-        registrationRevision: ((await rig.ledger.store().read("records", spec)) as { revision: number }).revision,
+        registrationRevision: ((await auth.ledger.store().read("records", spec)) as { revision: number }).revision,
         nameAuthorityRevision: 1,
         principal: `${registered.owner}.manager`,
         ...registered.gate,
@@ -159,7 +159,7 @@ export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
         grantSig: "the.signature",
         ...over,
       };
-      rig.ledger.put("sessions", sessionKey(row.sessionId), row);
+      auth.ledger.put("sessions", sessionKey(row.sessionId), row);
       return row;
     },
     ask,
@@ -183,12 +183,12 @@ export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
           encryptionKey: undefined,
         },
         {
-          space: rig.space,
-          bearer: { issuer: rig.issuer, audience: rig.audience, keys: [rig.signer] },
+          space: auth.space,
+          bearer: { issuer: auth.issuer, audience: auth.audience, keys: [auth.signer] },
           front: { account: front.publicKey, signer: front },
           connection: () => ({ subs: 1000, payload: 262_144 }),
-          limits: rig.limits,
-          authority: rig.authority,
+          limits: auth.limits,
+          authority: auth.authority,
           now,
           answerMs: 60_000,
         },

@@ -7,7 +7,7 @@ import { type CalloutBroker, startCalloutBroker } from "./callout-broker.ts";
 import { type RunningResponder, startResponder } from "../../support/callout-responder.ts";
 import { type SmallExchange, startSmallExchange } from "./small-exchange.ts";
 
-export type SignInWorld = {
+export type SignInServers = {
   readonly broker: CalloutBroker;
   readonly exchange: SmallExchange;
   /** Resumes answering the callout after a broker restart or `away`. It is initially running. */
@@ -17,7 +17,9 @@ export type SignInWorld = {
 };
 
 /** Stops when the test ends, after any cleanup that the test registers later. */
-export async function signInWorld({ onTestFinished }: Pick<TestContext, "onTestFinished">): Promise<SignInWorld> {
+export async function startSignInServers({
+  onTestFinished,
+}: Pick<TestContext, "onTestFinished">): Promise<SignInServers> {
   const broker = await startCalloutBroker();
   onTestFinished(() => broker.end());
   const exchange = await startSmallExchange(broker.space("main"));

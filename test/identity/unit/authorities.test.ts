@@ -42,7 +42,7 @@ const GUEST = { family: "environment-manager", ...BOX, managerDigest: digest(2) 
 const PREPARE = { kind: "prepare", userKey: key("A") } as const;
 const ECHO = "com.example.echo";
 
-async function rig(capabilities = ["supervise"]) {
+async function setUp(capabilities = ["supervise"]) {
   const ledger = memoryLedger();
   const clock = { now: NOW_MS };
   const disconnected: string[] = [];
@@ -114,7 +114,7 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
     ["a restart", "a new process", true, "C"],
   ])("W136R.01 W136R.02 W131M.04 after a crash at any write of %s, %s registers", async (_, __, isRestart, next) => {
     const writes = await forEachCrash(async (death) => {
-      const { deps, depsOn, loginOf, rows, disconnected } = await rig();
+      const { deps, depsOn, loginOf, rows, disconnected } = await setUp();
       if (isRestart) await register(family, deps);
       const crashed = await crashes(register(family, depsOn(death), key("B")));
       const { instanceId, epoch } = await register(family, deps, key(next));
@@ -133,7 +133,7 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
     "W131M.15 the sweep finishes a revocation while %s, after a crash at any write",
     async (phase) => {
       const writes = await forEachCrash(async (death) => {
-        const { deps, depsOn, ledger, rows } = await rig();
+        const { deps, depsOn, ledger, rows } = await setUp();
         const { instanceId, owner } = await SEND[family](deps, PREPARE);
         if (phase !== "preparing") await register(family, deps);
         if (phase === "restarting") await SEND[family](deps, { ...PREPARE, userKey: key("B") });
@@ -154,7 +154,7 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
   );
 
   test("W131M.13 W131M.16 W136R.06 every other family and owner is refused before any write", async () => {
-    const { deps, ledger, loginOf } = await rig();
+    const { deps, ledger, loginOf } = await setUp();
     const { instanceId, owner } = await register(family, deps);
     const others = AuthorityFamily.options
       .filter((other) => other !== family)
@@ -171,7 +171,7 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
   });
 
   test("W136R.07 a replaced process can neither renew nor log in, and its successor cannot skip the disconnection", async () => {
-    const { deps, loginOf } = await rig();
+    const { deps, loginOf } = await setUp();
     const login = loginOf((await register(family, deps)).instanceId);
     const stuck: RegistrationDeps = { ...deps, evictAndVerify: async () => ({ kind: "some", count: 1 }) };
     await expect(register(family, stuck, key("B"))).rejects.toThrow("still connected");
@@ -189,7 +189,7 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
 });
 
 test("an ordinary registration cannot take over an instance that has an authority", async () => {
-  const { deps } = await rig();
+  const { deps } = await setUp();
   const { instanceId } = await register("service-endpoint", deps);
   const [ordinary, name] = [registrationLedger(registrationDeps(deps)), { endpoint: ECHO, owner: OWNER }];
   await ordinary.assign({ ...name, by: USER });
@@ -198,12 +198,12 @@ test("an ordinary registration cannot take over an instance that has an authorit
 
 describe("a person's manager", () => {
   test("W131M.01 needs supervise, which spawn and admin do not imply", async () => {
-    const { deps } = await rig(["admin", "serve", "spawn"]);
+    const { deps } = await setUp(["admin", "serve", "spawn"]);
     await expect(register("manager-service", deps)).rejects.toThrow("lacks the capability supervise");
   });
 
   test("W136R.03 is disconnected, and cannot renew, once its user loses supervise", async () => {
-    const { deps, disconnected } = await rig(["serve", "spawn", "supervise"]);
+    const { deps, disconnected } = await setUp(["serve", "spawn", "supervise"]);
     const manager = await register("manager-service", deps);
     await deps.authority.narrow(USER, { capabilities: ["serve", "supervise"] });
     expect(disconnected).toEqual(["cli"]);
@@ -214,7 +214,7 @@ describe("a person's manager", () => {
   });
 
   test("has its own instance id even with another owner's installation id, and counts against a limit", async () => {
-    const { deps } = await rig();
+    const { deps } = await setUp();
     const prepare = (letter: string, owner = OWNER, userKey = key(letter.toUpperCase())) =>
       registerManager(deps, { ...LAPTOP, owner, installation: letter.repeat(26), request: { ...PREPARE, userKey } });
     const { instanceId } = await prepare("a");
@@ -228,7 +228,7 @@ describe("a person's manager", () => {
 
 describe("a platform's manager", () => {
   test("W131M.11 W136R.05 must match the current assignment, and takes no ID token", async () => {
-    const { deps } = await rig();
+    const { deps } = await setUp();
     const args = { ...(await assignPlatform(deps, undefined)), request: PREPARE };
     const { instanceId } = await register("manager-service", deps, key("B"));
     for (const wrong of [{ instanceId }, { assignmentRevision: 2 }, { accountPublicKey: "other" }]) {
@@ -243,7 +243,7 @@ describe("a platform's manager", () => {
   });
 
   test("W131M.12 waits for its predecessor without changing it", async () => {
-    const { deps, ledger } = await rig();
+    const { deps, ledger } = await setUp();
     const { instanceId } = await register("manager-service", deps, key("B"));
     await assignPlatform(deps, instanceId);
     const before = ledger.writes.length;
@@ -256,7 +256,7 @@ describe("a platform's manager", () => {
 
 describe("an environment's manager", () => {
   test("W136R.08 W136R.09 the first manager to use the bootstrap secret wins, within five minutes", async () => {
-    const { deps, clock } = await rig();
+    const { deps, clock } = await setUp();
     await admitEnvironment(deps, { ...ADMISSION, environmentId: "late" });
     const prepared = await SEND["environment-manager"](deps, PREPARE);
     const prepare = (change: object) => registerManager(deps, { ...GUEST, ...change, request: PREPARE });
@@ -271,7 +271,7 @@ describe("an environment's manager", () => {
   });
 
   test("W131M.14 runs one named agent within its ceiling, and ends at its expiry", async () => {
-    const { deps, clock, rows } = await rig();
+    const { deps, clock, rows } = await setUp();
     const manager = await register("environment-manager", deps);
     expect(manager.sentinel).toBe(String(ADMISSION.expires));
     await expect(admitEnvironment(deps, { ...ADMISSION, expires: ADMISSION.expires + 1 })).rejects.toMatchObject({
@@ -291,7 +291,7 @@ describe("an environment's manager", () => {
   });
 
   test("W131M.09 W136R.11 requests that Cotal does not implement write nothing", async () => {
-    const { deps, ledger } = await rig();
+    const { deps, ledger } = await setUp();
     await register("environment-manager", deps);
     const before = ledger.writes.length;
     for (const kind of UNIMPLEMENTED_STEPS) {

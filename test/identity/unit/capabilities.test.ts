@@ -10,7 +10,7 @@ import { ECHO, echoHead, headKey, headOf } from "../../support/heads.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
-import { viewRig } from "../support/memory-views.ts";
+import { memoryViews } from "../support/memory-views.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
 const ALL = [ECHO, `${ECHO}:audit@all`, "serve"];
@@ -226,17 +226,17 @@ describe("W10.05 the JWT that the callout mints", () => {
     return pub.allow.filter((entry) => /\.ep\.(one|all|inst)\.com_/.test(entry) || entry.includes(".register."));
   };
   const signedIn = async (capabilities: readonly string[], view?: string) => {
-    const rig = await viewRig();
-    rig.ledger.put("records", headKey(ECHO), echoHead);
-    const { lifecycleUid, actor, owner } = await rig.grant("cli", { capabilities });
-    const idToken = await rig.token();
-    const { bearer } = await rig.bearer({ actor, idToken, ...(view === undefined ? {} : { view }) });
-    return { rig, bearer, owner, me: `${owner}.${actor}.${lifecycleUid}` };
+    const auth = await memoryViews();
+    auth.ledger.put("records", headKey(ECHO), echoHead);
+    const { lifecycleUid, actor, owner } = await auth.grant("cli", { capabilities });
+    const idToken = await auth.token();
+    const { bearer } = await auth.bearer({ actor, idToken, ...(view === undefined ? {} : { view }) });
+    return { auth, bearer, owner, me: `${owner}.${actor}.${lifecycleUid}` };
   };
 
   test("W132.08 PD.06 carries a row for each command in each mode that a capability gives, with the ledger's UID", async () => {
-    const { rig, bearer, owner, me } = await signedIn([`${ECHO}@all`, "serve"]);
-    expect(rows(await rig.connect(bearer))).toEqual([
+    const { auth, bearer, owner, me } = await signedIn([`${ECHO}@all`, "serve"]);
+    expect(rows(await auth.connect(bearer))).toEqual([
       `cotal.main.ep.one.com_example_echo.say.${me}.*`,
       `cotal.main.ep.all.com_example_echo.say.${me}.*`,
       `cotal.main.ep.one.com_example_echo.stop.self.${me}.*`,
@@ -246,29 +246,29 @@ describe("W10.05 the JWT that the callout mints", () => {
   });
 
   test("reflects a narrowing at the next connect with the same token", async () => {
-    const { rig, bearer, owner } = await signedIn([`${ECHO}@all`, "serve"]);
-    await rig.authority.narrow({ owner, actor: "cli" }, { capabilities: [] });
-    expect(rows(await rig.connect(bearer))).toEqual([]);
+    const { auth, bearer, owner } = await signedIn([`${ECHO}@all`, "serve"]);
+    await auth.authority.narrow({ owner, actor: "cli" }, { capabilities: [] });
+    expect(rows(await auth.connect(bearer))).toEqual([]);
   });
 
   test("W10.09 has no capabilities for a view", async () => {
-    const { rig, bearer } = await signedIn([`${ECHO}@all`, "admin", "serve"], "admin");
-    const verdict = await rig.connect(bearer);
+    const { auth, bearer } = await signedIn([`${ECHO}@all`, "admin", "serve"], "admin");
+    const verdict = await auth.connect(bearer);
     expect(verdict.kind).toBe("allow");
     expect(rows(verdict)).toEqual([]);
   });
 
   test("PD.12 is denied before evidence is written if its endpoints outgrow the size limit", async () => {
-    const { rig, bearer } = await signedIn([ECHO]);
+    const { auth, bearer } = await signedIn([ECHO]);
     const commands = Array.from({ length: 200 }, (_, at) => ({ command: `command-${at}` }));
-    rig.ledger.put("records", headKey(ECHO), headOf(ECHO, commands));
-    const before = rig.ledger.writes.length;
-    const verdict = await rig.connect(bearer);
+    auth.ledger.put("records", headKey(ECHO), headOf(ECHO, commands));
+    const before = auth.ledger.writes.length;
+    const verdict = await auth.connect(bearer);
     expect(verdict).toMatchObject({ kind: "deny" });
     expect(JSON.stringify(verdict)).toMatch(/16384/);
-    expect(rig.ledger.writes.length).toBe(before);
-    const error = await failure(rig.grant("other", { capabilities: [ECHO] }));
+    expect(auth.ledger.writes.length).toBe(before);
+    const error = await failure(auth.grant("other", { capabilities: [ECHO] }));
     expect(error).toMatchObject({ code: ErrorCode.ResourceExhausted });
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
   });
 });

@@ -16,11 +16,11 @@ import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import { hashOf } from "../../support/chat-dependencies.ts";
 import {
-  type EdgeRig,
-  type EdgeRigOptions,
+  type MemoryAuth,
+  type MemoryAuthOptions,
   ACCEPT_ALL_PROVIDER,
   bearerOf,
-  edgeRig,
+  memoryAuth,
 } from "../../support/memory-auth.ts";
 import { PLAIN_PUBLIC, ask, startFaces } from "../../support/faces.ts";
 import { type IdentityProvider as Provider, startIdentityProvider } from "../../support/identity-provider.ts";
@@ -35,31 +35,31 @@ const HELD = { space: "main", idToken: ID_TOKEN, holderSecret: SECRET };
 const bodyFor = (path: ChatSessionPath): object => (path === Open ? OPEN : HELD);
 
 type Routes = {
-  readonly rig: EdgeRig;
+  readonly auth: MemoryAuth;
   readonly events: ChatEvent[];
   readonly post: (path: ChatSessionPath, body?: unknown) => Promise<FaceResponse>;
 };
 
 /** Creates the routes and a user signed in as `cli`. */
-async function routesOf(over: Partial<ChatRouteOptions> = {}, options: EdgeRigOptions = {}): Promise<Routes> {
-  const rig = edgeRig({ defaults: { allowSubscribe: ["team.>"], allowPublish: ["team.>"] }, ...options });
-  await bearerOf(rig, "cli");
-  return { rig, ...serving(rig, over) };
+async function routesOf(over: Partial<ChatRouteOptions> = {}, options: MemoryAuthOptions = {}): Promise<Routes> {
+  const auth = memoryAuth({ defaults: { allowSubscribe: ["team.>"], allowPublish: ["team.>"] }, ...options });
+  await bearerOf(auth, "cli");
+  return { auth, ...serving(auth, over) };
 }
 
-function serving(rig: EdgeRig, over: Partial<ChatRouteOptions> = {}): Omit<Routes, "rig"> {
+function serving(auth: MemoryAuth, over: Partial<ChatRouteOptions> = {}): Omit<Routes, "auth"> {
   const events: ChatEvent[] = [];
   const routes = chatRoutes({
     space: "main",
-    ownerSecret: rig.ownerSecret,
+    ownerSecret: auth.ownerSecret,
     idp: ACCEPT_ALL_PROVIDER,
-    chat: rig.chat,
-    limits: rig.limits,
-    budget: createProbingBudget(DEFAULT_PROBES, () => rig.clock.now),
+    chat: auth.chat,
+    limits: auth.limits,
+    budget: createProbingBudget(DEFAULT_PROBES, () => auth.clock.now),
     sentinel: "sentinel.of.tests",
     maxTokenAgeSeconds: 300,
-    now: () => rig.clock.now,
-    clock: () => rig.clock.now,
+    now: () => auth.clock.now,
+    clock: () => auth.clock.now,
     onEvent: (event) => events.push(event),
     ...over,
   });
@@ -83,18 +83,18 @@ function expectRefusal(answer: FaceResponse, status: number, reason: string, out
 
 describe("a signed-in user", () => {
   test("W10.31 W10.25 W10.28 opens a session, gets bearer tokens and retires it", async () => {
-    const { rig, post, events } = await routesOf();
+    const { auth, post, events } = await routesOf();
     const opened = ChatOpenAnswer.parse((await post(Open)).body);
-    expect(opened).toMatchObject({ owner: rig.ownerOf("person"), allowSubscribe: ["team.>"], name: "cli (chat)" });
+    expect(opened).toMatchObject({ owner: auth.ownerOf("person"), allowSubscribe: ["team.>"], name: "cli (chat)" });
     const { sentinel: _, ...answer } = { ...(await post(Bearer)).body } as Record<string, unknown>;
     const given = ExchangeAnswer.omit({ sentinel: true }).parse(answer);
     const { owner, actor, lifecycleUid } = opened;
     expect(given).toMatchObject({ owner, actor, lifecycleUid });
     const verified = verifyBearer(given.bearer, {
-      issuer: rig.issuer,
-      audience: rig.audience,
-      keys: [rig.signer],
-      nowSeconds: Math.floor(rig.clock.now / 1000),
+      issuer: auth.issuer,
+      audience: auth.audience,
+      keys: [auth.signer],
+      nowSeconds: Math.floor(auth.clock.now / 1000),
     });
     expect(verified).toMatchObject({ ok: true, claims: { exp: given.expiresAt, act: { actor, lifecycleUid } } });
     expect(ChatRetireAnswer.parse((await post(Retire)).body)).toEqual({ owner, actor, lifecycleUid, settled: true });
@@ -139,12 +139,12 @@ describe("W10.26 forbidden request fields", () => {
     ["capabilities", ["admin"]],
     ["exp", 2_000_000_000],
   ])("W10.26 W10.31 %s, on any of the routes", async (field, value) => {
-    const { rig, post } = await routesOf();
-    const before = rig.ledger.writes.length;
+    const { auth, post } = await routesOf();
+    const before = auth.ledger.writes.length;
     for (const path of PATHS) {
       expectRefusal(await post(path, { ...bodyFor(path), [field]: value }), 400, "unknown-field");
     }
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
   });
 });
 
@@ -174,32 +174,32 @@ describe("W10.31 every rejection reports an outcome", () => {
   });
 
   test.each(Object.values(ProofFault))("W10.31 an ID token that is %s", async (fault) => {
-    const { rig, post } = await routesOf({ idp: { verify: () => Promise.resolve({ ok: false, fault }) } });
-    const before = rig.ledger.writes.length;
+    const { auth, post } = await routesOf({ idp: { verify: () => Promise.resolve({ ok: false, fault }) } });
+    const before = auth.ledger.writes.length;
     for (const path of PATHS) {
       const isServerFault = fault === ProofFault.Unreachable || fault === ProofFault.IssuerMisconfigured;
       expectRefusal(await post(path), isServerFault ? 503 : 401, `proof-${fault}`);
     }
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
   });
 
   test("W10.25 W10.31 an old ID token cannot open a session, but can get a bearer token or retire one", async () => {
     let age = 300;
-    const { rig, post } = await routesOf({
+    const { auth, post } = await routesOf({
       idp: {
         verify: async (token) => {
           const proof = await ACCEPT_ALL_PROVIDER.verify(token);
-          const issued = Math.floor(rig.clock.now / 1000) - age;
+          const issued = Math.floor(auth.clock.now / 1000) - age;
           return proof.ok ? { ...proof, issued, expires: issued + 3600 } : proof;
         },
       },
     });
-    rig.clock.now = Math.floor(rig.clock.now / 1000) * 1000;
+    auth.clock.now = Math.floor(auth.clock.now / 1000) * 1000;
     await post(Open);
     age = 301;
-    const before = rig.ledger.writes.length;
+    const before = auth.ledger.writes.length;
     expectRefusal(await post(Open), 401, "proof-stale");
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
     expect((await post(Bearer)).status).toBe(200);
     expect((await post(Retire)).status).toBe(200);
   });
@@ -208,10 +208,10 @@ describe("W10.31 every rejection reports an outcome", () => {
     ["lists wider than the grant", { allowSubscribe: ["other"] }, 403, "permission-denied"],
     ["a nine-hour lifetime", { lifeSeconds: 9 * 3600 }, 400, "bad-request"],
   ])("W10.25 W10.31 %s", async (_, over, status, reason) => {
-    const { rig, post } = await routesOf();
-    const before = rig.ledger.writes.length;
+    const { auth, post } = await routesOf();
+    const before = auth.ledger.writes.length;
     expectRefusal(await post(Open, { ...OPEN, ...over }), status, reason);
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
   });
 
   test("W10.25 W10.31 a person who never signed in as cli", async () => {
@@ -228,9 +228,9 @@ describe("W10.31 every rejection reports an outcome", () => {
   });
 
   test("W10.31 W10.29 a session whose grant changed after opening is executed but unusable", async () => {
-    const { rig, post } = await routesOf();
+    const { auth, post } = await routesOf();
     await post(Open);
-    await rig.authority.narrow({ owner: rig.ownerOf("person"), actor: "cli" }, { allowPublish: [] });
+    await auth.authority.narrow({ owner: auth.ownerOf("person"), actor: "cli" }, { allowPublish: [] });
     expectRefusal(await post(Open), 403, "permission-denied", "executed");
     expectRefusal(await post(Bearer), 403, "permission-denied");
   });
@@ -279,8 +279,8 @@ describe("W10.31 every rejection reports an outcome", () => {
 
   test("W10.31 an internal error is logged and its outcome is unknown", async () => {
     const fault = (): Promise<never> => Promise.reject(new TypeError(`at ${SECRET}`));
-    const rig = (await routesOf()).rig;
-    const { post, events } = serving(rig, { chat: { open: fault, holder: fault, bearer: fault, retire: fault } });
+    const auth = (await routesOf()).auth;
+    const { post, events } = serving(auth, { chat: { open: fault, holder: fault, bearer: fault, retire: fault } });
     for (const path of PATHS) {
       const answer = await post(path);
       expectRefusal(answer, 500, "internal", "unknown");
@@ -307,16 +307,16 @@ describe("W10.31 every rejection reports an outcome", () => {
   test("W10.31 one user's requests do not starve other users", async () => {
     const held: (() => void)[] = [];
     let isSlow = true;
-    const { rig } = await routesOf();
+    const { auth } = await routesOf();
     const chat: ChatRouteOptions["chat"] = {
-      ...rig.chat,
+      ...auth.chat,
       open: async (asked) => {
         if (isSlow && asked.holderHash === OPEN.holderHash) await new Promise<void>((resolve) => held.push(resolve));
-        return rig.chat.open(asked);
+        return auth.chat.open(asked);
       },
     };
-    const { post } = serving(rig, { chat, maxInFlight: 8 });
-    await bearerOf(rig, "cli", "subject:other");
+    const { post } = serving(auth, { chat, maxInFlight: 8 });
+    await bearerOf(auth, "cli", "subject:other");
     const flood = Array.from({ length: 20 }, () => post(Open));
     await expect.poll(() => held.length).toBe(2);
     const other = await post(Open, { ...OPEN, idToken: "subject:other", holderHash: hashOf("t".repeat(43)) });
@@ -342,11 +342,11 @@ describe("W10.31 every rejection reports an outcome", () => {
       },
       () => 0,
     );
-    const { rig, post } = await routesOf({}, { limits });
-    const owner = rig.ownerOf("person");
+    const { auth, post } = await routesOf({}, { limits });
+    const owner = auth.ownerOf("person");
     const { actor } = ChatOpenAnswer.parse((await post(Open)).body);
-    rig.limits.chargePrincipal({ owner, actor });
-    const before = rig.ledger.writes.length;
+    auth.limits.chargePrincipal({ owner, actor });
+    const before = auth.ledger.writes.length;
     for (let round = 0; round < 70; round += 1) {
       const answer = await post(Bearer);
       expect(answer).toMatchObject({
@@ -356,10 +356,10 @@ describe("W10.31 every rejection reports an outcome", () => {
       });
     }
     expect((await post(Open)).status).toBe(200);
-    rig.limits.chargePrincipal({ owner, actor: "cli" });
-    rig.limits.chargePrincipal({ owner, actor: "third" });
+    auth.limits.chargePrincipal({ owner, actor: "cli" });
+    auth.limits.chargePrincipal({ owner, actor: "third" });
     for (const path of PATHS) expect((await post(path)).body).toMatchObject({ code: "RATE_LIMITED" });
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
     expectRefusal(await post(Open, {}), 400, "malformed");
   });
 
@@ -391,16 +391,16 @@ describe("W10.20 a purpose-bound token", () => {
       .sign(key);
 
   test.each(PATHS)("W10.20 W10.31 is rejected at %s", async (path) => {
-    const { rig, post } = await routesOf({ idp });
+    const { auth, post } = await routesOf({ idp });
     const idToken = await tokenOf({});
     expect((await post(Open, { ...OPEN, idToken })).status).toBe(200);
-    const before = rig.ledger.writes.length;
+    const before = auth.ledger.writes.length;
     for (const purpose of ["dm-reader", "anything", ""]) {
       const answer = await post(path, { ...bodyFor(path), idToken: await tokenOf({ purpose }) });
       expectRefusal(answer, 401, "proof-purpose");
     }
-    expect(rig.ledger.writes.length).toBe(before);
-    expect(ownerToken(rig.ownerSecret, "https://idp.test", "person")).toBe(rig.ownerOf("person"));
+    expect(auth.ledger.writes.length).toBe(before);
+    expect(ownerToken(auth.ownerSecret, "https://idp.test", "person")).toBe(auth.ownerOf("person"));
   });
 });
 

@@ -28,7 +28,7 @@ const MAX_ENDS = 4;
 const cli = { owner: OWNER, actor: "cli" };
 const hash = (at: number): string => hashOf(`secret ${at}`);
 
-async function rigOf(over: Partial<ChatDeps> = {}) {
+async function setUp(over: Partial<ChatDeps> = {}) {
   const ledger = memoryLedger();
   const clock = { now: NOW_MS };
   const events: SweepEvent[] = [];
@@ -64,7 +64,7 @@ const died = async (run: Promise<unknown>): Promise<void> => {
 
 describe("W10.30 timing", () => {
   test("W10.30 retires a session exactly at its expiry", async () => {
-    const { clock, open, row, swept } = await rigOf();
+    const { clock, open, row, swept } = await setUp();
     await open(1, { lifeSeconds: 600 });
     clock.now += 599_999;
     expect(await swept()).toEqual([]);
@@ -76,7 +76,7 @@ describe("W10.30 timing", () => {
   });
 
   test.each([2, 5, 9, 14])("W10.30 fences an open that stalled at write %i after 60 s of inactivity", async (at) => {
-    const { clock, open, row, swept } = await rigOf();
+    const { clock, open, row, swept } = await setUp();
     await died(open(1, {}, { at, when: "after" }));
     clock.now += ADMISSION_QUIET_MS - 1;
     expect(await swept()).toEqual([]);
@@ -87,7 +87,7 @@ describe("W10.30 timing", () => {
   });
 
   test("W10.30 does not fence an open that resumes during the check", async () => {
-    const { ledger, clock, parts, open, row, events } = await rigOf();
+    const { ledger, clock, parts, open, row, events } = await setUp();
     await died(open(1, {}, { at: 2, when: "after" }));
     clock.now += ADMISSION_QUIET_MS;
     const page = memoryHolderPage(ledger.store());
@@ -109,7 +109,7 @@ describe("W10.30 timing", () => {
   test("W10.30 a retired row is compacted 24 hours after its expiry, once its footprint is removed again", async () => {
     const removed: string[] = [];
     let refuses = true;
-    const { ledger, clock, open, row, swept } = await rigOf({
+    const { ledger, clock, open, row, swept } = await setUp({
       removeResources: (_, uid) => {
         removed.push(uid);
         return removed.length > 1 && refuses
@@ -142,7 +142,7 @@ describe("W10.30 timing", () => {
   });
 
   test("W10.30 compaction removes rows left by a late open", async () => {
-    const { ledger, clock, open, row, swept } = await rigOf();
+    const { ledger, clock, open, row, swept } = await setUp();
     await died(open(1, {}, { at: 3, when: "after" }));
     clock.now += ADMISSION_QUIET_MS;
     expect(await swept()).toEqual(["settled"]);
@@ -175,9 +175,9 @@ describe("W10.30 cost of a pass", () => {
 
   /** Creates rows that look like open sessions, oldest first, without their related rows. */
   async function crowded(count: number, over: Partial<ChatDeps> = {}) {
-    const rig = await rigOf(over);
+    const setup = await setUp(over);
     for (let at = 0; at < count; at += 1) {
-      rig.ledger.put("auth", `chatholder.${OWNER}.${hash(at)}`, {
+      setup.ledger.put("auth", `chatholder.${OWNER}.${hash(at)}`, {
         v: 1,
         state: "active",
         owner: OWNER,
@@ -191,7 +191,7 @@ describe("W10.30 cost of a pass", () => {
         at: NOW_MS,
       });
     }
-    return rig;
+    return setup;
   }
 
   test("W10.30 makes at most 256 reads per pass and eventually visits every row", async () => {
@@ -307,7 +307,7 @@ describe("W10.30 cost of a pass", () => {
 
   test("reports unreadable pages and rows, and continues in the next pass", async () => {
     let fails = true;
-    const { ledger, clock, parts, swept, open, events } = await rigOf();
+    const { ledger, clock, parts, swept, open, events } = await setUp();
     ledger.put("auth", `chatholder.${OWNER}.${hash(9)}`, { v: 2 });
     await open(1, { lifeSeconds: 600 });
     ledger.put("auth", `chatholder.${OWNER}.${hash(8)}`, ledger.row("auth", `chatholder.${OWNER}.${hash(1)}`));

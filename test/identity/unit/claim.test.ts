@@ -35,14 +35,14 @@ const row = (over: Partial<PlaneRow> = {}): PlaneRow => ({
   ...over,
 });
 
-type Rig = {
+type Setup = {
   readonly said: ClaimState[];
   readonly done: string[];
   readonly stop: () => Promise<void>;
   held: () => boolean;
 };
 
-function claimOn(ledger: MemoryLedger, over: Partial<ClaimDeps> = {}): Rig {
+function claimOn(ledger: MemoryLedger, over: Partial<ClaimDeps> = {}): Setup {
   const said: ClaimState[] = [];
   const done: string[] = [];
   const claim = maintainClaim({
@@ -71,9 +71,9 @@ const holding = (done: string[], ended: Promise<unknown> = new Promise(() => und
   close: () => Promise.resolve(void done.push("closed")),
 });
 
-const saying = (rig: Rig, kind: ClaimState["kind"]) =>
+const saying = (setup: Setup, kind: ClaimState["kind"]) =>
   eventually(
-    () => rig.said.some((state) => state.kind === kind),
+    () => setup.said.some((state) => state.kind === kind),
     (found) => found,
     5000,
   );
@@ -81,7 +81,7 @@ const saying = (rig: Rig, kind: ClaimState["kind"]) =>
 test("PI.02 a failed duty releases the claim cleanly, and it is reacquired", async () => {
   const ledger = memoryLedger();
   let duties = 0;
-  const rig = claimOn(ledger, {
+  const setup = claimOn(ledger, {
     whileHeld: () => {
       duties += 1;
       return Promise.resolve({
@@ -91,13 +91,13 @@ test("PI.02 a failed duty releases the claim cleanly, and it is reacquired", asy
     },
   });
   await eventually(
-    () => rig.said.filter(({ kind }) => kind === "held").length,
+    () => setup.said.filter(({ kind }) => kind === "held").length,
     (held) => held === 2,
     5000,
   );
-  await rig.stop();
-  expect(rig.said.map(({ kind }) => kind)).toEqual(["held", "lost", "held"]);
-  expect(rig.done.filter((what) => what === "closed").length).toBe(2);
+  await setup.stop();
+  expect(setup.said.map(({ kind }) => kind)).toEqual(["held", "lost", "held"]);
+  expect(setup.done.filter((what) => what === "closed").length).toBe(2);
 });
 
 describe("acquiring the claim", () => {
@@ -108,16 +108,16 @@ describe("acquiring the claim", () => {
   ])("%s", async (_, before, generation) => {
     const ledger = memoryLedger();
     if (before !== undefined) ledger.put("auth", "plane", before);
-    const rig = claimOn(ledger);
-    await saying(rig, "held");
-    expect(rig.held()).toBe(true);
+    const setup = claimOn(ledger);
+    await saying(setup, "held");
+    expect(setup.held()).toBe(true);
     expect(ledger.row("auth", "plane")).toEqual(
       row({ generation, claimId: CLAIM, ledger: tuple(9), records: tuple(10), openedAt: 7 }),
     );
-    await rig.stop();
+    await setup.stop();
     // Scanners are idle until the row names them. Release order: duty, scanners, row.
-    expect(rig.done).toEqual(["begun held", "duty", "duty ends", "closed"]);
-    expect(rig.held()).toBe(false);
+    expect(setup.done).toEqual(["begun held", "duty", "duty ends", "closed"]);
+    expect(setup.held()).toBe(false);
     expect(ledger.row("auth", "plane")).toMatchObject({ state: "released", claimId: CLAIM });
   });
 
@@ -131,7 +131,7 @@ describe("acquiring the claim", () => {
     const ledger = memoryLedger();
     ledger.put("auth", "plane", row());
     let looks = 0;
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       connectionLiveness: ({ cid }) => {
         looks += 1;
         return Promise.resolve(CHECK_RESULTS[found[cid] ?? "unknown"]);
@@ -143,25 +143,25 @@ describe("acquiring the claim", () => {
       (count) => count >= 6,
       5000,
     );
-    await rig.stop();
+    await setup.stop();
     const why = kind === "inconclusive" ? { why: CHECK_RESULTS.unknown.why } : {};
-    expect(rig.said).toEqual([{ kind, claimId: PEER, ...why }]);
+    expect(setup.said).toEqual([{ kind, claimId: PEER, ...why }]);
     expect(ledger.writes).toEqual([]);
   });
 
   test("the loser of a race closes its connection and waits", async () => {
     const ledger = memoryLedger();
     const done: string[] = [];
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       openConnections: () => {
         ledger.put("auth", "plane", row());
         return Promise.resolve(holding(done));
       },
       connectionLiveness: () => Promise.resolve(LIVE),
     });
-    await saying(rig, "live-peer");
-    await rig.stop();
-    expect(rig.said.map(({ kind }) => kind)).toEqual(["outrun", "live-peer"]);
+    await saying(setup, "live-peer");
+    await setup.stop();
+    expect(setup.said.map(({ kind }) => kind)).toEqual(["outrun", "live-peer"]);
     expect(done).toEqual(["closed"]);
     expect(ledger.row("auth", "plane")).toEqual(row());
   });
@@ -173,10 +173,10 @@ describe("acquiring the claim", () => {
     ]) {
       const ledger = memoryLedger();
       harm(ledger);
-      const rig = claimOn(ledger);
-      await saying(rig, "failed");
-      await rig.stop();
-      expect(rig.held()).toBe(false);
+      const setup = claimOn(ledger);
+      await saying(setup, "failed");
+      await setup.stop();
+      expect(setup.held()).toBe(false);
       expect(ledger.writes).toEqual([]);
     }
   });
@@ -191,27 +191,27 @@ describe("losing the claim", () => {
     });
     const heldAtEnd: boolean[] = [];
     let opened = 0;
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       openConnections: () => Promise.resolve(holding([], (opened += 1) === 1 ? first : new Promise(() => undefined))),
       whileHeld: () =>
         Promise.resolve({
           ended: never,
           stop: () => {
-            heldAtEnd.push(rig.held());
+            heldAtEnd.push(setup.held());
             return Promise.resolve();
           },
         }),
     });
-    await saying(rig, "held");
+    await saying(setup, "held");
     fall();
     await eventually(
-      () => rig.said.filter(({ kind }) => kind === "held").length,
+      () => setup.said.filter(({ kind }) => kind === "held").length,
       (count) => count === 2,
       5000,
     );
     expect(heldAtEnd).toEqual([false]);
-    expect(rig.said.map(({ kind }) => kind)).toEqual(["held", "lost", "held"]);
-    await rig.stop();
+    expect(setup.said.map(({ kind }) => kind)).toEqual(["held", "lost", "held"]);
+    await setup.stop();
   });
 
   test("W131.09 retries a release that could not be written", async () => {
@@ -225,31 +225,31 @@ describe("losing the claim", () => {
       return store.cas(bucket, key, value, revision);
     };
     let held = 0;
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       ledger: { ...store, cas },
       connectionLiveness: () => Promise.resolve(CHECK_RESULTS.unknown),
       openConnections: () =>
         Promise.resolve(holding([], (held += 1) === 1 ? Promise.resolve("its server crashed") : undefined)),
     });
     await eventually(
-      () => rig.said.filter(({ kind }) => kind === "held").length,
+      () => setup.said.filter(({ kind }) => kind === "held").length,
       (times) => times === 2,
       5000,
     );
     expect(ledger.row("auth", "plane")).toMatchObject({ state: "held", claimId: CLAIM, generation: 2 });
     expect(refusals).toBeLessThan(0);
-    await rig.stop();
+    await setup.stop();
   });
 
   test("PI.02 keeps the claim while a scanner cannot be closed", async () => {
     const ledger = memoryLedger();
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       openConnections: () =>
         Promise.resolve({ ...holding([]), close: () => Promise.reject(new Error("it does not close")) }),
     });
-    await saying(rig, "held");
-    await rig.stop();
-    expect(rig.held()).toBe(false);
+    await saying(setup, "held");
+    await setup.stop();
+    expect(setup.held()).toBe(false);
     expect(ledger.row("auth", "plane")).toMatchObject({ state: "held", claimId: CLAIM });
   });
 
@@ -257,24 +257,24 @@ describe("losing the claim", () => {
     const ledger = memoryLedger();
     const done: string[] = [];
     let opened = 0;
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       openConnections: () => Promise.resolve({ ...holding(done), renewInMs: (opened += 1) === 1 ? 5 : HOUR }),
       retryMs: HOUR,
     });
     await eventually(
-      () => rig.said.filter(({ kind }) => kind === "held").length,
+      () => setup.said.filter(({ kind }) => kind === "held").length,
       (count) => count === 2,
       5000,
     );
-    expect(rig.said.map(({ kind }) => kind)).toEqual(["held", "let-go", "held"]);
+    expect(setup.said.map(({ kind }) => kind)).toEqual(["held", "let-go", "held"]);
     expect(done).toEqual(["begun held", "closed", "begun held"]);
-    await rig.stop();
+    await setup.stop();
   });
 
   test("a duty that cannot start releases the claim each time and is reported once", async () => {
     const ledger = memoryLedger();
     let tries = 0;
-    const rig = claimOn(ledger, {
+    const setup = claimOn(ledger, {
       whileHeld: () => Promise.reject(new Error((tries += 1) > 3 ? "yet another" : "no")),
     });
     await eventually(
@@ -282,12 +282,12 @@ describe("losing the claim", () => {
       (count) => count > 5,
       5000,
     );
-    await rig.stop();
-    const said = rig.said.map((state) => (state.kind === "failed" ? String(state.cause) : state.kind));
+    await setup.stop();
+    const said = setup.said.map((state) => (state.kind === "failed" ? String(state.cause) : state.kind));
     expect(said).toEqual(["Error: no", "Error: yet another"]);
-    expect(rig.held()).toBe(false);
+    expect(setup.held()).toBe(false);
     expect(ledger.row("auth", "plane")).toMatchObject({ state: "released" });
-    expect(rig.done).toContain("closed");
+    expect(setup.done).toContain("closed");
   });
 });
 

@@ -27,7 +27,7 @@ const limited = (seconds: number): CotalError =>
 
 type Answer = ExchangedBearer | CotalError | "never";
 
-type Rig = {
+type Setup = {
   readonly clock: VirtualClock;
   readonly source: BearerSource;
   /** Request times in milliseconds from the start. */
@@ -36,11 +36,11 @@ type Rig = {
   answer: (at: number) => Answer;
 };
 
-function rigOf(answer: (at: number) => Answer, random: () => number = () => 0.5): Rig {
+function setUp(answer: (at: number) => Answer, random: () => number = () => 0.5): Setup {
   const clock = virtualClock();
   const asked: number[] = [];
   let [flying, most] = [0, 0];
-  const rig: Rig = {
+  const setup: Setup = {
     clock,
     asked,
     answer,
@@ -52,7 +52,7 @@ function rigOf(answer: (at: number) => Answer, random: () => number = () => 0.5)
         asked.push(clock.now());
         flying += 1;
         most = Math.max(most, flying);
-        const given = rig.answer(clock.now());
+        const given = setup.answer(clock.now());
         const land = (): void => {
           flying -= 1;
         };
@@ -65,11 +65,11 @@ function rigOf(answer: (at: number) => Answer, random: () => number = () => 0.5)
       },
     }),
   };
-  return rig;
+  return setup;
 }
 
 /** Fetches the first bearer. */
-async function expectReady({ source, clock }: Rig): Promise<void> {
+async function expectReady({ source, clock }: Setup): Promise<void> {
   const ready = source.ready();
   await clock.to(clock.now());
   await ready;
@@ -92,17 +92,17 @@ describe("renewal", () => {
   ])("for lifetimes from 20 s to 10 min, an exchange that %s is tried at least twice before expiry", async (_, bad) => {
     await fc.assert(
       fc.asyncProperty(lives, draws, async (life, values) => {
-        const rig = rigOf(() => living(life), drawing(values));
-        await expectReady(rig);
-        rig.answer = bad;
-        await rig.clock.to(life);
-        const inWindow = rig.asked.filter((at) => at >= life * 0.6 && at < life);
+        const setup = setUp(() => living(life), drawing(values));
+        await expectReady(setup);
+        setup.answer = bad;
+        await setup.clock.to(life);
+        const inWindow = setup.asked.filter((at) => at >= life * 0.6 && at < life);
         expect(inWindow.length).toBeGreaterThanOrEqual(2);
         // Delays grow and are at least a second.
         expect(inWindow.length).toBeLessThanOrEqual(20);
-        expect(rig.asked.slice(1).filter((at) => at < life)).toEqual(inWindow);
-        expect(rig.most()).toBe(1);
-        rig.source.close();
+        expect(setup.asked.slice(1).filter((at) => at < life)).toEqual(inWindow);
+        expect(setup.most()).toBe(1);
+        setup.source.close();
       }),
       { numRuns: 60 },
     );
@@ -111,276 +111,276 @@ describe("renewal", () => {
   test("happens at 60 to 75 % of the lifetime, with no gap between tokens", async () => {
     await fc.assert(
       fc.asyncProperty(lives, draws, async (life, values) => {
-        const rig = rigOf(() => living(life), drawing(values));
-        await expectReady(rig);
+        const setup = setUp(() => living(life), drawing(values));
+        await expectReady(setup);
         for (let step = 1; step <= 40; step += 1) {
-          await rig.clock.to((step * life) / 10);
-          expect(rig.source.isReady()).toBe(true);
+          await setup.clock.to((step * life) / 10);
+          expect(setup.source.isReady()).toBe(true);
         }
-        const gaps = rig.asked.slice(1).map((at, n) => (at - (rig.asked[n] ?? 0)) / life);
+        const gaps = setup.asked.slice(1).map((at, n) => (at - (setup.asked[n] ?? 0)) / life);
         expect(gaps.length).toBeGreaterThanOrEqual(4);
         expect(gaps.every((gap) => gap >= 0.599 && gap <= 0.751)).toBe(true);
-        rig.source.close();
+        setup.source.close();
       }),
       { numRuns: 40 },
     );
   });
 
   test("after sleeping past expiry, renews immediately and withholds the expired token", async () => {
-    const rig = rigOf(() => living(600_000));
-    await expectReady(rig);
-    rig.clock.sleep(3_600_000);
-    expect(rig.source.isReady()).toBe(false);
-    await rig.clock.to(rig.clock.now());
-    expect(rig.asked).toHaveLength(2);
-    expect(rig.source.isReady()).toBe(true);
+    const setup = setUp(() => living(600_000));
+    await expectReady(setup);
+    setup.clock.sleep(3_600_000);
+    expect(setup.source.isReady()).toBe(false);
+    await setup.clock.to(setup.clock.now());
+    expect(setup.asked).toHaveLength(2);
+    expect(setup.source.isReady()).toBe(true);
   });
 
   test("renews within seconds of waking even when idle", async () => {
-    const rig = rigOf(() => living(600_000));
-    await expectReady(rig);
-    rig.clock.sleep(3_600_000);
-    await rig.clock.to(16_000);
-    expect(rig.asked).toHaveLength(2);
+    const setup = setUp(() => living(600_000));
+    await expectReady(setup);
+    setup.clock.sleep(3_600_000);
+    await setup.clock.to(16_000);
+    expect(setup.asked).toHaveLength(2);
   });
 
   test("reports a rejected renewal, keeps the token and recovers when the grant returns", async () => {
-    const rig = rigOf((at) => (at > 60_000 && at < 90_000 ? revoked : living(100_000)));
+    const setup = setUp((at) => (at > 60_000 && at < 90_000 ? revoked : living(100_000)));
     const told: boolean[] = [];
-    rig.source.watch(({ isFinal }) => told.push(isFinal));
-    await expectReady(rig);
-    await rig.clock.to(100_000);
+    setup.source.watch(({ isFinal }) => told.push(isFinal));
+    await expectReady(setup);
+    await setup.clock.to(100_000);
     expect(told.length).toBeGreaterThan(0);
     expect(told).not.toContain(true);
-    expect(rig.source.isReady()).toBe(true);
+    expect(setup.source.isReady()).toBe(true);
   });
 });
 
 describe("expiry", () => {
   test("never presents an expired token, even if the clock is set back", async () => {
-    const rig = rigOf((at) => (at === 0 ? living(20_000) : away));
-    await expectReady(rig);
-    await rig.clock.to(19_999);
-    expect(rig.source.current().bearer).toBe("h.b.s");
-    rig.clock.sleep(-3_600_000);
-    await rig.clock.to(20_000);
-    expect(rig.source.isReady()).toBe(false);
-    expect(refusal(() => rig.source.current()).code).toBe(ErrorCode.Unavailable);
+    const setup = setUp((at) => (at === 0 ? living(20_000) : away));
+    await expectReady(setup);
+    await setup.clock.to(19_999);
+    expect(setup.source.current().bearer).toBe("h.b.s");
+    setup.clock.sleep(-3_600_000);
+    await setup.clock.to(20_000);
+    expect(setup.source.isReady()).toBe(false);
+    expect(refusal(() => setup.source.current()).code).toBe(ErrorCode.Unavailable);
   });
 
   test("a revoked actor reaches a terminal state at expiry and stops renewing", async () => {
-    const rig = rigOf((at) => (at === 0 ? living(60_000) : revoked));
+    const setup = setUp((at) => (at === 0 ? living(60_000) : revoked));
     const told: CotalError[] = [];
-    rig.source.watch(({ isFinal, error }) => void (isFinal && told.push(error)));
-    await expectReady(rig);
-    await rig.clock.to(120_000);
+    setup.source.watch(({ isFinal, error }) => void (isFinal && told.push(error)));
+    await expectReady(setup);
+    await setup.clock.to(120_000);
     expect(told).toEqual([revoked]);
-    expect(rig.source.ended()).toBe(revoked);
-    const before = rig.asked.length;
-    await rig.clock.to(7_200_000);
-    expect(rig.asked).toHaveLength(before);
-    expect(rig.clock.timers()).toBe(0);
-    await expect(rig.source.ready()).rejects.toBe(revoked);
+    expect(setup.source.ended()).toBe(revoked);
+    const before = setup.asked.length;
+    await setup.clock.to(7_200_000);
+    expect(setup.asked).toHaveLength(before);
+    expect(setup.clock.timers()).toBe(0);
+    await expect(setup.source.ready()).rejects.toBe(revoked);
   });
 
   test("retries with backoff when a token arrives already expired", async () => {
-    const rig = rigOf(() => living(0));
-    void rig.source.ready().catch(() => undefined);
-    await rig.clock.to(600_000);
-    expect(rig.source.isReady()).toBe(false);
-    expect(rig.asked.length).toBeLessThanOrEqual(40);
-    rig.source.close();
+    const setup = setUp(() => living(0));
+    void setup.source.ready().catch(() => undefined);
+    await setup.clock.to(600_000);
+    expect(setup.source.isReady()).toBe(false);
+    expect(setup.asked.length).toBeLessThanOrEqual(40);
+    setup.source.close();
   });
 
   test("a one-second token is renewed at most every few seconds", async () => {
-    const rig = rigOf(() => living(1000));
-    await expectReady(rig);
+    const setup = setUp(() => living(1000));
+    await expectReady(setup);
     for (let at = 0; at < 60_000; at += 100) {
-      await rig.clock.to(at);
-      rig.source.isReady();
+      await setup.clock.to(at);
+      setup.source.isReady();
     }
-    expect(rig.asked.length).toBeLessThanOrEqual(13);
+    expect(setup.asked.length).toBeLessThanOrEqual(13);
   });
 
   test("a hundred sessions back off with jitter during a ten-minute outage", async () => {
     const out = { from: 30_000, to: 630_000 };
-    const rigs = Array.from({ length: 100 }, (_, n) =>
-      rigOf(
+    const callers = Array.from({ length: 100 }, (_, n) =>
+      setUp(
         (at) => (at >= out.from && at < out.to ? away : living(60_000)),
         drawing([n / 100, ((n * 37) % 100) / 100]),
       ),
     );
-    for (const rig of rigs) {
-      await expectReady(rig);
-      await rig.clock.to(700_000);
+    for (const setup of callers) {
+      await expectReady(setup);
+      await setup.clock.to(700_000);
     }
     const minutes = Array.from({ length: 10 }, (_, n) => out.from + n * 60_000);
-    const perMinute = rigs.map(({ asked }) =>
+    const perMinute = callers.map(({ asked }) =>
       minutes.map((m) => asked.filter((at) => at >= m && at < m + 60_000).length),
     );
     // Retries speed up near expiry, then stay at the cap of 4 per minute.
     expect(Math.max(...perMinute.flatMap((counts) => counts.slice(2)))).toBeLessThanOrEqual(4);
     expect(Math.max(...perMinute.flat())).toBeLessThanOrEqual(8);
     // Every session recovers within twice the maximum delay.
-    expect(rigs.every(({ asked }) => asked.some((at) => at >= out.to && at <= out.to + 60_000))).toBe(true);
-    expect(rigs.every(({ source }) => source.isReady())).toBe(true);
-    const back = rigs.map(({ asked }) => asked.find((at) => at >= out.to) ?? 0);
+    expect(callers.every(({ asked }) => asked.some((at) => at >= out.to && at <= out.to + 60_000))).toBe(true);
+    expect(callers.every(({ source }) => source.isReady())).toBe(true);
+    const back = callers.map(({ asked }) => asked.find((at) => at >= out.to) ?? 0);
     expect(new Set(back.map((at) => Math.floor(at / 1000))).size).toBeGreaterThan(10);
-    for (const { source } of rigs) source.close();
+    for (const { source } of callers) source.close();
   });
 });
 
 describe("after the broker rejects a token", () => {
   test("fetches a new token before reconnecting", async () => {
-    const rig = rigOf(() => living(600_000));
-    await expectReady(rig);
-    rig.source.refused();
-    expect(rig.source.isReady()).toBe(false);
-    expect(refusal(() => rig.source.current()).code).toBe(ErrorCode.Unavailable);
-    await rig.clock.to(rig.clock.now());
-    expect(rig.asked).toHaveLength(2);
-    expect(rig.source.isReady()).toBe(true);
+    const setup = setUp(() => living(600_000));
+    await expectReady(setup);
+    setup.source.refused();
+    expect(setup.source.isReady()).toBe(false);
+    expect(refusal(() => setup.source.current()).code).toBe(ErrorCode.Unavailable);
+    await setup.clock.to(setup.clock.now());
+    expect(setup.asked).toHaveLength(2);
+    expect(setup.source.isReady()).toBe(true);
   });
 
   test("a rejection by the exchange is terminal even before the old token expires", async () => {
-    const rig = rigOf((at) => (at < 1000 ? living(600_000) : revoked));
-    await expectReady(rig);
-    await rig.clock.to(2000);
-    rig.source.refused();
-    await rig.clock.to(2000);
-    expect(rig.source.ended()).toBe(revoked);
+    const setup = setUp((at) => (at < 1000 ? living(600_000) : revoked));
+    await expectReady(setup);
+    await setup.clock.to(2000);
+    setup.source.refused();
+    await setup.clock.to(2000);
+    expect(setup.source.ended()).toBe(revoked);
   });
 
   test("backs off if the broker keeps rejecting new tokens", async () => {
-    const rig = rigOf(() => living(600_000));
-    await expectReady(rig);
+    const setup = setUp(() => living(600_000));
+    await expectReady(setup);
     for (let at = 0; at < 600_000; at += 100) {
-      await rig.clock.to(at);
-      if (rig.source.isReady()) rig.source.refused();
+      await setup.clock.to(at);
+      if (setup.source.isReady()) setup.source.refused();
     }
-    const gaps = rig.asked.slice(1).map((at, n) => at - (rig.asked[n] ?? 0));
-    expect(rig.asked.length).toBeLessThanOrEqual(35);
+    const gaps = setup.asked.slice(1).map((at, n) => at - (setup.asked[n] ?? 0));
+    expect(setup.asked.length).toBeLessThanOrEqual(35);
     expect(Math.max(...gaps.slice(-5))).toBeLessThanOrEqual(31_000);
     expect(Math.min(...gaps.slice(-5))).toBeGreaterThanOrEqual(15_000);
   });
 
   test("polls a local exchange quickly while it restarts, and backs off if it stays down", async () => {
-    const rig = rigOf((at) => (at < 1000 ? living(600_000) : away));
-    await expectReady(rig);
-    await rig.clock.to(2000);
-    rig.source.refused({ retryQuickly: true });
-    await rig.clock.to(100_000);
-    const gaps = rig.asked.slice(2).map((at, n) => at - (rig.asked[n + 1] ?? 0));
+    const setup = setUp((at) => (at < 1000 ? living(600_000) : away));
+    await expectReady(setup);
+    await setup.clock.to(2000);
+    setup.source.refused({ retryQuickly: true });
+    await setup.clock.to(100_000);
+    const gaps = setup.asked.slice(2).map((at, n) => at - (setup.asked[n + 1] ?? 0));
     expect(Math.max(...gaps.slice(0, 30))).toBeLessThanOrEqual(400);
     expect(gaps.slice(30, 33)).toEqual([750, 1500, 3000]);
   });
 
   test("a stable connection resets the backoff", async () => {
-    const rig = rigOf(() => living(600_000));
-    await expectReady(rig);
+    const setup = setUp(() => living(600_000));
+    await expectReady(setup);
     for (const at of [0, 1000, 3000]) {
-      await rig.clock.to(at);
-      rig.source.refused();
+      await setup.clock.to(at);
+      setup.source.refused();
     }
-    await rig.clock.to(20_000);
-    rig.source.accepted();
-    await rig.clock.to(60_000);
-    rig.source.refused();
-    await rig.clock.to(60_000);
-    expect(rig.asked.at(-1)).toBe(60_000);
+    await setup.clock.to(20_000);
+    setup.source.accepted();
+    await setup.clock.to(60_000);
+    setup.source.refused();
+    await setup.clock.to(60_000);
+    expect(setup.asked.at(-1)).toBe(60_000);
   });
 
   test("presents no token while the exchange is unreachable", async () => {
-    const rig = rigOf((at) => (at < 1000 || at > 100_000 ? living(600_000) : away));
-    await expectReady(rig);
-    await rig.clock.to(2000);
-    rig.source.refused();
-    await rig.clock.to(90_000);
-    expect(rig.source.isReady()).toBe(false);
-    await rig.clock.to(140_000);
-    expect(rig.source.isReady()).toBe(true);
+    const setup = setUp((at) => (at < 1000 || at > 100_000 ? living(600_000) : away));
+    await expectReady(setup);
+    await setup.clock.to(2000);
+    setup.source.refused();
+    await setup.clock.to(90_000);
+    expect(setup.source.isReady()).toBe(false);
+    await setup.clock.to(140_000);
+    expect(setup.source.isReady()).toBe(true);
   });
 });
 
 describe("W10.24: a 429", () => {
   test("pauses requests and connects for the retry delay", async () => {
-    const rig = rigOf((at) => (at < 1000 ? living(60_000) : at < 45_000 ? limited(17) : living(60_000)));
-    await expectReady(rig);
-    await rig.clock.to(41_000);
-    const hit = rig.asked.at(-1) ?? 0;
-    expect(rig.asked).toHaveLength(2);
-    expect(rig.source.isReady()).toBe(false);
-    rig.source.refused();
-    await rig.clock.to(hit + 16_999);
-    expect(rig.asked).toHaveLength(2);
-    await rig.clock.to(hit + 19_000);
-    expect(rig.asked).toHaveLength(3);
-    expect(rig.source.isReady()).toBe(true);
+    const setup = setUp((at) => (at < 1000 ? living(60_000) : at < 45_000 ? limited(17) : living(60_000)));
+    await expectReady(setup);
+    await setup.clock.to(41_000);
+    const hit = setup.asked.at(-1) ?? 0;
+    expect(setup.asked).toHaveLength(2);
+    expect(setup.source.isReady()).toBe(false);
+    setup.source.refused();
+    await setup.clock.to(hit + 16_999);
+    expect(setup.asked).toHaveLength(2);
+    await setup.clock.to(hit + 19_000);
+    expect(setup.asked).toHaveLength(3);
+    expect(setup.source.isReady()).toBe(true);
   });
 
   test("fails the first fetch with the delay, which the next attempt honours", async () => {
-    const rig = rigOf((at) => (at < 30_000 ? limited(30) : living(60_000)));
-    const first = failure(rig.source.ready());
-    await rig.clock.to(0);
+    const setup = setUp((at) => (at < 30_000 ? limited(30) : living(60_000)));
+    const first = failure(setup.source.ready());
+    await setup.clock.to(0);
     expect(await first).toMatchObject({
       code: ErrorCode.ResourceExhausted,
       message: expect.stringContaining("30 s") as string,
     });
-    expect(rig.source.waitMs()).toBeGreaterThanOrEqual(30_000);
-    const second = rig.source.ready();
-    await rig.clock.to(29_999);
-    expect(rig.asked).toHaveLength(1);
-    await rig.clock.to(32_000);
+    expect(setup.source.waitMs()).toBeGreaterThanOrEqual(30_000);
+    const second = setup.source.ready();
+    await setup.clock.to(29_999);
+    expect(setup.asked).toHaveLength(1);
+    await setup.clock.to(32_000);
     await second;
   });
 });
 
 describe("callers", () => {
   test("concurrent callers share one request", async () => {
-    const rig = rigOf(() => living(60_000));
-    const all = Promise.all([rig.source.ready(), rig.source.ready(), rig.source.ready()]);
-    await rig.clock.to(0);
+    const setup = setUp(() => living(60_000));
+    const all = Promise.all([setup.source.ready(), setup.source.ready(), setup.source.ready()]);
+    await setup.clock.to(0);
     await all;
-    expect(rig.asked).toHaveLength(1);
+    expect(setup.asked).toHaveLength(1);
   });
 
   test("a hung source times out and is retried serially", async () => {
-    const rig = rigOf(() => "never");
-    const first = failure(rig.source.ready());
-    await rig.clock.to(10_000);
+    const setup = setUp(() => "never");
+    const first = failure(setup.source.ready());
+    await setup.clock.to(10_000);
     expect((await first).code).toBe(ErrorCode.Unavailable);
-    await rig.clock.to(120_000);
-    expect(rig.most()).toBe(1);
-    rig.source.close();
-    expect(rig.clock.timers()).toBe(0);
+    await setup.clock.to(120_000);
+    expect(setup.most()).toBe(1);
+    setup.source.close();
+    expect(setup.clock.timers()).toBe(0);
   });
 
   test("aborting a wait does not cancel the request", async () => {
-    const rig = rigOf(() => away);
+    const setup = setUp(() => away);
     const stop = new AbortController();
-    const first = failure(rig.source.ready());
-    await rig.clock.to(0);
+    const first = failure(setup.source.ready());
+    await setup.clock.to(0);
     await first;
-    const second = failure(rig.source.ready(stop.signal));
+    const second = failure(setup.source.ready(stop.signal));
     stop.abort();
     expect((await second).code).toBe(ErrorCode.Cancelled);
-    rig.source.close();
+    setup.source.close();
   });
 
   test("W2.06: a token for another incarnation closes the session", async () => {
-    const rig = rigOf((at) => living(60_000, at === 0 ? UID : "c".repeat(26)));
-    await expectReady(rig);
-    await rig.clock.to(60_000);
-    expect(rig.source.ended()).toMatchObject({ code: ErrorCode.FailedPrecondition, next: "open a new session" });
+    const setup = setUp((at) => living(60_000, at === 0 ? UID : "c".repeat(26)));
+    await expectReady(setup);
+    await setup.clock.to(60_000);
+    expect(setup.source.ended()).toMatchObject({ code: ErrorCode.FailedPrecondition, next: "open a new session" });
   });
 
   test("closing clears timers, stops requests and emits nothing", async () => {
-    const rig = rigOf(() => living(60_000));
+    const setup = setUp(() => living(60_000));
     const told: unknown[] = [];
-    rig.source.watch((trouble) => told.push(trouble));
-    await expectReady(rig);
-    rig.source.close();
-    await rig.clock.to(600_000);
-    expect([rig.asked.length, rig.clock.timers(), told.length]).toEqual([1, 0, 0]);
+    setup.source.watch((trouble) => told.push(trouble));
+    await expectReady(setup);
+    setup.source.close();
+    await setup.clock.to(600_000);
+    expect([setup.asked.length, setup.clock.timers(), told.length]).toEqual([1, 0, 0]);
   });
 });

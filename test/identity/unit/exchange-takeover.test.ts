@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
-import { bearerOf, edgeRig } from "../../support/memory-auth.ts";
+import { bearerOf, memoryAuth } from "../../support/memory-auth.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
 const PEER = { face: Face.Loopback, address: "127.0.0.1" };
@@ -21,8 +21,8 @@ const intercept = (store, before) => ({
  */
 async function overlap(start, finish) {
   let before = async () => undefined;
-  const rig = edgeRig({ around: (store) => intercept(store, () => before()) });
-  const { principal, uid } = await bearerOf(rig, "alice");
+  const auth = memoryAuth({ around: (store) => intercept(store, () => before()) });
+  const { principal, uid } = await bearerOf(auth, "alice");
   const [revoked, released] = [Promise.withResolvers(), Promise.withResolvers()];
   let count = 0;
   let takeover: Promise<number> | undefined;
@@ -30,7 +30,7 @@ async function overlap(start, finish) {
   const step = async () => {
     const index = count++;
     if (index === start) {
-      takeover = takeOver(rig.ledger.store(), { principal, uid, opId: takeoverOpId(uid, 1), fromEpoch: 1 }, () => {
+      takeover = takeOver(auth.ledger.store(), { principal, uid, opId: takeoverOpId(uid, 1), fromEpoch: 1 }, () => {
         revoked.resolve();
         return released.promise;
       });
@@ -41,12 +41,12 @@ async function overlap(start, finish) {
     await takeover;
   };
   before = () => (previous = previous.then(step));
-  const { status } = await rig.exchange(BODY, PEER);
+  const { status } = await auth.exchange(BODY, PEER);
   if (takeover === undefined) return undefined;
   before = async () => undefined;
   released.resolve();
   await takeover;
-  return { status, operations: count, retried: (await rig.exchange(BODY, PEER)).status };
+  return { status, operations: count, retried: (await auth.exchange(BODY, PEER)).status };
 }
 
 describe("an exchange during a takeover", () => {

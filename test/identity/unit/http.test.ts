@@ -16,7 +16,7 @@ import {
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
-import { type EdgeRig, edgeRig } from "../../support/memory-auth.ts";
+import { type MemoryAuth, memoryAuth } from "../../support/memory-auth.ts";
 import { seeded } from "../../support/seeded.ts";
 import { failure } from "../../support/refusal.ts";
 import { heapMiB } from "../../support/process-usage.ts";
@@ -25,14 +25,14 @@ const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
 const capability = newCapability();
 const state = { isReady: true };
 const events: FaceEvent[] = [];
-let rig: EdgeRig;
+let auth: MemoryAuth;
 let face: OpenFace;
 
 const exchangeRoute = (): FaceRoute => ({
   method: "POST",
   path: "/exchange",
   guarded: true,
-  handle: rig.exchange,
+  handle: auth.exchange,
 });
 
 const optionsOf = (over: Partial<FaceOptions> = {}): FaceOptions => ({
@@ -41,14 +41,14 @@ const optionsOf = (over: Partial<FaceOptions> = {}): FaceOptions => ({
   port: 0,
   setting: "COTAL_AUTH_FACE_PORT",
   routes: [exchangeRoute()],
-  jwks: () => [rig.signer.jwk],
+  jwks: () => [auth.signer.jwk],
   isReady: () => state.isReady,
   onEvent: (event) => events.push(event),
   ...over,
 });
 
 beforeAll(async () => {
-  rig = edgeRig();
+  auth = memoryAuth();
   face = await startFace(
     optionsOf({
       routes: [
@@ -85,18 +85,18 @@ async function ask({ path = "/exchange", body = JSON.stringify(BODY), headers = 
 }
 
 async function expectRefused(asked: Ask, status: number, reason: string): Promise<void> {
-  const before = rig.ledger.writes.length;
+  const before = auth.ledger.writes.length;
   const answer = await ask(asked);
   expect([answer.status, answer.json]).toMatchObject([status, { reason, error: expect.any(String) as string }]);
   expect(answer.headers.get("content-type")).toMatch(/^application\/json/);
-  expect(rig.ledger.writes.length).toBe(before);
+  expect(auth.ledger.writes.length).toBe(before);
 }
 
 describe("the exchange over HTTP", () => {
   test("returns a bearer token and forbids caching", async () => {
     const { status, json, headers } = await ask();
     expect(status).toBe(200);
-    expect(json).toMatchObject({ actor: "alice", owner: rig.ownerOf("person") });
+    expect(json).toMatchObject({ actor: "alice", owner: auth.ownerOf("person") });
     expect([headers.get("cache-control"), headers.get("x-content-type-options")]).toEqual(["no-store", "nosniff"]);
   });
 
@@ -109,7 +109,7 @@ describe("the exchange over HTTP", () => {
   });
 
   test("W10.23 Retry-After matches the body for a rate-limited actor", async () => {
-    const { limits, ownerOf } = rig;
+    const { limits, ownerOf } = auth;
     for (let n = 0; n < 40; n += 1) limits.chargePrincipal({ owner: ownerOf("person"), actor: "busy" });
     const { status, json, headers } = await ask({ body: JSON.stringify({ ...BODY, actor: "busy" }) });
     expect([status, json]).toMatchObject([429, { code: "RATE_LIMITED", limit: "actor" }]);
@@ -223,7 +223,7 @@ describe("malformed input", () => {
 
   test("no event contains a capability, ID token or bearer token", async () => {
     const { json } = await ask();
-    const said = JSON.stringify([events, rig.events]);
+    const said = JSON.stringify([events, auth.events]);
     expect(said).not.toContain(capability);
     expect(said).not.toContain("subject:person");
     expect(said).not.toContain(String(Reflect.get(json as object, "bearer")));

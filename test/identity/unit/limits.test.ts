@@ -14,7 +14,7 @@ const alice = { owner: "u_a", actor: "alice" };
 const bob = { owner: "u_a", actor: "bob" };
 const carol = { owner: "u_c", actor: "carol" };
 
-function rig(sizes: LimitSizes = SIZES) {
+function setUp(sizes: LimitSizes = SIZES) {
   let at = 1_000;
   const limits = createConnectLimits(sizes, () => at);
   return { limits, wait: (seconds: number) => void (at += seconds * 1000) };
@@ -24,7 +24,7 @@ const times = <T>(count: number, act: () => T): T[] => Array.from({ length: coun
 
 describe("connect limits", () => {
   test("W10.21 an actor, its owner and a client address each have their own allowance", () => {
-    const { limits } = rig();
+    const { limits } = setUp();
     expect(times(4, () => limits.chargePrincipal(alice)?.limit)).toEqual([undefined, undefined, undefined, "actor"]);
     expect(times(3, () => limits.chargePrincipal(bob)?.limit)).toEqual([undefined, undefined, "owner"]);
     expect(limits.chargePrincipal(carol)).toBeUndefined();
@@ -33,14 +33,14 @@ describe("connect limits", () => {
   });
 
   test("W10.21 each space has independent limits", () => {
-    const [one, two] = [rig().limits, rig().limits];
+    const [one, two] = [setUp().limits, setUp().limits];
     times(50, () => one.chargePrincipal(alice));
     expect(one.limited(alice)?.limit).toBe("actor");
     expect(two.limited(alice)).toBeUndefined();
   });
 
   test("W10.23 the retry delay is a sufficient positive integer", () => {
-    const { limits, wait } = rig();
+    const { limits, wait } = setUp();
     times(3, () => limits.chargePrincipal(alice));
     const over = limits.chargePrincipal(alice);
     expect(over).toEqual({ limit: "actor", retryAfterSeconds: 10 });
@@ -52,7 +52,7 @@ describe("connect limits", () => {
   });
 
   test("checks and rejections use no tokens", () => {
-    const { limits, wait } = rig();
+    const { limits, wait } = setUp();
     times(100, () => limits.limited(alice));
     times(3, () => limits.chargePrincipal(alice));
     times(100, () => limits.chargePrincipal(alice));
@@ -61,7 +61,7 @@ describe("connect limits", () => {
   });
 
   test("a connect rejected by the actor's bucket is not charged to the owner", () => {
-    const { limits } = rig();
+    const { limits } = setUp();
     times(20, () => limits.chargePrincipal(alice));
     expect(times(2, () => limits.chargePrincipal(bob))).toEqual([undefined, undefined]);
   });

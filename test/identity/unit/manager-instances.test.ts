@@ -7,10 +7,10 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { HOST, type ViewRig, reasonOf, viewRig } from "../support/memory-views.ts";
+import { HOST, type MemoryViews, reasonOf, memoryViews } from "../support/memory-views.ts";
 
 const OTHER = `u_${"b".repeat(26)}`;
-let rig: ViewRig;
+let auth: MemoryViews;
 let broken: Error | undefined;
 /** Ledger reads wait for this. */
 let held: Promise<void>;
@@ -18,7 +18,7 @@ let held: Promise<void>;
 beforeEach(async () => {
   broken = undefined;
   held = Promise.resolve();
-  rig = await viewRig({
+  auth = await memoryViews({
     around: (store) => ({
       ...store,
       keys: async (bucket, filter) => {
@@ -30,25 +30,25 @@ beforeEach(async () => {
 });
 
 function listing(probes = 100) {
-  const { space, authority, ownerSecret, idp, clock } = rig;
+  const { space, authority, ownerSecret, idp, clock } = auth;
   const budget = createProbingBudget({ burst: probes, perMinute: 1 }, () => clock.now);
   const handle = managerInstances({ space, ownerSecret, idp, authority, budget });
   return async (body: unknown, face: Face = Face.Loopback): Promise<FaceResponse> =>
     handle(body, { face, address: "192.0.2.7" });
 }
 
-const body = async (claims: object = {}) => ({ space: "main", idToken: await rig.token({ ...claims }) });
+const body = async (claims: object = {}) => ({ space: "main", idToken: await auth.token({ ...claims }) });
 const managersIn = (answer: FaceResponse) => ManagerInstancesAnswer.parse(answer.body).managers;
 
 describe("W10.15 listing", () => {
   test("W10.15 lists only the owner's managers, with readiness and reason", async () => {
-    const ready = await rig.manager({ owner: rig.owner, epoch: 3 });
-    const frozen = await rig.manager({
-      owner: rig.owner,
+    const ready = await auth.manager({ owner: auth.owner, epoch: 3 });
+    const frozen = await auth.manager({
+      owner: auth.owner,
       gate: { state: "frozen", op: { opId: "op1", kind: "registration" } },
     });
-    await rig.manager({ owner: OTHER });
-    await rig.manager({ owner: HOST });
+    await auth.manager({ owner: OTHER });
+    await auth.manager({ owner: HOST });
     for (const face of [Face.Loopback, Face.Public]) {
       const answer = await listing()(await body(), face);
       expect(answer.status).toBe(200);
@@ -65,7 +65,7 @@ describe("W10.15 listing", () => {
   });
 
   test("W10.15 a read that fails is unavailable, never an empty list", async () => {
-    await rig.manager({ owner: rig.owner });
+    await auth.manager({ owner: auth.owner });
     broken = new CotalError(ErrorCode.Unavailable, "the store can't be read");
     const answer = await listing()(await body());
     expect(answer.status).toBe(503);
@@ -74,8 +74,8 @@ describe("W10.15 listing", () => {
   });
 
   test("W10.15 reports a malformed row instead of skipping it", async () => {
-    const id = await rig.manager({ owner: rig.owner });
-    rig.ledger.put("auth", endpointKey.gate("manager", id), { state: "open", surprise: true });
+    const id = await auth.manager({ owner: auth.owner });
+    auth.ledger.put("auth", endpointKey.gate("manager", id), { state: "open", surprise: true });
     const answer = await listing()(await body());
     expect(answer.status).toBe(409);
     expect(JSON.stringify(answer.body)).toContain(endpointKey.gate("manager", id));
@@ -109,10 +109,10 @@ describe("W10.15 listing", () => {
   });
 
   test("writes nothing", async () => {
-    await rig.manager({ owner: rig.owner });
-    const before = rig.ledger.writes.length;
+    await auth.manager({ owner: auth.owner });
+    const before = auth.ledger.writes.length;
     await listing()(await body());
-    expect(rig.ledger.writes.length).toBe(before);
+    expect(auth.ledger.writes.length).toBe(before);
   });
 });
 
@@ -129,7 +129,7 @@ describe("rejections", () => {
   });
 
   test("W10.20 W10.32 an ID token that is purpose-bound, for another audience, expired or invalid", async () => {
-    const past = Math.floor(rig.clock.now / 1000) - 60;
+    const past = Math.floor(auth.clock.now / 1000) - 60;
     const ask = listing();
     expect(reasonOf(await ask(await body({ purpose: "dm-reader" })))).toBe("401 proof-purpose");
     expect(reasonOf(await ask(await body({ purpose: "" })))).toBe("401 proof-purpose");

@@ -133,7 +133,7 @@ describe("routes", () => {
       const answer = await askAs(faces, face, path, asked);
       expect([answer.status, answer.json["reason"]]).toEqual([status, reason]);
     }
-    expect(faces.rig.ledger.writes).toEqual([]);
+    expect(faces.service.ledger.writes).toEqual([]);
     expect((await askAs(faces, face, "/exchange", { body })).status).toBe(200);
   });
 });
@@ -166,7 +166,7 @@ describe("the development issuer", () => {
     const { idToken } = DevToken.parse((await askAs(faces, Face.Loopback, "/dev/token", { body: "{}" })).json);
     const answer = await askAs(faces, Face.Public, "/exchange", { body: bodyOf(idToken) });
     expect([answer.status, answer.json["reason"]]).toEqual([401, "proof-unknown-key"]);
-    expect(faces.rig.ledger.writes).toEqual([]);
+    expect(faces.service.ledger.writes).toEqual([]);
     expect((await askAs(faces, Face.Loopback, "/exchange", { body: bodyOf(idToken) })).status).toBe(200);
     expect(faces.devNotices()).toBe(1);
   });
@@ -201,7 +201,7 @@ describe("two spaces in one process", () => {
       });
       expect([asProof.status, asProof.json["code"]]).toEqual([401, "unauthenticated"]);
     }
-    expect(lab.rig.ledger.writes).toEqual([]);
+    expect(lab.service.ledger.writes).toEqual([]);
     const keys = await Promise.all([main, lab].map((of) => askAs(of, Face.Public, "/jwks", { method: "GET" })));
     expect(keys[0]?.json).not.toEqual(keys[1]?.json);
     const own = await askAs(lab, Face.Public, "/exchange", { body: bodyOf(idToken, { space: "lab" }) });

@@ -13,45 +13,45 @@ import {
   EVERY_SCOPE,
   HOST,
   type Registered,
-  type ViewRig,
+  type MemoryViews,
   deniedAs,
   grantOf,
   holderOf,
   minted,
   reasonOf,
-  viewRig,
+  memoryViews,
 } from "../support/memory-views.ts";
 
 const INSTANCE = "m".repeat(26);
-const seconds = (rig: ViewRig): number => Math.floor(rig.clock.now / 1000);
+const seconds = (auth: MemoryViews): number => Math.floor(auth.clock.now / 1000);
 
 describe("W10.16 session-caller", () => {
-  async function opened(over: Parameters<typeof viewRig>[0] = {}) {
-    const rig = await viewRig(over);
+  async function opened(over: Parameters<typeof memoryViews>[0] = {}) {
+    const auth = await memoryViews(over);
     // The grant is the authority: no scope is asked for.
-    const row = await rig.grant("cli", { capabilities: [] });
-    await rig.manager({ owner: HOST, epoch: 4 }, INSTANCE);
+    const row = await auth.grant("cli", { capabilities: [] });
+    await auth.manager({ owner: HOST, epoch: 4 }, INSTANCE);
     const holder = holderOf(row);
     const serving = { instanceId: INSTANCE, epoch: 4 };
-    const session = rig.session({ holder, serving });
+    const session = auth.session({ holder, serving });
     const body = async (over2: object = {}) => ({
       actor: "cli",
-      idToken: await rig.token(),
+      idToken: await auth.token(),
       view: "session-caller",
       sessionGrant: { ...grantOf(session), ...over2 },
     });
-    return { rig, holder, serving, session, body };
+    return { auth, holder, serving, session, body };
   }
   type Opened = Awaited<ReturnType<typeof opened>>;
 
   test("a valid grant gives a token and connection for that session only", async () => {
-    const { rig, session, body } = await opened();
-    const { bearer, claims } = await rig.bearer(await body(), Face.Public);
+    const { auth, session, body } = await opened();
+    const { bearer, claims } = await auth.bearer(await body(), Face.Public);
     expect(claims.act).toMatchObject({
       view: "session-caller",
       session: { endpoint: "manager", sessionId: session.sessionId, epoch: 4, exp: session.exp },
     });
-    const jwt = minted(await rig.connect(bearer));
+    const jwt = minted(await auth.connect(bearer));
     expect([jwt.profile, jwt.pub]).toEqual(["session-caller", [`cotal.main.eps.manager.${session.sessionId}.4.in`]]);
     expect(jwt.sub.filter((subject) => !subject.startsWith("_INBOX_"))).toEqual([
       `cotal.main.eps.manager.${session.sessionId}.4.out`,
@@ -59,15 +59,15 @@ describe("W10.16 session-caller", () => {
   });
 
   test("the bearer lives no longer than the session; the connection ends with the grant, not with the bearer", async () => {
-    const { rig, holder, serving, body } = await opened();
-    const long = rig.session({ holder, serving, exp: seconds(rig) + 7200 });
-    const first = await rig.bearer(await body());
+    const { auth, holder, serving, body } = await opened();
+    const long = auth.session({ holder, serving, exp: seconds(auth) + 7200 });
+    const first = await auth.bearer(await body());
     expect(first.claims.exp - first.claims.iat).toBe(MAX_BEARER_SECONDS);
-    expect(minted(await rig.connect(first.bearer)).exp).toBe(long.exp);
-    const short = rig.session({ holder, serving, exp: seconds(rig) + 60 });
-    const second = await rig.bearer(await body());
+    expect(minted(await auth.connect(first.bearer)).exp).toBe(long.exp);
+    const short = auth.session({ holder, serving, exp: seconds(auth) + 60 });
+    const second = await auth.bearer(await body());
     expect(second.claims.exp).toBe(short.exp);
-    expect(minted(await rig.connect(second.bearer)).exp).toBe(short.exp);
+    expect(minted(await auth.connect(second.bearer)).exp).toBe(short.exp);
   });
 
   /** Changes to the stored rows, and the rejection that each causes. */
@@ -76,44 +76,45 @@ describe("W10.16 session-caller", () => {
       (state) =>
         [
           `it is ${state}`,
-          async ({ rig, holder, serving }: Opened) => rig.session({ holder, serving, state }),
+          async ({ auth, holder, serving }: Opened) => auth.session({ holder, serving, state }),
           new RegExp(`^expired: the session is ${state}`),
         ] as const,
     ),
     [
       "its holder is another owner",
-      async ({ rig, holder, serving }) => rig.session({ holder: { ...holder, owner: STRANGER }, serving }),
+      async ({ auth, holder, serving }) => auth.session({ holder: { ...holder, owner: STRANGER }, serving }),
       /^permission-denied: the session belongs to another holder/,
     ],
     [
       "its holder is another actor",
-      async ({ rig, holder, serving }) => rig.session({ holder: { ...holder, actor: "other" }, serving }),
+      async ({ auth, holder, serving }) => auth.session({ holder: { ...holder, actor: "other" }, serving }),
       /^permission-denied: the session belongs to another holder/,
     ],
     [
       "its holder is another lifecycle",
-      async ({ rig, holder, serving }) =>
-        rig.session({ holder: { ...holder, lifecycleUid: generateLifecycleUid(randomBytes) }, serving }),
+      async ({ auth, holder, serving }) =>
+        auth.session({ holder: { ...holder, lifecycleUid: generateLifecycleUid(randomBytes) }, serving }),
       /^permission-denied: the session belongs to another holder/,
     ],
     [
       "it is served by another endpoint",
-      async ({ rig, holder, serving }) => rig.session({ holder, serving, endpoint: "delivery" }),
+      async ({ auth, holder, serving }) => auth.session({ holder, serving, endpoint: "delivery" }),
       /^permission-denied: the session is served by/,
     ],
     [
       "it is served by another epoch",
-      async ({ rig, holder, serving }) => rig.session({ holder, serving: { ...serving, epoch: 5 } }),
+      async ({ auth, holder, serving }) => auth.session({ holder, serving: { ...serving, epoch: 5 } }),
       /^permission-denied: the session is served by/,
     ],
     [
       "it has passed its expiry time",
-      async ({ rig, holder, serving }) => rig.session({ holder, serving, exp: seconds(rig) }),
+      async ({ auth, holder, serving }) => auth.session({ holder, serving, exp: seconds(auth) }),
       /^(expired: the session has expired|permission-denied: the session's expiry does not match)/,
     ],
     [
       "its manager is an unknown instance",
-      async ({ rig, holder, serving }) => rig.session({ holder, serving: { ...serving, instanceId: "n".repeat(26) } }),
+      async ({ auth, holder, serving }) =>
+        auth.session({ holder, serving: { ...serving, instanceId: "n".repeat(26) } }),
       /^failed-precondition: the session's manager has restarted/,
     ],
     ...(
@@ -127,13 +128,13 @@ describe("W10.16 session-caller", () => {
       ([what, over]) =>
         [
           `the manager that serves it ${what}`,
-          async ({ rig }: Opened) => rig.manager({ owner: HOST, epoch: 4, ...over }, INSTANCE),
+          async ({ auth }: Opened) => auth.manager({ owner: HOST, epoch: 4, ...over }, INSTANCE),
           /^failed-precondition: the session's manager has restarted/,
         ] as const,
     ),
     [
       "its manager belongs to another owner",
-      async ({ rig }) => rig.manager({ owner: STRANGER, epoch: 4 }, INSTANCE),
+      async ({ auth }) => auth.manager({ owner: STRANGER, epoch: 4 }, INSTANCE),
       /^failed-precondition: the session's manager has restarted/,
     ],
   ];
@@ -141,21 +142,21 @@ describe("W10.16 session-caller", () => {
   test.each(MOVED)("at the exchange: %s", async (_, move, denied) => {
     const one = await opened();
     await move(one);
-    const writes = one.rig.ledger.writes.length;
-    const { status, body } = await one.rig.ask(await one.body());
+    const writes = one.auth.ledger.writes.length;
+    const { status, body } = await one.auth.ask(await one.body());
     expect(`${String(Reflect.get(body, "code"))}: ${String(Reflect.get(body, "error"))}`).toMatch(denied);
     expect(status).toBeGreaterThanOrEqual(401);
-    expect(one.rig.ledger.writes.length).toBe(writes);
+    expect(one.auth.ledger.writes.length).toBe(writes);
   });
 
   test.each(MOVED)("W10.09 at the connect: %s", async (_, move, denied) => {
     const one = await opened();
-    const { bearer } = await one.rig.bearer(await one.body());
-    expect(deniedAs(await one.rig.connect(bearer))).toBe("let in");
+    const { bearer } = await one.auth.bearer(await one.body());
+    expect(deniedAs(await one.auth.connect(bearer))).toBe("let in");
     await move(one);
-    const writes = one.rig.ledger.writes.length;
-    expect(deniedAs(await one.rig.connect(bearer))).toMatch(denied);
-    expect(one.rig.ledger.writes.length).toBe(writes);
+    const writes = one.auth.ledger.writes.length;
+    expect(deniedAs(await one.auth.connect(bearer))).toMatch(denied);
+    expect(one.auth.ledger.writes.length).toBe(writes);
   });
 
   test.each([
@@ -164,93 +165,93 @@ describe("W10.16 session-caller", () => {
     ["another endpoint", { endpoint: "delivery" }],
     ["another epoch", { epoch: 5 }],
   ])("at the exchange: a grant of %s", async (_, over) => {
-    const { rig, body } = await opened();
-    expect(reasonOf(await rig.ask(await body(over)))).toBe("403 permission-denied");
+    const { auth, body } = await opened();
+    expect(reasonOf(await auth.ask(await body(over)))).toBe("403 permission-denied");
   });
 
   test("a connect requires matching row and claim expiries, but no signature", async () => {
-    const { rig, holder, serving, session, body } = await opened();
-    const { bearer } = await rig.bearer(await body());
-    rig.session({ holder, serving, grantSig: "another" });
-    expect(deniedAs(await rig.connect(bearer))).toBe("let in");
-    rig.session({ holder, serving, exp: session.exp + 1 });
-    expect(deniedAs(await rig.connect(bearer))).toMatch(/^permission-denied: the session's expiry does not match/);
+    const { auth, holder, serving, session, body } = await opened();
+    const { bearer } = await auth.bearer(await body());
+    auth.session({ holder, serving, grantSig: "another" });
+    expect(deniedAs(await auth.connect(bearer))).toBe("let in");
+    auth.session({ holder, serving, exp: session.exp + 1 });
+    expect(deniedAs(await auth.connect(bearer))).toMatch(/^permission-denied: the session's expiry does not match/);
   });
 
   test("denies a claim that outlives its row, whoever signed it", async () => {
-    const { rig, session, body } = await opened();
-    const { claims } = await rig.bearer(await body());
+    const { auth, session, body } = await opened();
+    const { claims } = await auth.bearer(await body());
     const act = BearerAct.parse({
       ...claims.act,
       session: { endpoint: "manager", sessionId: session.sessionId, epoch: 4, exp: session.exp + 3600 },
     });
-    expect(deniedAs(await rig.connect(signBearer({ ...claims, act }, rig.signer)))).toMatch(/^permission-denied/);
+    expect(deniedAs(await auth.connect(signBearer({ ...claims, act }, auth.signer)))).toMatch(/^permission-denied/);
   });
 
   test("another user cannot use the grant", async () => {
-    const { rig, body } = await opened();
-    await rig.grant("cli", { owner: rig.ownerOf("thief") });
-    const answer = await rig.ask({ ...(await body()), idToken: await rig.token({ sub: "thief" }) });
+    const { auth, body } = await opened();
+    await auth.grant("cli", { owner: auth.ownerOf("thief") });
+    const answer = await auth.ask({ ...(await body()), idToken: await auth.token({ sub: "thief" }) });
     expect(reasonOf(answer)).toBe("403 permission-denied");
-    await rig.grant("second");
-    expect(reasonOf(await rig.ask({ ...(await body()), actor: "second" }))).toBe("403 permission-denied");
+    await auth.grant("second");
+    expect(reasonOf(await auth.ask({ ...(await body()), actor: "second" }))).toBe("403 permission-denied");
   });
 
   test("a malformed row, deleted row or unreadable store denies access", async () => {
     const broken = { now: false };
     const away = (): Promise<never> => Promise.reject(new CotalError("unavailable", "the broker is away"));
-    const { rig, session, body } = await opened({
+    const { auth, session, body } = await opened({
       around: (store: LedgerStore) => ({
         ...store,
         read: (bucket, key) => (broken.now && bucket === "sessions" ? away() : store.read(bucket, key)),
       }),
     });
-    const { bearer } = await rig.bearer(await body());
+    const { bearer } = await auth.bearer(await body());
     broken.now = true;
-    expect(reasonOf(await rig.ask(await body()))).toBe("503 unavailable");
-    expect(deniedAs(await rig.connect(bearer))).toBe("unavailable: the broker is away");
+    expect(reasonOf(await auth.ask(await body()))).toBe("503 unavailable");
+    expect(deniedAs(await auth.connect(bearer))).toBe("unavailable: the broker is away");
     broken.now = false;
-    rig.ledger.put("sessions", `session.${session.sessionId}`, { ...session, more: true });
-    expect(reasonOf(await rig.ask(await body()))).toBe("409 failed-precondition");
-    expect(deniedAs(await rig.connect(bearer))).toMatch(/^failed-precondition/);
-    rig.ledger.mark("sessions", `session.${session.sessionId}`);
-    expect((await rig.ask(await body())).status).toBe(409);
-    expect(deniedAs(await rig.connect(bearer))).not.toBe("let in");
+    auth.ledger.put("sessions", `session.${session.sessionId}`, { ...session, more: true });
+    expect(reasonOf(await auth.ask(await body()))).toBe("409 failed-precondition");
+    expect(deniedAs(await auth.connect(bearer))).toMatch(/^failed-precondition/);
+    auth.ledger.mark("sessions", `session.${session.sessionId}`);
+    expect((await auth.ask(await body())).status).toBe(409);
+    expect(deniedAs(await auth.connect(bearer))).not.toBe("let in");
   });
 
   test("rejections do not count as probing", async () => {
-    const { rig, body } = await opened();
-    const ask = rig.askWith({ budget: createProbingBudget({ burst: 1, perMinute: 1 }, () => rig.clock.now) });
+    const { auth, body } = await opened();
+    const ask = auth.askWith({ budget: createProbingBudget({ burst: 1, perMinute: 1 }, () => auth.clock.now) });
     for (let n = 0; n < 5; n += 1) expect((await ask(await body({ sig: "another" }))).status).toBe(403);
     expect((await ask({ ...(await body()), idToken: "junk" })).status).toBe(401);
     expect((await ask({ ...(await body()), idToken: "junk" })).status).toBe(429);
   });
 
   test("W10.17 never writes to the session store", async () => {
-    const { rig, body } = await opened();
-    const { bearer } = await rig.bearer(await body());
-    await rig.connect(bearer);
-    await rig.ask(await body({ sig: "another" }));
-    expect(rig.ledger.writes.filter((at) => at.startsWith("sessions/"))).toEqual([]);
+    const { auth, body } = await opened();
+    const { bearer } = await auth.bearer(await body());
+    await auth.connect(bearer);
+    await auth.ask(await body({ sig: "another" }));
+    expect(auth.ledger.writes.filter((at) => at.startsWith("sessions/"))).toEqual([]);
   });
 });
 
 describe("W10.18 transfer-writer", () => {
   const transferWriter = { instanceId: INSTANCE, hex: "ab".repeat(32) };
-  const body = async (rig: ViewRig, over: object = {}) => ({
+  const body = async (auth: MemoryViews, over: object = {}) => ({
     actor: "cli",
-    idToken: await rig.token(),
+    idToken: await auth.token(),
     view: "transfer-writer",
     transferWriter: { ...transferWriter, ...over },
   });
 
   test("writes the chunks and the record of the one object that its claim names, on either face", async () => {
-    const rig = await viewRig();
-    await rig.grant("cli", { capabilities: ["admin"] });
+    const auth = await memoryViews();
+    await auth.grant("cli", { capabilities: ["admin"] });
     for (const face of [Face.Loopback, Face.Public]) {
-      const { bearer, claims } = await rig.bearer(await body(rig), face);
+      const { bearer, claims } = await auth.bearer(await body(auth), face);
       expect(claims.act).toMatchObject({ view: "transfer-writer", transferWriter });
-      const jwt = minted(await rig.connect(bearer));
+      const jwt = minted(await auth.connect(bearer));
       expect([jwt.profile, jwt.sub.length]).toEqual(["transfer-writer", 1]);
       const bucket = `$O.cotal_xfer_main_${INSTANCE}`;
       expect(jwt.pub).toEqual([
@@ -261,10 +262,10 @@ describe("W10.18 transfer-writer", () => {
   });
 
   test("another claim gives no access to the first object", async () => {
-    const rig = await viewRig();
-    await rig.grant("cli", { capabilities: ["admin"] });
+    const auth = await memoryViews();
+    await auth.grant("cli", { capabilities: ["admin"] });
     const subjects = async (over: object): Promise<readonly string[]> =>
-      minted(await rig.connect((await rig.bearer(await body(rig, over))).bearer)).pub;
+      minted(await auth.connect((await auth.bearer(await body(auth, over))).bearer)).pub;
     const all = [
       await subjects({}),
       await subjects({ hex: "cd".repeat(32) }),
@@ -274,37 +275,37 @@ describe("W10.18 transfer-writer", () => {
   });
 
   test("requires the admin scope at both exchange and connect", async () => {
-    const rig = await viewRig();
-    const row = await rig.grant("cli", { capabilities: EVERY_SCOPE.filter((word) => word !== "admin") });
-    expect(reasonOf(await rig.ask(await body(rig)))).toBe("403 permission-denied");
-    await rig.grant("cli", { capabilities: ["admin"] });
-    const { bearer } = await rig.bearer(await body(rig));
-    await rig.authority.narrow(row, { capabilities: [] });
-    expect(deniedAs(await rig.connect(bearer))).toMatch(/^permission-denied: transfer-writer needs the scope admin/);
+    const auth = await memoryViews();
+    const row = await auth.grant("cli", { capabilities: EVERY_SCOPE.filter((word) => word !== "admin") });
+    expect(reasonOf(await auth.ask(await body(auth)))).toBe("403 permission-denied");
+    await auth.grant("cli", { capabilities: ["admin"] });
+    const { bearer } = await auth.bearer(await body(auth));
+    await auth.authority.narrow(row, { capabilities: [] });
+    expect(deniedAs(await auth.connect(bearer))).toMatch(/^permission-denied: transfer-writer needs the scope admin/);
   });
 });
 
 describe("W10.19 dm-reader", () => {
-  async function reader(over: Parameters<typeof viewRig>[0] = {}) {
-    const rig = await viewRig(over);
+  async function reader(over: Parameters<typeof memoryViews>[0] = {}) {
+    const auth = await memoryViews(over);
     // No scope is asked for.
-    const { lifecycleUid } = await rig.grant("cli", { capabilities: [] });
+    const { lifecycleUid } = await auth.grant("cli", { capabilities: [] });
     const ask = async (claims: object = {}, body: object = {}, face: Face = Face.Loopback) =>
-      rig.ask(
-        { actor: "cli", idToken: await rig.dmToken("cli", lifecycleUid, { ...claims }), view: "dm-reader", ...body },
+      auth.ask(
+        { actor: "cli", idToken: await auth.dmToken("cli", lifecycleUid, { ...claims }), view: "dm-reader", ...body },
         face,
       );
-    return { rig, lifecycleUid, ask };
+    return { auth, lifecycleUid, ask };
   }
 
   test("an inbox token gives read access to that inbox only", async () => {
-    const { rig, lifecycleUid, ask } = await reader();
+    const { auth, lifecycleUid, ask } = await reader();
     const answer = await ask();
     expect(answer.status).toBe(200);
     const bearer = String(Reflect.get(answer.body, "bearer"));
-    expect(rig.claimsOf(bearer).act).toMatchObject({ view: "dm-reader", actor: "cli", lifecycleUid });
-    const jwt = minted(await rig.connect(bearer));
-    const durable = `dm_${rig.owner}-cli-${lifecycleUid}`;
+    expect(auth.claimsOf(bearer).act).toMatchObject({ view: "dm-reader", actor: "cli", lifecycleUid });
+    const jwt = minted(await auth.connect(bearer));
+    const durable = `dm_${auth.owner}-cli-${lifecycleUid}`;
     expect(jwt.profile).toBe("dm-reader");
     expect(jwt.pub).toEqual([`$JS.API.CONSUMER.MSG.NEXT.DM_main.${durable}`, `$JS.ACK.DM_main.${durable}.>`]);
     expect(jwt.sub).toHaveLength(1);
@@ -329,31 +330,31 @@ describe("W10.19 dm-reader", () => {
     ["no expiry", { exp: undefined }, "401 proof-missing-claim"],
     ["an events claim", { events: {} }, "401 proof-wrong-type"],
   ])("a token with %s", async (_, claims, reason) => {
-    const { rig, ask } = await reader();
-    await rig.grant("other");
-    const writes = rig.ledger.writes.length;
+    const { auth, ask } = await reader();
+    await auth.grant("other");
+    const writes = auth.ledger.writes.length;
     expect(reasonOf(await ask(claims))).toBe(reason);
-    expect(rig.ledger.writes.length).toBe(writes);
+    expect(auth.ledger.writes.length).toBe(writes);
   });
 
   test("the bearer token does not outlive a fractional expiry", async () => {
-    const { rig, ask } = await reader();
-    const exp = Math.floor(rig.clock.now / 1000) + 30.5;
+    const { auth, ask } = await reader();
+    const exp = Math.floor(auth.clock.now / 1000) + 30.5;
     const answer = await ask({ exp });
     expect([answer.status, Reflect.get(answer.body, "expiresAt")]).toEqual([200, Math.floor(exp)]);
   });
 
   test("another user's token cannot read this inbox", async () => {
-    const { rig, lifecycleUid, ask } = await reader();
+    const { auth, lifecycleUid, ask } = await reader();
     expect(reasonOf(await ask({ sub: "thief" }))).toBe("403 permission-denied");
-    await rig.grant("cli", { owner: rig.ownerOf("thief") });
+    await auth.grant("cli", { owner: auth.ownerOf("thief") });
     // Their own actor of that name has another lifecycle.
     expect(reasonOf(await ask({ sub: "thief", lifecycle: lifecycleUid }))).toBe("403 permission-denied");
   });
 
   test("the request must name the view and the token's own actor", async () => {
-    const { rig, ask } = await reader();
-    await rig.grant("other");
+    const { auth, ask } = await reader();
+    await auth.grant("other");
     expect(reasonOf(await ask({}, { actor: "other" }))).toBe("401 proof-purpose");
     expect(reasonOf(await ask({}, { view: undefined }))).toBe("401 proof-wrong-audience");
     expect(reasonOf(await ask({}, { view: "admin" }))).toBe("401 proof-wrong-audience");
@@ -361,57 +362,57 @@ describe("W10.19 dm-reader", () => {
   });
 
   test("W10.20 ordinary routes reject a purpose-bound token even with the ordinary audience", async () => {
-    const { rig, ask } = await reader();
+    const { auth, ask } = await reader();
     const aud = { aud: ["cotal", DM_AUDIENCE] };
     expect(reasonOf(await ask(aud, { view: undefined }))).toBe("401 proof-purpose");
     expect((await ask(aud)).status).toBe(200);
-    expect(reasonOf(await rig.ask({ actor: "cli", idToken: await rig.token({ purpose: "" }) }))).toBe(
+    expect(reasonOf(await auth.ask({ actor: "cli", idToken: await auth.token({ purpose: "" }) }))).toBe(
       "401 proof-purpose",
     );
   });
 
   test("an ordinary token cannot read an inbox, even with the claims", async () => {
-    const { rig, lifecycleUid } = await reader();
+    const { auth, lifecycleUid } = await reader();
     const claims = { actor: "cli", lifecycle: lifecycleUid, space: "main" };
-    const idToken = await rig.token(claims);
-    expect(reasonOf(await rig.ask({ actor: "cli", idToken, view: "dm-reader" }))).toBe("401 proof-wrong-audience");
+    const idToken = await auth.token(claims);
+    expect(reasonOf(await auth.ask({ actor: "cli", idToken, view: "dm-reader" }))).toBe("401 proof-wrong-audience");
   });
 
   test("is never issued on the public face", async () => {
-    const { rig, ask } = await reader();
-    const writes = rig.ledger.writes.length;
+    const { auth, ask } = await reader();
+    const writes = auth.ledger.writes.length;
     expect(reasonOf(await ask({}, {}, Face.Public))).toBe("403 view-face");
-    expect(rig.ledger.writes.length).toBe(writes);
+    expect(auth.ledger.writes.length).toBe(writes);
   });
 
   test("the bearer token and connection expire with the ID token", async () => {
-    const { rig, ask } = await reader();
-    const exp = seconds(rig) + 60;
+    const { auth, ask } = await reader();
+    const exp = seconds(auth) + 60;
     const bearer = String(Reflect.get((await ask({ exp })).body, "bearer"));
-    expect(rig.claimsOf(bearer).exp).toBe(exp);
-    expect(minted(await rig.connect(bearer)).exp).toBe(exp);
-    rig.clock.now += 60_000;
-    expect(() => rig.claimsOf(bearer)).toThrow("expired");
+    expect(auth.claimsOf(bearer).exp).toBe(exp);
+    expect(minted(await auth.connect(bearer)).exp).toBe(exp);
+    auth.clock.now += 60_000;
+    expect(() => auth.claimsOf(bearer)).toThrow("expired");
     // Clock tolerance would admit an ordinary ID token, but this one has no lifetime left.
-    expect(reasonOf(await ask({ exp: seconds(rig) - 1 }))).toBe("401 proof-expired");
-    const long = String(Reflect.get((await ask({ exp: seconds(rig) + 86_400 })).body, "bearer"));
-    expect(rig.claimsOf(long).exp - rig.claimsOf(long).iat).toBe(MAX_BEARER_SECONDS);
+    expect(reasonOf(await ask({ exp: seconds(auth) - 1 }))).toBe("401 proof-expired");
+    const long = String(Reflect.get((await ask({ exp: seconds(auth) + 86_400 })).body, "bearer"));
+    expect(auth.claimsOf(long).exp - auth.claimsOf(long).iat).toBe(MAX_BEARER_SECONDS);
   });
 
   test("W10.09 a retired lifecycle can neither connect nor exchange its token", async () => {
-    const { rig, ask } = await reader();
-    const { owner } = rig;
+    const { auth, ask } = await reader();
+    const { owner } = auth;
     const bearer = String(Reflect.get((await ask()).body, "bearer"));
-    await rig.authority.revoke({ owner, actor: "cli" });
-    expect(deniedAs(await rig.connect(bearer))).toMatch(/^permission-denied/);
+    await auth.authority.revoke({ owner, actor: "cli" });
+    expect(deniedAs(await auth.connect(bearer))).toMatch(/^permission-denied/);
     expect(reasonOf(await ask())).toBe("403 permission-denied");
   });
 
   test("is disabled unless its audience is configured", async () => {
-    const { rig, lifecycleUid } = await reader();
-    const idToken = await rig.dmToken("cli", lifecycleUid);
+    const { auth, lifecycleUid } = await reader();
+    const idToken = await auth.dmToken("cli", lifecycleUid);
     const peer = { face: Face.Loopback, address: "192.0.2.7" };
-    const answer = await rig.exchangeWith({})({ space: "main", actor: "cli", idToken, view: "dm-reader" }, peer);
+    const answer = await auth.exchangeWith({})({ space: "main", actor: "cli", idToken, view: "dm-reader" }, peer);
     expect(reasonOf(answer)).toBe("501 view-unissued");
   });
 });

@@ -8,52 +8,60 @@ import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { STRANGER } from "../../support/plane-dependencies.ts";
-import { HOST, type Registered, type ViewRig, deniedAs, minted, reasonOf, viewRig } from "../support/memory-views.ts";
+import {
+  HOST,
+  type Registered,
+  type MemoryViews,
+  deniedAs,
+  minted,
+  reasonOf,
+  memoryViews,
+} from "../support/memory-views.ts";
 
 const { Loopback, Public } = Face;
 const VIEW = "manager-caller";
 const id = (letter: string): string => letter.repeat(26);
 
-const person = async (rig: ViewRig, over: object = {}) => ({
+const person = async (auth: MemoryViews, over: object = {}) => ({
   actor: "cli",
-  idToken: await rig.token(),
+  idToken: await auth.token(),
   view: VIEW,
   ...over,
 });
 
-async function ready(over: Parameters<typeof viewRig>[0] = {}): Promise<ViewRig> {
-  const rig = await viewRig(over);
-  await rig.grant("cli", { capabilities: ["spawn"] });
-  return rig;
+async function ready(over: Parameters<typeof memoryViews>[0] = {}): Promise<MemoryViews> {
+  const auth = await memoryViews(over);
+  await auth.grant("cli", { capabilities: ["spawn"] });
+  return auth;
 }
 
 /** Returns the selected manager or the rejection reason. */
-async function sent(rig: ViewRig, over: object = {}, face: Face = Loopback): Promise<string> {
-  const answer = await rig.ask(await person(rig, over), face);
+async function sent(auth: MemoryViews, over: object = {}, face: Face = Loopback): Promise<string> {
+  const answer = await auth.ask(await person(auth, over), face);
   if (answer.status !== 200) return reasonOf(answer);
-  const { act } = rig.claimsOf(String(Reflect.get(answer.body, "bearer")));
+  const { act } = auth.claimsOf(String(Reflect.get(answer.body, "bearer")));
   return act.view === VIEW ? act.managerInstanceId : `another view: ${String(act.view)}`;
 }
 
 describe("W10.11 manager selection", () => {
   test("rejects without writing if there is no manager", async () => {
-    const rig = await ready();
-    const writes = rig.ledger.writes.length;
-    const answer = await rig.ask(await person(rig));
+    const auth = await ready();
+    const writes = auth.ledger.writes.length;
+    const answer = await auth.ask(await person(auth));
     expect(reasonOf(answer)).toBe("401 no-manager");
     expect(answer.body).toMatchObject({
       code: "failed-precondition",
       next: expect.stringContaining("manager") as string,
     });
-    expect(rig.ledger.writes.length).toBe(writes);
+    expect(auth.ledger.writes.length).toBe(writes);
   });
 
   test("selects a single host manager and restricts the connection to it", async () => {
-    const rig = await ready();
-    await rig.manager({ owner: HOST }, id("h"));
-    const { bearer, claims } = await rig.bearer(await person(rig));
+    const auth = await ready();
+    await auth.manager({ owner: HOST }, id("h"));
+    const { bearer, claims } = await auth.bearer(await person(auth));
     expect(claims.act).toMatchObject({ view: VIEW, managerInstanceId: id("h") });
-    const jwt = minted(await rig.connect(bearer));
+    const jwt = minted(await auth.connect(bearer));
     expect(jwt.profile).toBe(VIEW);
     const { owner, actor, lifecycleUid } = claims.act;
     const asked = ["describe", "spawn", "status", "models", "resolve-cwd", "ps"].map(
@@ -63,36 +71,36 @@ describe("W10.11 manager selection", () => {
   });
 
   test("two host managers are ambiguous unless one is named", async () => {
-    const rig = await ready();
-    for (const letter of ["h", "i"]) await rig.manager({ owner: HOST }, id(letter));
-    expect(await sent(rig)).toBe("401 ambiguous-manager");
-    expect(await sent(rig, { managerInstanceId: id("i") })).toBe(id("i"));
+    const auth = await ready();
+    for (const letter of ["h", "i"]) await auth.manager({ owner: HOST }, id(letter));
+    expect(await sent(auth)).toBe("401 ambiguous-manager");
+    expect(await sent(auth, { managerInstanceId: id("i") })).toBe(id("i"));
   });
 
   test("prefers the user's own manager, and two of those are ambiguous", async () => {
-    const rig = await ready();
-    for (const letter of ["h", "i"]) await rig.manager({ owner: HOST }, id(letter));
-    await rig.manager({ owner: rig.owner }, id("o"));
-    expect(await sent(rig)).toBe(id("o"));
-    await rig.manager({ owner: rig.owner }, id("p"));
-    expect(await sent(rig)).toBe("401 ambiguous-manager");
+    const auth = await ready();
+    for (const letter of ["h", "i"]) await auth.manager({ owner: HOST }, id(letter));
+    await auth.manager({ owner: auth.owner }, id("o"));
+    expect(await sent(auth)).toBe(id("o"));
+    await auth.manager({ owner: auth.owner }, id("p"));
+    expect(await sent(auth)).toBe("401 ambiguous-manager");
   });
 
   test("does not fall back to the host when the user's manager is not ready", async () => {
-    const rig = await ready();
-    await rig.manager({ owner: HOST }, id("h"));
-    await rig.manager({ owner: rig.owner, gate: { state: "frozen", op: { opId: "x", kind: "takeover" } } }, id("o"));
-    expect(await sent(rig)).toBe("401 own-manager-unavailable");
+    const auth = await ready();
+    await auth.manager({ owner: HOST }, id("h"));
+    await auth.manager({ owner: auth.owner, gate: { state: "frozen", op: { opId: "x", kind: "takeover" } } }, id("o"));
+    expect(await sent(auth)).toBe("401 own-manager-unavailable");
     // If only one of two is ready, it is selected.
-    await rig.manager({ owner: rig.owner }, id("p"));
-    expect(await sent(rig)).toBe(id("p"));
+    await auth.manager({ owner: auth.owner }, id("p"));
+    expect(await sent(auth)).toBe(id("p"));
   });
 
   test("ignores other users' managers", async () => {
-    const rig = await ready();
-    await rig.manager({ owner: STRANGER }, id("f"));
-    expect(await sent(rig)).toBe("401 no-manager");
-    expect(await sent(rig, { managerInstanceId: id("f") })).toBe("401 manager-not-live");
+    const auth = await ready();
+    await auth.manager({ owner: STRANGER }, id("f"));
+    expect(await sent(auth)).toBe("401 no-manager");
+    expect(await sent(auth, { managerInstanceId: id("f") })).toBe("401 manager-not-live");
   });
 });
 
@@ -110,100 +118,100 @@ const UNFIT: readonly (readonly [string, Omit<Registered, "owner">])[] = [
 
 describe("W10.11 a named manager must be eligible at the exchange and every connect", () => {
   test.each(UNFIT)("%s", async (_, over) => {
-    const rig = await ready();
-    await rig.manager({ owner: HOST }, id("h"));
-    const { bearer } = await rig.bearer(await person(rig));
-    await rig.manager({ owner: HOST, ...over }, id("h"));
-    expect(await sent(rig, { managerInstanceId: id("h") })).toBe("401 manager-not-live");
-    expect(await sent(rig)).toBe("401 no-manager");
+    const auth = await ready();
+    await auth.manager({ owner: HOST }, id("h"));
+    const { bearer } = await auth.bearer(await person(auth));
+    await auth.manager({ owner: HOST, ...over }, id("h"));
+    expect(await sent(auth, { managerInstanceId: id("h") })).toBe("401 manager-not-live");
+    expect(await sent(auth)).toBe("401 no-manager");
     // W10.09: the selection is rechecked at connect.
-    expect(deniedAs(await rig.connect(bearer))).toMatch(
+    expect(deniedAs(await auth.connect(bearer))).toMatch(
       /^failed-precondition: that manager instance is not registered/,
     );
-    await rig.manager({ owner: HOST }, id("h"));
-    expect(deniedAs(await rig.connect(bearer))).toBe("let in");
+    await auth.manager({ owner: HOST }, id("h"));
+    expect(deniedAs(await auth.connect(bearer))).toBe("let in");
   });
 
   test.each([
     ["registration", endpointKey.spec("manager", id("h"))],
     ["status", endpointKey.status("manager", id("h"))],
   ])("it has no %s", async (_, missing) => {
-    const rig = await ready({
+    const auth = await ready({
       around: (store: LedgerStore) => ({
         ...store,
         read: async (bucket, key) => (key === missing ? { kind: "absent" } : store.read(bucket, key)),
       }),
     });
-    await rig.manager({ owner: HOST }, id("h"));
-    expect(await sent(rig, { managerInstanceId: id("h") })).toBe("401 manager-not-live");
-    expect(await sent(rig)).toBe("401 no-manager");
+    await auth.manager({ owner: HOST }, id("h"));
+    expect(await sent(auth, { managerInstanceId: id("h") })).toBe("401 manager-not-live");
+    expect(await sent(auth)).toBe("401 no-manager");
   });
 
   test("rejects an unknown instance and a gate with an invalid key", async () => {
-    const rig = await ready();
-    rig.ledger.put("auth", "epgate.manager.short", { state: "open" });
-    expect(await sent(rig, { managerInstanceId: id("z") })).toBe("401 manager-not-live");
-    expect(await sent(rig)).toBe("401 no-manager");
+    const auth = await ready();
+    auth.ledger.put("auth", "epgate.manager.short", { state: "open" });
+    expect(await sent(auth, { managerInstanceId: id("z") })).toBe("401 manager-not-live");
+    expect(await sent(auth)).toBe("401 no-manager");
   });
 
   test("treats a malformed gate as corrupt, not absent", async () => {
-    const rig = await ready();
-    await rig.manager({ owner: HOST, gate: { extra: true } }, id("h"));
-    expect(await sent(rig)).toMatch(/^(409|500) /);
-    expect(await sent(rig, { managerInstanceId: id("h") })).toMatch(/^(409|500) /);
+    const auth = await ready();
+    await auth.manager({ owner: HOST, gate: { extra: true } }, id("h"));
+    expect(await sent(auth)).toMatch(/^(409|500) /);
+    expect(await sent(auth, { managerInstanceId: id("h") })).toMatch(/^(409|500) /);
   });
 
   test("an unreadable store is unavailable, not `none`, and is not rate-limited", async () => {
     const broken = { now: true };
     const away = (): Promise<never> => Promise.reject(new CotalError("unavailable", "the broker is away"));
-    const rig = await ready({
+    const auth = await ready({
       around: (store: LedgerStore) => ({
         ...store,
         read: (bucket, key) => (broken.now && key.startsWith("epgate.") ? away() : store.read(bucket, key)),
         keys: (bucket, filter) => (broken.now && filter.startsWith("epgate.") ? away() : store.keys(bucket, filter)),
       }),
     });
-    await rig.manager({ owner: HOST }, id("h"));
+    await auth.manager({ owner: HOST }, id("h"));
     for (let n = 0; n < 30; n += 1) {
-      expect(await sent(rig, {}, Public)).toBe("503 unavailable");
-      expect(await sent(rig, { managerInstanceId: id("h") }, Public)).toBe("503 unavailable");
+      expect(await sent(auth, {}, Public)).toBe("503 unavailable");
+      expect(await sent(auth, { managerInstanceId: id("h") }, Public)).toBe("503 unavailable");
     }
     broken.now = false;
-    expect(await sent(rig, {}, Public)).toBe(id("h"));
+    expect(await sent(auth, {}, Public)).toBe(id("h"));
   });
 
   test("an agent gets its owner's manager and cannot select another", async () => {
-    const rig = await viewRig();
-    const { row, secret } = await rig.agent("robot", { capabilities: [] });
+    const auth = await memoryViews();
+    const { row, secret } = await auth.agent("robot", { capabilities: [] });
     const body = { actor: "robot", owner: row.owner, secret, view: VIEW };
-    await rig.manager({ owner: STRANGER }, id("f"));
-    expect(reasonOf(await rig.ask(body, Public))).toBe("401 no-manager");
-    await rig.manager({ owner: row.owner }, id("o"));
-    const { bearer, claims } = await rig.bearer(body, Public);
+    await auth.manager({ owner: STRANGER }, id("f"));
+    expect(reasonOf(await auth.ask(body, Public))).toBe("401 no-manager");
+    await auth.manager({ owner: row.owner }, id("o"));
+    const { bearer, claims } = await auth.bearer(body, Public);
     expect(claims.act).toMatchObject({ actor: "robot", managerInstanceId: id("o") });
     // Without `spawn` it may describe, and nothing else.
-    expect(minted(await rig.connect(bearer)).pub).toHaveLength(1);
-    expect(reasonOf(await rig.ask({ ...body, managerInstanceId: id("f") }, Public))).toBe("401 manager-not-live");
+    expect(minted(await auth.connect(bearer)).pub).toHaveLength(1);
+    expect(reasonOf(await auth.ask({ ...body, managerInstanceId: id("f") }, Public))).toBe("401 manager-not-live");
   });
 });
 
 describe("W10.12 windows of the public face", () => {
   const window = { refusals: 3, seconds: 100 };
-  async function bounded(over: Parameters<typeof viewRig>[0] = {}) {
-    const rig = await ready(over);
+  async function bounded(over: Parameters<typeof memoryViews>[0] = {}) {
+    const auth = await ready(over);
     const probes: string[] = [];
-    const budget = createProbingBudget({ burst: 1, perMinute: 1 }, () => rig.clock.now);
-    const ask = rig.askWith({
-      windows: createSelectionWindows(window, () => rig.clock.now),
+    const budget = createProbingBudget({ burst: 1, perMinute: 1 }, () => auth.clock.now);
+    const ask = auth.askWith({
+      windows: createSelectionWindows(window, () => auth.clock.now),
       budget: (answer, peer, known) => {
         if (!known) probes.push(reasonOf(answer));
         return budget(answer, peer, known);
       },
     });
-    const unpinned = async (face: Face = Public) => ask(await person(rig), face);
+    const unpinned = async (face: Face = Public) => ask(await person(auth), face);
     const pinned = async (managerInstanceId: string, face: Face = Public) =>
-      ask(await person(rig, { managerInstanceId }), face);
-    return { rig, ask, unpinned, pinned, probes };
+      ask(await person(auth, { managerInstanceId }), face);
+    return { auth, ask, unpinned, pinned, probes };
   }
   const times = async (count: number, one: () => Promise<FaceResponse>): Promise<string[]> => {
     const said: string[] = [];
@@ -232,7 +240,7 @@ describe("W10.12 windows of the public face", () => {
 
   test("a full window rejects even valid requests without reading the ledger", async () => {
     const reads: string[] = [];
-    const { rig, unpinned } = await bounded({
+    const { auth, unpinned } = await bounded({
       around: (store: LedgerStore) => ({
         ...store,
         read: (bucket, key) => {
@@ -246,29 +254,29 @@ describe("W10.12 windows of the public face", () => {
       }),
     });
     await times(3, unpinned);
-    await rig.manager({ owner: HOST }, id("h"));
+    await auth.manager({ owner: HOST }, id("h"));
     reads.length = 0;
     expect(reasonOf(await unpinned())).toBe(FULL("unpinned"));
     expect(reads.filter((key) => key.startsWith("epgate."))).toEqual([]);
-    rig.clock.now += 100_000;
+    auth.clock.now += 100_000;
     expect((await unpinned()).status).toBe(200);
   });
 
   test("the two classes have independent windows", async () => {
-    const { rig, unpinned, pinned } = await bounded();
+    const { auth, unpinned, pinned } = await bounded();
     await times(4, unpinned);
-    await rig.manager({ owner: HOST }, id("h"));
+    await auth.manager({ owner: HOST }, id("h"));
     expect((await pinned(id("h"))).status).toBe(200);
     expect(await times(4, () => pinned(id("z")))).toEqual([
       ...Array.from({ length: 3 }, () => "401 manager-not-live"),
       FULL("pinned"),
     ]);
     expect(reasonOf(await pinned(id("h")))).toBe(FULL("pinned"));
-    rig.clock.now += 100_000;
+    auth.clock.now += 100_000;
     expect([(await unpinned()).status, (await pinned(id("h"))).status]).toEqual([200, 200]);
 
     const other = await bounded();
-    await other.rig.manager({ owner: HOST }, id("h"));
+    await other.auth.manager({ owner: HOST }, id("h"));
     await times(4, () => other.pinned(id("z")));
     expect(reasonOf(await other.pinned(id("h")))).toBe(FULL("pinned"));
     expect((await other.unpinned()).status).toBe(200);
@@ -282,12 +290,12 @@ describe("W10.12 windows of the public face", () => {
   });
 
   test("counts users per owner and agents individually", async () => {
-    const { rig, ask, unpinned } = await bounded();
-    await rig.grant("other");
+    const { auth, ask, unpinned } = await bounded();
+    await auth.grant("other");
     await times(3, unpinned);
-    const other = { ...(await person(rig)), actor: "other" };
+    const other = { ...(await person(auth)), actor: "other" };
     expect(reasonOf(await ask(other, Public))).toBe(FULL("unpinned"));
-    const agents = await Promise.all(["robot", "robot_2"].map((actor) => rig.agent(actor)));
+    const agents = await Promise.all(["robot", "robot_2"].map((actor) => auth.agent(actor)));
     const [first, second] = agents.map(({ row, secret }) => ({
       actor: row.actor,
       owner: row.owner,
@@ -301,21 +309,21 @@ describe("W10.12 windows of the public face", () => {
     ]);
     expect(reasonOf(await ask(second ?? {}, Public))).toBe("401 no-manager");
     // Another user is unaffected.
-    await rig.grant("cli", { owner: rig.ownerOf("somebody") });
-    const somebody = { ...(await person(rig)), idToken: await rig.token({ sub: "somebody" }) };
+    await auth.grant("cli", { owner: auth.ownerOf("somebody") });
+    const somebody = { ...(await person(auth)), idToken: await auth.token({ sub: "somebody" }) };
     expect(reasonOf(await ask(somebody, Public))).toBe("401 no-manager");
   });
 
   test("admits one request for each rejection that leaves the window", async () => {
-    const { rig, unpinned } = await bounded();
+    const { auth, unpinned } = await bounded();
     for (let n = 0; n < 3; n += 1) {
       await unpinned();
-      rig.clock.now += 10_000;
+      auth.clock.now += 10_000;
     }
     expect((await unpinned()).headers).toEqual({ "retry-after": "70" });
-    rig.clock.now += 70_000;
+    auth.clock.now += 70_000;
     expect(await times(2, unpinned)).toEqual(["401 no-manager", FULL("unpinned")]);
-    rig.clock.now += 10_000;
+    auth.clock.now += 10_000;
     expect(await times(2, unpinned)).toEqual(["401 no-manager", FULL("unpinned")]);
   });
 
@@ -332,19 +340,19 @@ describe("W10.12 windows of the public face", () => {
   });
 
   test("token, scope and other-view rejections are not counted", async () => {
-    const { rig, ask, unpinned, probes } = await bounded();
+    const { auth, ask, unpinned, probes } = await bounded();
     await ask({ actor: "cli", idToken: "junk", view: VIEW }, Public);
     expect(probes).toEqual(["401 proof-malformed"]);
-    for (let n = 0; n < 10; n += 1) await ask({ ...(await person(rig)), view: "channel-writer" }, Public);
-    await rig.manager({ owner: HOST }, id("h"));
+    for (let n = 0; n < 10; n += 1) await ask({ ...(await person(auth)), view: "channel-writer" }, Public);
+    await auth.manager({ owner: HOST }, id("h"));
     expect((await unpinned()).status).toBe(200);
   });
 
   test("W10.13 rejections on the loopback face are not rate-limited", async () => {
-    const { rig, unpinned, pinned, probes } = await bounded();
+    const { auth, unpinned, pinned, probes } = await bounded();
     const again = await times(100, () => unpinned(Loopback));
     expect(new Set(again)).toEqual(new Set(["401 no-manager"]));
-    for (const letter of ["h", "i"]) await rig.manager({ owner: HOST }, id(letter));
+    for (const letter of ["h", "i"]) await auth.manager({ owner: HOST }, id(letter));
     expect(new Set(await times(100, () => unpinned(Loopback)))).toEqual(new Set(["401 ambiguous-manager"]));
     expect(new Set(await times(20, () => pinned(id("z"), Loopback)))).toEqual(new Set(["401 manager-not-live"]));
     expect(probes).toEqual([]);
@@ -354,30 +362,30 @@ describe("W10.12 windows of the public face", () => {
 });
 
 describe("W10.14 the host's default manager", () => {
-  const local = (instanceId: string): Parameters<typeof viewRig>[0] => ({ plane: { localManager: instanceId } });
+  const local = (instanceId: string): Parameters<typeof memoryViews>[0] => ({ plane: { localManager: instanceId } });
 
   test("is selected without considering others", async () => {
-    const rig = await ready(local(id("l")));
-    for (const letter of ["h", "i", "l"]) await rig.manager({ owner: HOST }, id(letter));
-    await rig.manager({ owner: rig.owner }, id("o"));
-    expect(await sent(rig)).toBe(id("l"));
+    const auth = await ready(local(id("l")));
+    for (const letter of ["h", "i", "l"]) await auth.manager({ owner: HOST }, id(letter));
+    await auth.manager({ owner: auth.owner }, id("o"));
+    expect(await sent(auth)).toBe(id("l"));
   });
 
   test.each<readonly [string, Omit<Registered, "owner"> | undefined]>([["it is absent", undefined], ...UNFIT])(
     "is rejected without a fallback: %s",
     async (_, over) => {
-      const rig = await ready(local(id("l")));
-      await rig.manager({ owner: HOST }, id("h"));
-      await rig.manager({ owner: rig.owner }, id("o"));
-      if (over !== undefined) await rig.manager({ owner: HOST, ...over }, id("l"));
-      expect(await sent(rig)).toBe("401 manager-not-live");
+      const auth = await ready(local(id("l")));
+      await auth.manager({ owner: HOST }, id("h"));
+      await auth.manager({ owner: auth.owner }, id("o"));
+      if (over !== undefined) await auth.manager({ owner: HOST, ...over }, id("l"));
+      expect(await sent(auth)).toBe("401 manager-not-live");
     },
   );
 
   test("is unavailable if unreadable, without a fallback", async () => {
     const asked: string[] = [];
     const away = (): Promise<never> => Promise.reject(new CotalError("unavailable", "the broker is away"));
-    const rig = await ready({
+    const auth = await ready({
       ...local(id("l")),
       around: (store: LedgerStore) => ({
         ...store,
@@ -391,36 +399,36 @@ describe("W10.14 the host's default manager", () => {
         },
       }),
     });
-    expect(await sent(rig)).toBe("503 unavailable");
+    expect(await sent(auth)).toBe("503 unavailable");
     expect(asked.filter((key) => !key.includes(id("l")))).toEqual([]);
     expect(asked).not.toEqual([]);
   });
 
   test("is rejected if it belongs to another user", async () => {
-    const rig = await ready(local(id("f")));
-    await rig.manager({ owner: STRANGER }, id("f"));
-    expect(await sent(rig)).toBe("401 manager-not-live");
+    const auth = await ready(local(id("f")));
+    await auth.manager({ owner: STRANGER }, id("f"));
+    expect(await sent(auth)).toBe("401 manager-not-live");
   });
 
   test("cannot be enabled or disabled by a request", async () => {
-    const rig = await ready();
-    for (const letter of ["h", "i"]) await rig.manager({ owner: HOST }, id(letter));
+    const auth = await ready();
+    for (const letter of ["h", "i"]) await auth.manager({ owner: HOST }, id(letter));
     for (const field of ["localManager", "local", "hostManager", "managerInstance"]) {
-      expect(await sent(rig, { [field]: id("h") })).toBe("400 unknown-field");
-      expect(await sent(rig, { [field]: true })).toBe("400 unknown-field");
+      expect(await sent(auth, { [field]: id("h") })).toBe("400 unknown-field");
+      expect(await sent(auth, { [field]: true })).toBe("400 unknown-field");
     }
-    expect(await sent(rig)).toBe("401 ambiguous-manager");
+    expect(await sent(auth)).toBe("401 ambiguous-manager");
   });
 
   test("does not affect explicit selections or agents", async () => {
-    const rig = await ready(local(id("l")));
-    for (const letter of ["h", "l"]) await rig.manager({ owner: HOST }, id(letter));
-    expect(await sent(rig, { managerInstanceId: id("h") })).toBe(id("h"));
-    expect(await sent(rig, { managerInstanceId: id("z") })).toBe("401 manager-not-live");
-    const { row, secret } = await rig.agent("robot");
+    const auth = await ready(local(id("l")));
+    for (const letter of ["h", "l"]) await auth.manager({ owner: HOST }, id(letter));
+    expect(await sent(auth, { managerInstanceId: id("h") })).toBe(id("h"));
+    expect(await sent(auth, { managerInstanceId: id("z") })).toBe("401 manager-not-live");
+    const { row, secret } = await auth.agent("robot");
     const body = { actor: "robot", owner: row.owner, secret, view: VIEW };
-    expect(reasonOf(await rig.ask(body))).toBe("401 ambiguous-manager");
-    expect((await rig.bearer({ ...body, managerInstanceId: id("h") })).claims.act).toMatchObject({
+    expect(reasonOf(await auth.ask(body))).toBe("401 ambiguous-manager");
+    expect((await auth.bearer({ ...body, managerInstanceId: id("h") })).claims.act).toMatchObject({
       managerInstanceId: id("h"),
     });
   });

@@ -8,13 +8,13 @@ import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {
   EVERY_SCOPE,
   HOST,
-  type ViewRig,
+  type MemoryViews,
   deniedAs,
   grantOf,
   holderOf,
   minted,
   reasonOf,
-  viewRig,
+  memoryViews,
 } from "../support/memory-views.ts";
 
 const { Loopback, Public } = Face;
@@ -23,24 +23,24 @@ const TRANSFER = { instanceId: INSTANCE, hex: "ab".repeat(32) };
 
 /** A user and an agent with every scope, plus one manager and one session. */
 async function everything() {
-  const rig = await viewRig();
-  const person = await rig.grant("cli");
-  const { row: robot, secret } = await rig.agent("robot");
-  await rig.manager({ owner: HOST }, INSTANCE);
+  const auth = await memoryViews();
+  const person = await auth.grant("cli");
+  const { row: robot, secret } = await auth.agent("robot");
+  await auth.manager({ owner: HOST }, INSTANCE);
   const serving = { instanceId: INSTANCE, epoch: 1 };
-  const session = rig.session({ holder: holderOf(person), serving });
+  const session = auth.session({ holder: holderOf(person), serving });
   const parts: Readonly<Record<string, object>> = {
     "session-caller": { sessionGrant: grantOf(session) },
     "transfer-writer": { transferWriter: TRANSFER },
   };
   const proofs = {
-    person: async () => ({ actor: "cli", idToken: await rig.token() }),
+    person: async () => ({ actor: "cli", idToken: await auth.token() }),
     agent: async () => ({ actor: "robot", owner: robot.owner, secret }),
-    "dm-reader": async () => ({ actor: "cli", idToken: await rig.dmToken("cli", person.lifecycleUid) }),
+    "dm-reader": async () => ({ actor: "cli", idToken: await auth.dmToken("cli", person.lifecycleUid) }),
   };
   const asked = async (view: string | undefined, face: Face, proof: keyof typeof proofs) =>
-    rig.ask({ ...(await proofs[proof]()), ...(view === undefined ? {} : { view, ...parts[view] }) }, face);
-  return { rig, person, robot, secret, session, asked };
+    auth.ask({ ...(await proofs[proof]()), ...(view === undefined ? {} : { view, ...parts[view] }) }, face);
+  return { auth, person, robot, secret, session, asked };
 }
 
 /** Expected results from §10 for each view, by caller (user, managed agent, `dm-reader` token) and face. */
@@ -99,15 +99,15 @@ const MATRIX: readonly (readonly [
 
 describe("W10.10 W10.33 every combination of view, face and credential", () => {
   test.each(MATRIX)("%s", async (view, expected) => {
-    const { rig, asked } = await everything();
+    const { auth, asked } = await everything();
     const answers: string[][] = [];
     for (const face of [Loopback, Public]) {
       const row: string[] = [];
       for (const proof of ["person", "agent", "dm-reader"] as const) {
-        const writes = rig.ledger.writes.length;
+        const writes = auth.ledger.writes.length;
         const answer = await asked(view, face, proof);
         row.push(reasonOf(answer));
-        expect(answer.status === 200 || rig.ledger.writes.length === writes).toBe(true);
+        expect(answer.status === 200 || auth.ledger.writes.length === writes).toBe(true);
         expect("bearer" in answer.body).toBe(answer.status === 200);
       }
       answers.push(row);
@@ -127,20 +127,20 @@ describe("W10.09 a view is a closed profile, minted instead of the agent's", () 
   ] as const;
 
   test.each(plain)("%s, for the scope %s and for no other", async (view, scope) => {
-    const rig = await viewRig();
+    const auth = await memoryViews();
     const others = EVERY_SCOPE.filter((word) => word !== scope);
     expect(others).toHaveLength(5);
-    await rig.grant("poor", { capabilities: others });
-    await rig.grant("cli", { capabilities: [scope] });
-    const idToken = await rig.token();
-    const refused = await rig.ask({ idToken, actor: "poor", view });
+    await auth.grant("poor", { capabilities: others });
+    await auth.grant("cli", { capabilities: [scope] });
+    const idToken = await auth.token();
+    const refused = await auth.ask({ idToken, actor: "poor", view });
     expect([refused.status, String(Reflect.get(refused.body, "error"))]).toEqual([
       403,
-      `${view} needs the scope ${scope}, which ${rig.owner}.poor is not granted`,
+      `${view} needs the scope ${scope}, which ${auth.owner}.poor is not granted`,
     ]);
-    const { bearer, claims } = await rig.bearer({ idToken, actor: "cli", view });
-    expect(claims.act).toMatchObject({ owner: rig.owner, actor: "cli", view });
-    const jwt = minted(await rig.connect(bearer));
+    const { bearer, claims } = await auth.bearer({ idToken, actor: "cli", view });
+    expect(claims.act).toMatchObject({ owner: auth.owner, actor: "cli", view });
+    const jwt = minted(await auth.connect(bearer));
     expect(jwt.profile).toBe(view);
     // No agent permissions: messages, presence or durables.
     const agents = [...jwt.pub, ...jwt.sub].filter((subject) =>
@@ -150,71 +150,71 @@ describe("W10.09 a view is a closed profile, minted instead of the agent's", () 
   });
 
   test.each(plain)("%s: its scope withdrawn between exchange and connect denies the connect", async (view, scope) => {
-    const rig = await viewRig();
-    const row = await rig.grant("cli", { capabilities: [...EVERY_SCOPE] });
-    const { bearer } = await rig.bearer({ idToken: await rig.token(), actor: "cli", view });
-    expect(deniedAs(await rig.connect(bearer))).toBe("let in");
-    await rig.authority.narrow(row, { capabilities: EVERY_SCOPE.filter((word) => word !== scope) });
-    const writes = rig.ledger.writes.length;
-    const { owner } = rig;
-    expect(deniedAs(await rig.connect(bearer))).toBe(
+    const auth = await memoryViews();
+    const row = await auth.grant("cli", { capabilities: [...EVERY_SCOPE] });
+    const { bearer } = await auth.bearer({ idToken: await auth.token(), actor: "cli", view });
+    expect(deniedAs(await auth.connect(bearer))).toBe("let in");
+    await auth.authority.narrow(row, { capabilities: EVERY_SCOPE.filter((word) => word !== scope) });
+    const writes = auth.ledger.writes.length;
+    const { owner } = auth;
+    expect(deniedAs(await auth.connect(bearer))).toBe(
       `permission-denied: ${view} needs the scope ${scope}, which ${owner}.cli is not granted`,
     );
-    expect(rig.ledger.writes.length).toBe(writes);
-    const again = await rig.ask({ idToken: await rig.token(), actor: "cli", view });
+    expect(auth.ledger.writes.length).toBe(writes);
+    const again = await auth.ask({ idToken: await auth.token(), actor: "cli", view });
     expect(reasonOf(again)).toBe("403 permission-denied");
     // Without a view the same person is still an agent.
-    const { bearer: plainBearer } = await rig.bearer({ idToken: await rig.token(), actor: "cli" });
-    expect(minted(await rig.connect(plainBearer)).profile).toBe("agent");
+    const { bearer: plainBearer } = await auth.bearer({ idToken: await auth.token(), actor: "cli" });
+    expect(minted(await auth.connect(plainBearer)).profile).toBe("agent");
   });
 
   test("its evidence names the view, and an agent's names none", async () => {
-    const rig = await viewRig();
-    await rig.grant("cli");
-    const idToken = await rig.token();
+    const auth = await memoryViews();
+    await auth.grant("cli");
+    const idToken = await auth.token();
     for (const view of ["admin", undefined]) {
-      const { bearer } = await rig.bearer({ idToken, actor: "cli", ...(view === undefined ? {} : { view }) });
-      await rig.connect(bearer);
+      const { bearer } = await auth.bearer({ idToken, actor: "cli", ...(view === undefined ? {} : { view }) });
+      await auth.connect(bearer);
     }
-    const evidence = rig.ledger.keys("auth").filter((key) => key.startsWith("natkey."));
-    expect(evidence.map((key) => rig.ledger.row("auth", key))).toMatchObject([{ view: "admin" }, { view: null }]);
+    const evidence = auth.ledger.keys("auth").filter((key) => key.startsWith("natkey."));
+    expect(evidence.map((key) => auth.ledger.row("auth", key))).toMatchObject([{ view: "admin" }, { view: null }]);
   });
 
   test("requesting a view never enrols an actor", async () => {
-    const rig = await viewRig({ policy: "auto", defaults: { capabilities: ["admin"] } });
-    const idToken = await rig.token();
-    expect(reasonOf(await rig.ask({ idToken, actor: "new", view: "admin" }))).toBe("403 permission-denied");
-    expect(rig.ledger.writes).toEqual([]);
-    await rig.bearer({ idToken, actor: "new" });
-    expect((await rig.ask({ idToken, actor: "new", view: "admin" })).status).toBe(200);
+    const auth = await memoryViews({ policy: "auto", defaults: { capabilities: ["admin"] } });
+    const idToken = await auth.token();
+    expect(reasonOf(await auth.ask({ idToken, actor: "new", view: "admin" }))).toBe("403 permission-denied");
+    expect(auth.ledger.writes).toEqual([]);
+    await auth.bearer({ idToken, actor: "new" });
+    expect((await auth.ask({ idToken, actor: "new", view: "admin" })).status).toBe(200);
   });
 
   test("uses the view in the signed token and ignores the client's own claims", async () => {
-    const rig = await viewRig();
-    await rig.grant("cli", { capabilities: [] });
-    const { claims } = await rig.bearer({ idToken: await rig.token(), actor: "cli" });
+    const auth = await memoryViews();
+    await auth.grant("cli", { capabilities: [] });
+    const { claims } = await auth.bearer({ idToken: await auth.token(), actor: "cli" });
     // Even a correctly signed view is rechecked.
     const act = BearerAct.parse({ ...claims.act, view: "admin" });
-    const forged = signBearer({ ...claims, act }, rig.signer);
-    expect(deniedAs(await rig.connect(forged))).toMatch(/^permission-denied: admin needs the scope admin/);
+    const forged = signBearer({ ...claims, act }, auth.signer);
+    expect(deniedAs(await auth.connect(forged))).toMatch(/^permission-denied: admin needs the scope admin/);
   });
 
   test("an unreadable ledger denies every view as unavailable", async () => {
     const broken = { now: false };
     const away = (): Promise<never> => Promise.reject(new CotalError("unavailable", "the broker is away"));
-    const rig = await viewRig({
+    const auth = await memoryViews({
       around: (store: LedgerStore) => ({
         ...store,
         read: (bucket, key) => (broken.now && key.startsWith("epgate.") ? away() : store.read(bucket, key)),
       }),
     });
-    await rig.grant("cli");
-    await rig.manager({ owner: HOST }, INSTANCE);
-    const { bearer } = await rig.bearer({ idToken: await rig.token(), actor: "cli", view: "manager-caller" });
+    await auth.grant("cli");
+    await auth.manager({ owner: HOST }, INSTANCE);
+    const { bearer } = await auth.bearer({ idToken: await auth.token(), actor: "cli", view: "manager-caller" });
     broken.now = true;
-    expect(deniedAs(await rig.connect(bearer))).toBe("unavailable: the broker is away");
+    expect(deniedAs(await auth.connect(bearer))).toBe("unavailable: the broker is away");
     broken.now = false;
-    expect(deniedAs(await rig.connect(bearer))).toBe("let in");
+    expect(deniedAs(await auth.connect(bearer))).toBe("let in");
   });
 });
 
@@ -248,24 +248,24 @@ describe("W10.10 view-specific request fields must match the view", () => {
   );
 
   test.each(astray)("W10.16 W10.18 W10.11 %s with the view %s", async (part, view, body) => {
-    const rig = await viewRig();
-    await rig.grant("cli");
-    const writes = rig.ledger.writes.length;
-    const request = { idToken: await rig.token(), actor: "cli", ...(view === undefined ? {} : { view }), ...body };
-    const answer = await rig.ask(request);
+    const auth = await memoryViews();
+    await auth.grant("cli");
+    const writes = auth.ledger.writes.length;
+    const request = { idToken: await auth.token(), actor: "cli", ...(view === undefined ? {} : { view }), ...body };
+    const answer = await auth.ask(request);
     // When combined with another view's field, the first is reported.
     expect(reasonOf(answer)).toBe("400 view-part");
     expect(String(Reflect.get(answer.body, "error"))).toContain(part);
-    expect(rig.ledger.writes.length).toBe(writes);
+    expect(auth.ledger.writes.length).toBe(writes);
   });
 
   test.each([
     ["session-caller", "sessionGrant"],
     ["transfer-writer", "transferWriter"],
   ])("W10.16 W10.18 %s without %s", async (view, part) => {
-    const rig = await viewRig();
-    await rig.grant("cli");
-    const answer = await rig.ask({ idToken: await rig.token(), actor: "cli", view });
+    const auth = await memoryViews();
+    await auth.grant("cli");
+    const answer = await auth.ask({ idToken: await auth.token(), actor: "cli", view });
     expect(reasonOf(answer)).toBe("400 view-part");
     expect(String(Reflect.get(answer.body, "error"))).toContain(part);
   });
@@ -284,42 +284,47 @@ describe("W10.10 view-specific request fields must match the view", () => {
     ["transfer-writer", { transferWriter: { ...TRANSFER, hex: "ab" } }],
     ["transfer-writer", { transferWriter: { ...TRANSFER, instanceId: ">" } }],
   ])("%s with a malformed field: %j", async (view, part) => {
-    const rig = await viewRig();
-    await rig.grant("cli");
-    const answer = await rig.ask({ idToken: await rig.token(), actor: "cli", view, ...part });
+    const auth = await memoryViews();
+    await auth.grant("cli");
+    const answer = await auth.ask({ idToken: await auth.token(), actor: "cli", view, ...part });
     expect(reasonOf(answer)).toBe("400 malformed");
   });
 
   test("extra properties in a view's field have no effect", async () => {
-    const rig = await viewRig();
-    await rig.grant("cli");
+    const auth = await memoryViews();
+    await auth.grant("cli");
     const transferWriter = { ...TRANSFER, owner: "u_x" };
-    const answer = await rig.ask({ idToken: await rig.token(), actor: "cli", view: "transfer-writer", transferWriter });
+    const answer = await auth.ask({
+      idToken: await auth.token(),
+      actor: "cli",
+      view: "transfer-writer",
+      transferWriter,
+    });
     expect(reasonOf(answer)).toBe("400 unknown-field");
   });
 });
 
 describe("W10.33 a managed agent, by its secret", () => {
-  async function withAgent(rig: ViewRig) {
-    const { row, secret } = await rig.agent("robot", { capabilities: ["spawn"] });
+  async function withAgent(auth: MemoryViews) {
+    const { row, secret } = await auth.agent("robot", { capabilities: ["spawn"] });
     return { row, secret, body: { actor: "robot", owner: row.owner, secret } };
   }
 
   test("gets its own identity and lists on either face", async () => {
-    const rig = await viewRig();
-    const { row, body } = await withAgent(rig);
+    const auth = await memoryViews();
+    const { row, body } = await withAgent(auth);
     for (const face of [Loopback, Public]) {
-      const { bearer, claims } = await rig.bearer(body, face);
+      const { bearer, claims } = await auth.bearer(body, face);
       expect(claims.act).toMatchObject({ owner: row.owner, actor: "robot", lifecycleUid: row.lifecycleUid });
-      expect(minted(await rig.connect(bearer)).profile).toBe("agent");
+      expect(minted(await auth.connect(bearer)).profile).toBe("agent");
     }
   });
 
   test("all authentication failures look the same, count as probing and write nothing", async () => {
-    const rig = await viewRig();
-    const { row, body } = await withAgent(rig);
-    await rig.grant("cli");
-    const writes = rig.ledger.writes.length;
+    const auth = await memoryViews();
+    const { row, body } = await withAgent(auth);
+    await auth.grant("cli");
+    const writes = auth.ledger.writes.length;
     const wrong = [
       { ...body, secret: `${body.secret}x` },
       { ...body, secret: "x" },
@@ -329,19 +334,19 @@ describe("W10.33 a managed agent, by its secret", () => {
       // The stored digest does not work as the secret.
       { ...body, secret: String(row.secretDigest) },
     ];
-    const answers = await Promise.all(wrong.map((one) => rig.ask(one, Public)));
+    const answers = await Promise.all(wrong.map((one) => auth.ask(one, Public)));
     expect(new Set(answers.map(({ status, body: said }) => JSON.stringify([status, said]))).size).toBe(1);
     expect(answers[0]).toMatchObject({ status: 401, body: { code: "unauthenticated" } });
-    expect(rig.ledger.writes.length).toBe(writes);
+    expect(auth.ledger.writes.length).toBe(writes);
     // The view is not examined until the secret is verified.
-    const viewed = await rig.ask({ ...body, secret: "x", view: "manager-caller" }, Public);
+    const viewed = await auth.ask({ ...body, secret: "x", view: "manager-caller" }, Public);
     expect(viewed).toEqual(answers[0]);
   });
 
   test("wrong secrets use the address's budget, authenticated rejections do not", async () => {
-    const rig = await viewRig();
-    const { body } = await withAgent(rig);
-    const ask = rig.askWith({ budget: createProbingBudget({ burst: 3, perMinute: 1 }, () => rig.clock.now) });
+    const auth = await memoryViews();
+    const { body } = await withAgent(auth);
+    const ask = auth.askWith({ budget: createProbingBudget({ burst: 3, perMinute: 1 }, () => auth.clock.now) });
     for (let n = 0; n < 20; n += 1) expect((await ask({ ...body, view: "admin" })).status).toBe(403);
     const statuses: number[] = [];
     for (let n = 0; n < 4; n += 1) statuses.push((await ask({ ...body, secret: "wrong" })).status);
@@ -350,64 +355,64 @@ describe("W10.33 a managed agent, by its secret", () => {
   });
 
   test("reports revocation and rejects a replaced secret", async () => {
-    const rig = await viewRig();
-    const { row, body } = await withAgent(rig);
-    const { secretDigest } = (await rig.agent("other")).row;
-    const { bearer } = await rig.bearer(body);
-    await rig.grant("robot", { kind: "managed", secretDigest });
-    expect((await rig.ask(body)).status).toBe(401);
-    await rig.grant("robot", { kind: "managed", secretDigest: row.secretDigest });
-    expect((await rig.ask(body)).status).toBe(200);
-    await rig.authority.revoke(row);
-    const revoked = await rig.ask(body);
+    const auth = await memoryViews();
+    const { row, body } = await withAgent(auth);
+    const { secretDigest } = (await auth.agent("other")).row;
+    const { bearer } = await auth.bearer(body);
+    await auth.grant("robot", { kind: "managed", secretDigest });
+    expect((await auth.ask(body)).status).toBe(401);
+    await auth.grant("robot", { kind: "managed", secretDigest: row.secretDigest });
+    expect((await auth.ask(body)).status).toBe(200);
+    await auth.authority.revoke(row);
+    const revoked = await auth.ask(body);
     expect(reasonOf(revoked)).toBe("403 permission-denied");
     expect(String(Reflect.get(revoked.body, "error"))).toContain("revoked");
-    expect(deniedAs(await rig.connect(bearer))).toMatch(/^permission-denied: the grant .* is revoked/);
+    expect(deniedAs(await auth.connect(bearer))).toMatch(/^permission-denied: the grant .* is revoked/);
   });
 
   test("a secret digest in a user's row gives no access", async () => {
-    const rig = await viewRig();
-    const { row, body } = await withAgent(rig);
-    const person = await rig.grant("cli");
-    rig.ledger.put("auth", `actor.${rig.owner}.cli`, { ...person, secretDigest: row.secretDigest });
-    expect((await rig.ask({ ...body, actor: "cli" })).status).toBe(401);
+    const auth = await memoryViews();
+    const { row, body } = await withAgent(auth);
+    const person = await auth.grant("cli");
+    auth.ledger.put("auth", `actor.${auth.owner}.cli`, { ...person, secretDigest: row.secretDigest });
+    expect((await auth.ask({ ...body, actor: "cli" })).status).toBe(401);
   });
 
   test("issues no token if the secret is replaced during signing", async () => {
-    const rig = await viewRig();
-    const { row, body } = await withAgent(rig);
-    const { secretDigest } = (await rig.agent("other")).row;
-    const ask = rig.askWith({
+    const auth = await memoryViews();
+    const { row, body } = await withAgent(auth);
+    const { secretDigest } = (await auth.agent("other")).row;
+    const ask = auth.askWith({
       authority: {
-        ...rig.authority,
+        ...auth.authority,
         verifyAgentSecret: async (p, secret) => {
-          await rig.authority.verifyAgentSecret(p, secret);
-          await rig.grant("robot", { kind: "managed", secretDigest });
+          await auth.authority.verifyAgentSecret(p, secret);
+          await auth.grant("robot", { kind: "managed", secretDigest });
         },
       },
     });
     const answer = await ask(body);
     expect(reasonOf(answer)).toBe("401 unauthenticated");
-    expect(rig.ledger.keys("auth").filter((key) => key.startsWith(`cred.${row.lifecycleUid}.`))).toEqual([]);
+    expect(auth.ledger.keys("auth").filter((key) => key.startsWith(`cred.${row.lifecycleUid}.`))).toEqual([]);
   });
 
   test("no user can sign in under an agent's name", async () => {
-    const rig = await viewRig();
-    await withAgent(rig);
-    const answer = await rig.ask({ idToken: await rig.token(), actor: "robot" });
+    const auth = await memoryViews();
+    await withAgent(auth);
+    const answer = await auth.ask({ idToken: await auth.token(), actor: "robot" });
     expect(reasonOf(answer)).toBe("403 permission-denied");
-    expect(reasonOf(await rig.ask({ idToken: await rig.token(), actor: "robot", view: "admin" }))).toBe(
+    expect(reasonOf(await auth.ask({ idToken: await auth.token(), actor: "robot", view: "admin" }))).toBe(
       "403 permission-denied",
     );
   });
 
   test("W10.09 a bearer of a managed agent with a person's view is denied at the connect, whatever its row says", async () => {
-    const rig = await viewRig();
-    const { row, secret } = await rig.agent("robot", { capabilities: [...EVERY_SCOPE] });
-    const { claims } = await rig.bearer({ actor: "robot", owner: row.owner, secret });
+    const auth = await memoryViews();
+    const { row, secret } = await auth.agent("robot", { capabilities: [...EVERY_SCOPE] });
+    const { claims } = await auth.bearer({ actor: "robot", owner: row.owner, secret });
     for (const view of ["admin", "purger", "channel-writer", "channel-purger", "deployer", "dm-reader"] as const) {
       const act = BearerAct.parse({ ...claims.act, view });
-      const verdict = await rig.connect(signBearer({ ...claims, act }, rig.signer));
+      const verdict = await auth.connect(signBearer({ ...claims, act }, auth.signer));
       expect(deniedAs(verdict)).toBe(
         `permission-denied: ${row.owner}.robot is a managed agent, and ${view} is for people`,
       );
@@ -423,24 +428,24 @@ describe("W10.33 a managed agent, by its secret", () => {
     [{ idToken: "x.y.z" }, "400 unknown-field"],
     [{ lifecycleUid: "a".repeat(26) }, "400 unknown-field"],
   ])("a malformed request: %j", async (over, reason) => {
-    const rig = await viewRig();
-    const { body } = await withAgent(rig);
-    expect(reasonOf(await rig.ask({ ...body, ...over }))).toBe(reason);
+    const auth = await memoryViews();
+    const { body } = await withAgent(auth);
+    expect(reasonOf(await auth.ask({ ...body, ...over }))).toBe(reason);
   });
 
   test("no answer and no event repeats the secret", async () => {
-    const rig = await viewRig();
-    const { body, secret } = await withAgent(rig);
+    const auth = await memoryViews();
+    const { body, secret } = await withAgent(auth);
     const answers = [
-      await rig.ask(body),
-      await rig.ask({ ...body, view: secret }),
-      await rig.ask({ ...body, view: "admin" }),
-      await rig.ask({ ...body, actor: secret }),
-      await rig.ask({ ...body, extra: secret }),
-      await rig.ask({ ...body, space: secret }),
+      await auth.ask(body),
+      await auth.ask({ ...body, view: secret }),
+      await auth.ask({ ...body, view: "admin" }),
+      await auth.ask({ ...body, actor: secret }),
+      await auth.ask({ ...body, extra: secret }),
+      await auth.ask({ ...body, space: secret }),
     ];
     expect(answers.map(({ status }) => status)).toEqual([200, 400, 403, 401, 400, 400]);
-    expect(JSON.stringify([answers, rig.events])).not.toContain(secret);
+    expect(JSON.stringify([answers, auth.events])).not.toContain(secret);
   });
 });
 
@@ -468,25 +473,25 @@ describe("W10.16 W10.18 W10.11 mutually exclusive token claims", () => {
   });
 
   test.each(cases)("$view with $with is invalid", async ({ view, with: names }) => {
-    const rig = await viewRig();
-    await rig.grant("cli");
-    const { claims: good } = await rig.bearer({ idToken: await rig.token(), actor: "cli" });
+    const auth = await memoryViews();
+    await auth.grant("cli");
+    const { claims: good } = await auth.bearer({ idToken: await auth.token(), actor: "cli" });
     const parts: object = Object.fromEntries(names.flatMap((name) => Object.entries(claims[name] ?? {})));
     const act = { ...good.act, ...(view === undefined ? {} : { view }), ...parts };
     expect(BearerAct.safeParse(act).success).toBe(false);
     // Sign directly to bypass our own validation.
-    const [head = "", body = ""] = signBearer(good, rig.signer).split(".");
+    const [head = "", body = ""] = signBearer(good, auth.signer).split(".");
     const forged = Buffer.from(JSON.stringify({ ...good, act })).toString("base64url");
-    const signature = Buffer.from(rig.signer.sign(Buffer.from(`${head}.${forged}`))).toString("base64url");
+    const signature = Buffer.from(auth.signer.sign(Buffer.from(`${head}.${forged}`))).toString("base64url");
     expect(body).not.toBe(forged);
-    const scope = { issuer: rig.issuer, audience: rig.audience, keys: [rig.signer], nowSeconds: good.iat };
+    const scope = { issuer: auth.issuer, audience: auth.audience, keys: [auth.signer], nowSeconds: good.iat };
     expect(verifyBearer(`${head}.${forged}.${signature}`, scope)).toEqual({ ok: false, fault: BearerFault.Claimless });
   });
 
   test("accepts each view with its own claim, and a token with neither", async () => {
-    const rig = await viewRig();
-    await rig.grant("cli");
-    const { claims: good } = await rig.bearer({ idToken: await rig.token(), actor: "cli" });
+    const auth = await memoryViews();
+    await auth.grant("cli");
+    const { claims: good } = await auth.bearer({ idToken: await auth.token(), actor: "cli" });
     for (const view of [undefined, ...views]) {
       const name = view === undefined ? undefined : own[view];
       const act = { ...good.act, ...(view === undefined ? {} : { view }), ...(name === undefined ? {} : claims[name]) };

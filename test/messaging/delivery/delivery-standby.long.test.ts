@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { readLease } from "../../../shared/core/broker/leases/lease.ts";
-import { joining, startFanoutRig } from "../../support/fanout.ts";
+import { joining, startFanout } from "../../support/fanout.ts";
 import { inGroups } from "../../support/member-groups.ts";
 import { type Sessions, type TestSession, take, texts } from "../../support/sessions.ts";
 import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
@@ -160,17 +160,17 @@ test("A.03 member groups are shared: a process that comes later takes its share,
 });
 
 test("W8.11 a writer superseded just before its batch stores none of it", async () => {
-  const rig = await startFanoutRig();
-  const who = await rig.member("stopped");
-  const first = rig.run();
-  await first.ask(joining(who, "z", await rig.frontier()));
+  const fanout = await startFanout();
+  const who = await fanout.member("stopped");
+  const first = fanout.run();
+  await first.ask(joining(who, "z", await fanout.frontier()));
   await first.stop();
   const wanted = Array.from({ length: 30 }, (_, n) => `z${n}`);
   let last = 0;
-  for (const words of wanted) last = await rig.post("z", words);
+  for (const words of wanted) last = await fanout.post("z", words);
   // Its claim is the first step, and its copies are the second.
   const script = join(import.meta.dirname, "../../support/fanout-child.ts");
-  const child = spawn(process.execPath, [script, rig.broker.url, "2", "stop"], {
+  const child = spawn(process.execPath, [script, fanout.broker.url, "2", "stop"], {
     stdio: ["ignore", "pipe", "inherit"],
   });
   try {
@@ -179,15 +179,15 @@ test("W8.11 a writer superseded just before its batch stores none of it", async 
     });
     const state = () => readFileSync(`/proc/${child.pid}/stat`, "utf8").split(") ").at(-1)?.[0];
     await until("it stands still", () => state() === "T", TAKEOVER_MS);
-    expect((await markerOf(rig.nc))?.sequence).toBeLessThan(last);
-    const second = rig.run();
-    await rig.passed(last);
+    expect((await markerOf(fanout.nc))?.sequence).toBeLessThan(last);
+    const second = fanout.run();
+    await fanout.passed(last);
     await second.stop();
     child.kill("SIGCONT");
     expect(await heard).toBe("conflict");
-    expect((await copiesOf(rig.nc, who)).map(({ text }) => text)).toEqual(wanted);
+    expect((await copiesOf(fanout.nc, who)).map(({ text }) => text)).toEqual(wanted);
   } finally {
     child.kill("SIGKILL");
-    await rig.stop();
+    await fanout.stop();
   }
 });

@@ -11,7 +11,7 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Membership } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { type FanoutRig, joining, leaving, startFanoutRig } from "../../support/fanout.ts";
+import { type TestFanout, joining, leaving, startFanout } from "../../support/fanout.ts";
 import { copiesOf } from "../../support/stored-copies.ts";
 import type { Change } from "../../../services/delivery/fanout/requests.ts";
 
@@ -21,19 +21,19 @@ const MEMBERS = 20;
 const CHANNELS = ["kill.a", "kill.b", "kill.c", "kill.d", "kill.e"];
 const LEAST_KILLS = 25;
 
-let rig: FanoutRig;
+let fanout: TestFanout;
 const children = new Set<ChildProcess>();
 beforeAll(async () => {
-  rig = await startFanoutRig();
+  fanout = await startFanout();
 });
 afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
-  await rig.stop();
+  await fanout.stop();
 });
 
 /** Resolves with the signal that ended it. */
 function writer(step: number, when: string): { child: ChildProcess; ended: Promise<NodeJS.Signals | null> } {
-  const child = spawn(process.execPath, [CHILD, rig.broker.url, String(step), when], { stdio: "ignore" });
+  const child = spawn(process.execPath, [CHILD, fanout.broker.url, String(step), when], { stdio: "ignore" });
   children.add(child);
   const ended = new Promise<NodeJS.Signals | null>((resolve) => {
     child.once("exit", (_, signal) => {
@@ -47,7 +47,7 @@ function writer(step: number, when: string): { child: ChildProcess; ended: Promi
 type Interval = { readonly join: number; leave: number };
 
 test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two durable steps: every copy once", async () => {
-  const members = await Promise.all(Array.from({ length: MEMBERS }, (_, n) => rig.member(`k${n}`)));
+  const members = await Promise.all(Array.from({ length: MEMBERS }, (_, n) => fanout.member(`k${n}`)));
   const intervals = new Map<string, Interval[]>();
   const place = (who: Lifecycle, channel: string): string => `${who.key} ${channel}`;
   let seed = 7;
@@ -59,7 +59,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
   /** Retries until answered, because a superseded writer does not reply. */
   const change = async (wanted: () => Promise<Change>): Promise<Membership | undefined> => {
     for (;;) {
-      const running = rig.run();
+      const running = fanout.run();
       try {
         const asked = running.ask(await wanted());
         const late = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), 2000));
@@ -74,7 +74,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
     }
   };
   const joinOne = async (who: Lifecycle, channel: string): Promise<void> => {
-    const row = await change(async () => joining(who, channel, await rig.frontier()));
+    const row = await change(async () => joining(who, channel, await fanout.frontier()));
     const list = intervals.get(place(who, channel)) ?? [];
     intervals.set(place(who, channel), [...list, { join: row?.join ?? 0, leave: Infinity }]);
   };
@@ -91,7 +91,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
   let posted = 0;
   const posting = async (): Promise<void> => {
     while (posted < POSTS || kills < LEAST_KILLS) {
-      const burst = Array.from({ length: 20 }, () => rig.post(CHANNELS[random(5)] ?? "kill.a", `p${(posted += 1)}`));
+      const burst = Array.from({ length: 20 }, () => fanout.post(CHANNELS[random(5)] ?? "kill.a", `p${(posted += 1)}`));
       await Promise.all(burst);
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
@@ -120,7 +120,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
   isOver = true;
   await Promise.all(both);
   const { child, ended } = writer(0, "before");
-  await rig.passed(await rig.post("kill.a", "last"));
+  await fanout.passed(await fanout.post("kill.a", "last"));
   child.kill("SIGTERM");
   await ended;
 
@@ -132,7 +132,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
     const owed = posts.filter(({ seq, channel }) =>
       (intervals.get(place(who, channel)) ?? []).some(({ join, leave }) => seq > join && seq <= leave),
     );
-    const got = (await copiesOf(rig.nc, who)).map(({ source }) => source);
+    const got = (await copiesOf(fanout.nc, who)).map(({ source }) => source);
     copies += got.length;
     expect(got.toSorted((a, b) => a - b)).toEqual(owed.map(({ seq }) => seq));
   }
@@ -143,7 +143,7 @@ async function allPosts(): Promise<{ seq: number; channel: string }[]> {
   const found: { seq: number; channel: string }[] = [];
   const { chat } = spaceNames("main");
   for (let seq = 1; ;) {
-    const entry = await leaderNext(rig.nc, chat, spaceSubjects("main").chatAll, seq);
+    const entry = await leaderNext(fanout.nc, chat, spaceSubjects("main").chatAll, seq);
     if (entry === undefined) return found;
     seq = entry.seq + 1;
     found.push({ seq: entry.seq, channel: entry.subject.split(".").slice(5).join(".") });

@@ -9,25 +9,25 @@ import { principal } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { crashUntilComplete } from "../../support/crash.ts";
-import { type FanoutRig, OWNER, type Running, joining, leaving, startFanoutRig } from "../../support/fanout.ts";
+import { type TestFanout, OWNER, type Running, joining, leaving, startFanout } from "../../support/fanout.ts";
 import { delayed, holdAnswers } from "../support/held-answers.ts";
 import { failure } from "../../support/refusal.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
-let rig: FanoutRig;
+let fanout: TestFanout;
 beforeAll(async () => {
-  rig = await startFanoutRig();
+  fanout = await startFanout();
 });
-afterAll(() => rig.stop());
+afterAll(() => fanout.stop());
 
-const copies = async (who: Lifecycle): Promise<string[]> => (await copiesOf(rig.nc, who)).map(({ text }) => text);
+const copies = async (who: Lifecycle): Promise<string[]> => (await copiesOf(fanout.nc, who)).map(({ text }) => text);
 const states = async (who: Lifecycle): Promise<string[]> =>
-  (await rowsOf(rig.nc, who)).map(({ pattern, state }) => `${pattern} ${state}`);
+  (await rowsOf(fanout.nc, who)).map(({ pattern, state }) => `${pattern} ${state}`);
 /** Runs one writer for as long as the work takes. */
 async function withWriter<T>(work: (running: Running) => Promise<T>): Promise<T> {
-  const running = rig.run();
+  const running = fanout.run();
   try {
     return await work(running);
   } finally {
@@ -35,57 +35,57 @@ async function withWriter<T>(work: (running: Running) => Promise<T>): Promise<T>
   }
 }
 const joined = (running: Running, who: Lifecycle, pattern: string) =>
-  rig.frontier().then((cursor) => running.ask(joining(who, pattern, cursor)));
+  fanout.frontier().then((cursor) => running.ask(joining(who, pattern, cursor)));
 
 describe("W4.04 W8.10 crashes between durable writes", () => {
   test("W7.11 a successor completes joins, posts and a leave without loss or duplicates", async () => {
-    const [alice, bob] = [await rig.member("alice"), await rig.member("bob")];
-    const cursor = await rig.frontier();
-    await rig.post("c1", "a");
-    let last = await rig.post("c1", "b");
-    await rig.post("c2", "other");
+    const [alice, bob] = [await fanout.member("alice"), await fanout.member("bob")];
+    const cursor = await fanout.frontier();
+    await fanout.post("c1", "a");
+    let last = await fanout.post("c1", "b");
+    await fanout.post("c2", "other");
     // Each run resumes where the previous one crashed.
     const { deaths } = await crashUntilComplete(async (crashAt) => {
-      const running = rig.run({ crashAt });
+      const running = fanout.run({ crashAt });
       const work = async (): Promise<void> => {
         await running.ask(joining(alice, "c1", cursor));
         await running.ask(joining(bob, "c1", cursor + 1));
-        last = await rig.post("c1", `run ${crashAt.at} ${crashAt.when}`);
-        await rig.passed(last);
+        last = await fanout.post("c1", `run ${crashAt.at} ${crashAt.when}`);
+        await fanout.passed(last);
         await running.ask(leaving(bob, "c1"));
-        await running.ask(joining(bob, "c1", await rig.frontier()));
+        await running.ask(joining(bob, "c1", await fanout.frontier()));
       };
       await Promise.race([work(), running.ended]);
       await running.stop();
     });
     // A claim, a batch, and three steps of the leave and of the join: before and after each.
     expect(deaths).toBeGreaterThanOrEqual(16);
-    const stored = await copiesOf(rig.nc, alice);
+    const stored = await copiesOf(fanout.nc, alice);
     const sources = stored.map(({ source }) => source);
     expect(new Set(sources).size).toBe(sources.length);
     expect(sources).toEqual(sources.toSorted((a, b) => a - b));
     const posts = (await chatOf("c1")).filter(({ seq }) => seq > cursor);
     expect(stored.map(({ text }) => text)).toEqual(posts.map(({ text }) => text));
-    const bobs = (await copiesOf(rig.nc, bob)).map(({ source }) => source);
+    const bobs = (await copiesOf(fanout.nc, bob)).map(({ source }) => source);
     expect(new Set(bobs).size).toBe(bobs.length);
     expect(await states(alice)).toEqual(["c1 joined"]);
     expect(await states(bob)).toEqual(["c1 joined"]);
   }, 60_000);
 
   test("W7.11 a backfilling join writes its copies and row despite a crash at any step", async () => {
-    const early = await rig.frontier();
+    const early = await fanout.frontier();
     const wanted: string[] = [];
     for (let n = 0; n < 1200; n += 1) {
       wanted.push(`n${n}`);
-      await rig.post(n % 2 === 0 ? "back.a" : "back.b", `n${n}`);
+      await fanout.post(n % 2 === 0 ? "back.a" : "back.b", `n${n}`);
     }
     // The group has passed all of it before anybody joins.
-    const frontier = await rig.frontier();
-    await withWriter(() => rig.passed(frontier));
+    const frontier = await fanout.frontier();
+    await withWriter(() => fanout.passed(frontier));
     for (let at = 1; at <= 5; at += 1) {
       for (const when of ["before", "after"] as const) {
-        const who = await rig.member(`back_${at}_${when}`);
-        const running = rig.run({ crashAt: { at, when } });
+        const who = await fanout.member(`back_${at}_${when}`);
+        const running = fanout.run({ crashAt: { at, when } });
         await Promise.race([running.ask(joining(who, "back.>", early)), running.ended]).catch(onlyDeath);
         await running.stop().catch(onlyDeath);
         await withWriter(async (next) => {
@@ -107,7 +107,7 @@ async function chatOf(channel: string): Promise<{ seq: number; text: string }[]>
   const stream = spaceNames("main").chat;
   const { leaderNext } = await import("../../../shared/core/broker/storage/reads.ts");
   for (let seq = 1; ;) {
-    const entry = await leaderNext(rig.nc, stream, spaceSubjects("main").chatRead(channel), seq);
+    const entry = await leaderNext(fanout.nc, stream, spaceSubjects("main").chatRead(channel), seq);
     if (entry === undefined) return found;
     seq = entry.seq + 1;
     const { parts } = JSON.parse(new TextDecoder().decode(entry.data)) as { parts: { text: string }[] };
@@ -116,158 +116,159 @@ async function chatOf(channel: string): Promise<{ seq: number; text: string }[]>
 }
 
 test("W7.14 joining a channel and its family with an older cursor creates no duplicates", async () => {
-  const who = await rig.member("overlap");
+  const who = await fanout.member("overlap");
   await withWriter(async (running) => {
-    const cursor = await rig.frontier();
-    await rig.post("lap.a", "before the family");
-    await running.ask(joining(who, "lap.>", await rig.frontier()));
-    await rig.passed(await rig.post("lap.a", "family's"));
+    const cursor = await fanout.frontier();
+    await fanout.post("lap.a", "before the family");
+    await running.ask(joining(who, "lap.>", await fanout.frontier()));
+    await fanout.passed(await fanout.post("lap.a", "family's"));
     await running.ask(joining(who, "lap.a", cursor));
-    await rig.passed(await rig.post("lap.a", "both"));
+    await fanout.passed(await fanout.post("lap.a", "both"));
   });
   expect(await copies(who)).toEqual(["family's", "before the family", "both"]);
 });
 
 describe("W8.11 fencing by marker", () => {
   test("a superseded writer stops with an error, and its successor copies each post once", async () => {
-    const who = await rig.member("fenced");
-    const first = rig.run();
+    const who = await fanout.member("fenced");
+    const first = fanout.run();
     await joined(first, who, "fence");
-    const second = rig.run();
+    const second = fanout.run();
     await until("the second has claimed", () => second.events.some(({ type }) => type === "claimed"));
-    for (let n = 0; n < 50; n += 1) await rig.post("fence", `n${n}`);
+    for (let n = 0; n < 50; n += 1) await fanout.post("fence", `n${n}`);
     expect(await failure(first.ended)).toMatchObject({ code: "conflict" });
-    await rig.passed(await rig.frontier());
+    await fanout.passed(await fanout.frontier());
     await second.stop();
     expect(await copies(who)).toEqual(Array.from({ length: 50 }, (_, n) => `n${n}`));
   });
 
   test("W8.11 copies posts with duplicate or empty ids", async () => {
-    const who = await rig.member("same");
+    const who = await fanout.member("same");
     await withWriter(async (running) => {
       await joined(running, who, "ids");
-      await rig.post("ids", "one", { id: "same" });
-      await rig.post("ids", "two", { id: "same" });
-      await rig.post("ids", "three", { id: "" });
-      await rig.passed(await rig.post("ids", "four", { id: "" }));
+      await fanout.post("ids", "one", { id: "same" });
+      await fanout.post("ids", "two", { id: "same" });
+      await fanout.post("ids", "three", { id: "" });
+      await fanout.passed(await fanout.post("ids", "four", { id: "" }));
     });
     expect(await copies(who)).toEqual(["one", "two", "three", "four"]);
   });
 
   test("W4.11 skips invalid posts", async () => {
-    const who = await rig.member("poisoned");
+    const who = await fanout.member("poisoned");
     await withWriter(async (running) => {
       await joined(running, who, "poison");
       const subject = spaceSubjects("main").chat(principal(OWNER, "poster"), "poison");
       for (const bytes of ["", "{", "[]", JSON.stringify({ id: 7 }), "\u0000"])
-        await rig.nc.request(subject, bytes, LONG_TIMEOUT);
-      await rig.passed(await rig.post("poison", "good"));
+        await fanout.nc.request(subject, bytes, LONG_TIMEOUT);
+      await fanout.passed(await fanout.post("poison", "good"));
       expect(running.events.filter(({ type }) => type === "unreadable")).toHaveLength(5);
     });
     expect(await copies(who)).toEqual(["good"]);
   });
 
   test("splits a post's copies across batches and survives crashes between them", async () => {
-    const members = await Promise.all(Array.from({ length: 1200 }, (_, n) => rig.member(`many_${n}`)));
+    const members = await Promise.all(Array.from({ length: 1200 }, (_, n) => fanout.member(`many_${n}`)));
     await withWriter(async (running) => {
-      const cursor = await rig.frontier();
+      const cursor = await fanout.frontier();
       await Promise.all(members.map((who) => running.ask(joining(who, "crowd", cursor))));
     });
     let last = 0;
-    for (let n = 0; n < 3; n += 1) last = await rig.post("crowd", `n${n}`);
+    for (let n = 0; n < 3; n += 1) last = await fanout.post("crowd", `n${n}`);
     for (const when of ["before", "after"] as const) {
       for (const at of [2, 3]) {
-        const dying = rig.run({ crashAt: { at, when } });
+        const dying = fanout.run({ crashAt: { at, when } });
         await dying.ended.catch(onlyDeath);
       }
     }
-    await withWriter(() => rig.passed(last));
+    await withWriter(() => fanout.passed(last));
     const counted = await Promise.all(members.map(copies));
     expect(counted.filter((list) => list.join() !== "n0,n1,n2")).toEqual([]);
-    expect((await markerOf(rig.nc))?.part).toBeUndefined();
+    expect((await markerOf(fanout.nc))?.part).toBeUndefined();
   }, 120_000);
 });
 
 test("W3.05 W7.11 handles a 4096-character channel and a member of 1,000 channels", async () => {
-  const who = await rig.member("wide");
+  const who = await fanout.member("wide");
   const long = `${"x".repeat(4000)}.${"y".repeat(95)}`;
   expect(long).toHaveLength(4096);
   const channels = [long, ...Array.from({ length: 1000 }, (_, n) => `wide.c${n}`)];
   await withWriter(async (running) => {
-    const cursor = await rig.frontier();
+    const cursor = await fanout.frontier();
     await Promise.all(channels.map((channel) => running.ask(joining(who, channel, cursor))));
-    for (const channel of channels) await rig.post(channel, channel.slice(0, 20));
-    await rig.passed(await rig.frontier());
+    for (const channel of channels) await fanout.post(channel, channel.slice(0, 20));
+    await fanout.passed(await fanout.frontier());
   });
   expect(await copies(who)).toEqual(channels.map((channel) => channel.slice(0, 20)));
 }, 120_000);
 
 describe("W8.10 current permissions apply", () => {
   test("W7.06 narrowing removes stored copies and the membership", async () => {
-    const who = await rig.member("narrowed", ["open.>", "secret.>"]);
+    const who = await fanout.member("narrowed", ["open.>", "secret.>"]);
     const source = await withWriter(async (running) => {
       await joined(running, who, "open.>");
       await joined(running, who, "secret.a");
-      await rig.post("secret.a", "s1");
-      await rig.post("open.b", "o1");
-      await rig.passed(await rig.post("secret.a", "s2"));
+      await fanout.post("secret.a", "s1");
+      await fanout.post("open.b", "o1");
+      await fanout.passed(await fanout.post("secret.a", "s2"));
       expect(await copies(who)).toEqual(["s1", "o1", "s2"]);
-      await rig.list(who, ["open.>"]);
+      await fanout.list(who, ["open.>"]);
       await until("it is swept", async () => (await copies(who)).join() === "o1");
-      await rig.post("secret.a", "s3");
-      return rig.post("open.b", "o2");
+      await fanout.post("secret.a", "s3");
+      return fanout.post("open.b", "o2");
     });
-    await withWriter(() => rig.passed(source));
+    await withWriter(() => fanout.passed(source));
     expect(await copies(who)).toEqual(["o1", "o2"]);
     expect(await states(who)).toEqual(["open.> joined", "secret.a left"]);
   });
 
   test("W7.06 narrowing during a batch leaves no copies once the marker records it", async () => {
-    const [who, other] = [await rig.member("behind", ["secret.>"]), await rig.member("crowd", ["crowd.>"])];
+    const [who, other] = [await fanout.member("behind", ["secret.>"]), await fanout.member("crowd", ["crowd.>"])];
     await withWriter(async (running) => {
       await joined(running, who, "secret.>");
       await joined(running, other, "crowd.>");
     });
     let last = 0;
     for (let some = 0; some < 60; some += 1) {
-      await rig.backlog("crowd.a", 49);
-      last = await rig.post("secret.a", "s");
+      await fanout.backlog("crowd.a", 49);
+      last = await fanout.post("secret.a", "s");
     }
     // Delay each batch so that a premature sweep would miss its copies.
-    const running = rig.run({ through: delayed(rig.nc, spaceSubjects("main").dlvMarker(0), 250) });
+    const running = fanout.run({ through: delayed(fanout.nc, spaceSubjects("main").dlvMarker(0), 250) });
     await until("copies are being written", () => running.events.some(({ type }) => type === "copies"));
-    await rig.list(who, []);
-    const narrowed = (await rig.listed(who))?.seq ?? 0;
-    await until("the marker names the list", async () => ((await markerOf(rig.nc))?.acl ?? 0) >= narrowed);
-    expect((await markerOf(rig.nc))?.sequence).toBeLessThan(last);
+    await fanout.list(who, []);
+    const narrowed = (await fanout.listed(who))?.seq ?? 0;
+    await until("the marker names the list", async () => ((await markerOf(fanout.nc))?.acl ?? 0) >= narrowed);
+    expect((await markerOf(fanout.nc))?.sequence).toBeLessThan(last);
     expect(await copies(who)).toEqual([]);
-    await rig.passed(last);
+    await fanout.passed(last);
     await running.stop();
     expect(await copies(who)).toEqual([]);
     expect(await states(who)).toEqual(["secret.> left"]);
   });
 
   test("the next writer sweeps a list narrowed during an outage, even across crashes", async () => {
-    const who = await rig.member("asleep", ["open.>", "secret.>"]);
+    const who = await fanout.member("asleep", ["open.>", "secret.>"]);
     await withWriter(async (running) => {
       await joined(running, who, "secret.>");
       await joined(running, who, "open.>");
-      await rig.post("secret.a", "s1");
-      await rig.passed(await rig.post("open.a", "o1"));
+      await fanout.post("secret.a", "s1");
+      await fanout.passed(await fanout.post("open.a", "o1"));
     });
-    await rig.list(who, ["open.>"]);
-    await rig.post("secret.a", "s2");
+    await fanout.list(who, ["open.>"]);
+    await fanout.post("secret.a", "s2");
     for (let at = 1; at <= 3; at += 1) {
       for (const when of ["before", "after"] as const) {
-        const dying = rig.run({ crashAt: { at, when } });
-        await Promise.race([dying.ended, rig.post("open.a", `o ${at} ${when}`).then((seq) => rig.passed(seq))]).catch(
-          onlyDeath,
-        );
+        const dying = fanout.run({ crashAt: { at, when } });
+        await Promise.race([
+          dying.ended,
+          fanout.post("open.a", `o ${at} ${when}`).then((seq) => fanout.passed(seq)),
+        ]).catch(onlyDeath);
         await dying.stop().catch(onlyDeath);
       }
     }
-    const last = await rig.post("open.a", "end");
-    await withWriter(() => rig.passed(last));
+    const last = await fanout.post("open.a", "end");
+    await withWriter(() => fanout.passed(last));
     const found = await copies(who);
     expect(found.filter((text) => text.startsWith("s"))).toEqual([]);
     expect(found.at(-1)).toBe("end");
@@ -276,28 +277,28 @@ describe("W8.10 current permissions apply", () => {
   });
 
   test("a retired lifecycle loses its copies and gets no more", async () => {
-    const who = await rig.member("ended");
+    const who = await fanout.member("ended");
     await withWriter(async (running) => {
       await joined(running, who, "ending");
-      await rig.passed(await rig.post("ending", "one"));
-      await rig.unlist(who);
+      await fanout.passed(await fanout.post("ending", "one"));
+      await fanout.unlist(who);
       await until("nothing is left", async () => (await copies(who)).length === 0);
-      await rig.passed(await rig.post("ending", "two"));
+      await fanout.passed(await fanout.post("ending", "two"));
       expect(await failure(joined(running, who, "ending"))).toMatchObject({ code: "permission-denied" });
     });
     expect(await copies(who)).toEqual([]);
   });
 
   test("W7.10 a join is validated against a read list stored just before it", async () => {
-    const who = await rig.member("hurried", ["before"]);
-    const held = holdAnswers(rig.nc, "$JS.API.STREAM.MSG.GET.KV_cotal_acl_main");
-    const running = rig.run({ through: held.nc });
+    const who = await fanout.member("hurried", ["before"]);
+    const held = holdAnswers(fanout.nc, "$JS.API.STREAM.MSG.GET.KV_cotal_acl_main");
+    const running = fanout.run({ through: held.nc });
     try {
       await until("it has claimed", () => running.events.some(({ type }) => type === "claimed"));
       // The writer has read the lists, and has not looked at the requests.
       await held.hold();
-      await rig.list(who, ["after"]);
-      const asked = running.ask(joining(who, "after", await rig.frontier()));
+      await fanout.list(who, ["after"]);
+      const asked = running.ask(joining(who, "after", await fanout.frontier()));
       held.release();
       expect(await asked).toMatchObject({ channel: "after", state: "joined" });
     } finally {
@@ -307,16 +308,16 @@ describe("W8.10 current permissions apply", () => {
   });
 
   test("W7.03 copies a channel's posts only while it is durable", async () => {
-    const who = await rig.member("classes");
+    const who = await fanout.member("classes");
     await withWriter(async (running) => {
       await joined(running, who, "turn.>");
-      await rig.passed(await rig.post("turn.a", "one"));
-      await rig.config("turn.a", { deliveryClass: "live" });
-      await rig.post("turn.a", "two");
-      await rig.passed(await rig.post("turn.b", "b"));
-      await rig.config("turn.a", { deliveryClass: "durable" });
-      await rig.passed(await rig.post("turn.a", "three"));
-      await rig.config("turn.a", { deliveryClass: "live" });
+      await fanout.passed(await fanout.post("turn.a", "one"));
+      await fanout.config("turn.a", { deliveryClass: "live" });
+      await fanout.post("turn.a", "two");
+      await fanout.passed(await fanout.post("turn.b", "b"));
+      await fanout.config("turn.a", { deliveryClass: "durable" });
+      await fanout.passed(await fanout.post("turn.a", "three"));
+      await fanout.config("turn.a", { deliveryClass: "live" });
       expect(await failure(joined(running, who, "turn.a"))).toMatchObject({ code: "failed-precondition" });
     });
     expect(await copies(who)).toEqual(["one", "b", "three"]);
@@ -325,30 +326,30 @@ describe("W8.10 current permissions apply", () => {
 
 describe("W4.06 W4.07 mentions on a live channel", () => {
   test("W6.03 W6.13 reach only the one online actor with that name and read access", async () => {
-    await rig.config("loud", { deliveryClass: "live" });
-    const ann = await rig.member("Ann", ["loud"]);
-    const out = await rig.member("outsider", ["elsewhere"]);
-    const [bob1, bob2] = [await rig.member("bob1", [">"]), await rig.member("bob2", [">"])];
-    await rig.list(bob1, [">"], "Bob");
-    await rig.list(bob2, [">"], "bob");
+    await fanout.config("loud", { deliveryClass: "live" });
+    const ann = await fanout.member("Ann", ["loud"]);
+    const out = await fanout.member("outsider", ["elsewhere"]);
+    const [bob1, bob2] = [await fanout.member("bob1", [">"]), await fanout.member("bob2", [">"])];
+    await fanout.list(bob1, [">"], "Bob");
+    await fanout.list(bob2, [">"], "bob");
     await withWriter(async (running) => {
       // A group's very first writer begins with what is posted from then on.
       await until("it writes", () => running.events.some(({ type }) => type === "claimed"));
-      await rig.post("loud", "nobody");
-      await rig.post("loud", "ann", { mentions: ["ann", "outsider", "unknown"] });
+      await fanout.post("loud", "nobody");
+      await fanout.post("loud", "ann", { mentions: ["ann", "outsider", "unknown"] });
       // A malformed record does not make an actor online.
-      await rig.present(bob1, 7 as never);
-      await rig.post("loud", "both away", { mentions: ["bob"] });
-      await rig.passed(await rig.frontier());
-      await rig.present(bob2);
-      await rig.present(bob1, "offline");
-      await rig.post("loud", "one is here", { mentions: ["BOB", "bob"] });
-      await rig.passed(await rig.frontier());
-      await rig.present(bob1);
-      await rig.passed(await rig.post("loud", "both here", { mentions: ["bob"] }));
+      await fanout.present(bob1, 7 as never);
+      await fanout.post("loud", "both away", { mentions: ["bob"] });
+      await fanout.passed(await fanout.frontier());
+      await fanout.present(bob2);
+      await fanout.present(bob1, "offline");
+      await fanout.post("loud", "one is here", { mentions: ["BOB", "bob"] });
+      await fanout.passed(await fanout.frontier());
+      await fanout.present(bob1);
+      await fanout.passed(await fanout.post("loud", "both here", { mentions: ["bob"] }));
       expect(running.events.filter(({ type }) => type === "unresolved")).toHaveLength(3);
     });
-    expect(await copiesOf(rig.nc, ann)).toMatchObject([{ text: "ann", kind: "mention", channel: "loud" }]);
+    expect(await copiesOf(fanout.nc, ann)).toMatchObject([{ text: "ann", kind: "mention", channel: "loud" }]);
     expect(await copies(out)).toEqual([]);
     expect(await copies(bob2)).toEqual(["one is here"]);
     expect(await copies(bob1)).toEqual([]);
@@ -356,16 +357,16 @@ describe("W4.06 W4.07 mentions on a live channel", () => {
 });
 
 test("a flood of mentions needs one lookup per online actor, not per post", async () => {
-  await rig.config("flooded", { deliveryClass: "live" });
-  const twins = await Promise.all([rig.member("twin_a", ["flooded"]), rig.member("twin_b", ["flooded"])]);
-  for (const twin of twins) await rig.list(twin, ["flooded"], "twin");
+  await fanout.config("flooded", { deliveryClass: "live" });
+  const twins = await Promise.all([fanout.member("twin_a", ["flooded"]), fanout.member("twin_b", ["flooded"])]);
+  for (const twin of twins) await fanout.list(twin, ["flooded"], "twin");
   const [here] = twins;
-  await rig.present(here);
-  await withWriter(async () => rig.passed(await rig.post("flooded", "before")));
-  const asked = rig.nc.subscribe(`$JS.API.STREAM.MSG.GET.KV_${spaceNames("main").bucket.presence}`);
+  await fanout.present(here);
+  await withWriter(async () => fanout.passed(await fanout.post("flooded", "before")));
+  const asked = fanout.nc.subscribe(`$JS.API.STREAM.MSG.GET.KV_${spaceNames("main").bucket.presence}`);
   let last = 0;
-  for (let n = 0; n < 200; n += 1) last = await rig.post("flooded", `${n}`, { mentions: ["twin"] });
-  await withWriter(() => rig.passed(last));
+  for (let n = 0; n < 200; n += 1) last = await fanout.post("flooded", `${n}`, { mentions: ["twin"] });
+  await withWriter(() => fanout.passed(last));
   // The posts fit in one page. Per-post lookups would need 400 requests.
   expect(asked.getReceived()).toBeGreaterThan(0);
   expect(asked.getReceived()).toBeLessThanOrEqual(20);
@@ -375,32 +376,32 @@ test("a flood of mentions needs one lookup per online actor, not per post", asyn
 
 test("W8.23 each member belongs to exactly one group", async () => {
   // The marker of the other space is the only one of its number.
-  const rig = await startFanoutRig();
-  const members = await Promise.all(Array.from({ length: 12 }, (_, n) => rig.member(`grouped_${n}`)));
-  const three = [0, 1, 2].map((group) => rig.run({ group, groups: 3 }));
-  const cursor = await rig.frontier();
-  await Promise.all(members.map(async (who) => three[rig.groupOf(who, 3)]?.ask(joining(who, "shared", cursor))));
-  await rig.post("shared", "one");
-  const last = await rig.post("shared", "two");
-  await Promise.all([0, 1, 2].map((group) => rig.passed(last, group)));
+  const fanout = await startFanout();
+  const members = await Promise.all(Array.from({ length: 12 }, (_, n) => fanout.member(`grouped_${n}`)));
+  const three = [0, 1, 2].map((group) => fanout.run({ group, groups: 3 }));
+  const cursor = await fanout.frontier();
+  await Promise.all(members.map(async (who) => three[fanout.groupOf(who, 3)]?.ask(joining(who, "shared", cursor))));
+  await fanout.post("shared", "one");
+  const last = await fanout.post("shared", "two");
+  await Promise.all([0, 1, 2].map((group) => fanout.passed(last, group)));
   await Promise.all(three.map((running) => running.stop()));
-  expect(new Set(members.map((who) => rig.groupOf(who, 3))).size).toBeGreaterThan(1);
+  expect(new Set(members.map((who) => fanout.groupOf(who, 3))).size).toBeGreaterThan(1);
   for (const who of members) {
-    expect((await copiesOf(rig.nc, who)).map(({ text }) => text)).toEqual(["one", "two"]);
+    expect((await copiesOf(fanout.nc, who)).map(({ text }) => text)).toEqual(["one", "two"]);
   }
-  await rig.stop();
+  await fanout.stop();
 });
 
 describe("W7.11 repeated backfilling joins", () => {
   test("are rejected after twice the read budget, while joins at a fresh frontier succeed", async () => {
-    const [greedy, other] = [await rig.member("greedy"), await rig.member("other")];
-    const cursor = await rig.frontier();
-    const [subject, words] = [rig.posterSubject("far.a.b.c"), JSON.stringify({ id: "x" })];
-    const posts = Array.from({ length: 9000 }, () => rig.nc.publish(subject, words));
-    await rig.nc.flush();
-    await until("all are stored", async () => (await rig.frontier()) === cursor + posts.length);
+    const [greedy, other] = [await fanout.member("greedy"), await fanout.member("other")];
+    const cursor = await fanout.frontier();
+    const [subject, words] = [fanout.posterSubject("far.a.b.c"), JSON.stringify({ id: "x" })];
+    const posts = Array.from({ length: 9000 }, () => fanout.nc.publish(subject, words));
+    await fanout.nc.flush();
+    await until("all are stored", async () => (await fanout.frontier()) === cursor + posts.length);
     await withWriter(async (running) => {
-      await rig.passed(await rig.post("elsewhere", "the position is behind them"));
+      await fanout.passed(await fanout.post("elsewhere", "the position is behind them"));
       const join = (pattern: string) => running.ask(joining(greedy, pattern, cursor));
       expect([await join("far.a.b.>"), await join("far.a.>")]).toMatchObject([
         { state: "joined" },

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { expect, onTestFinished, test } from "vitest";
-import { joining, startFanoutRig } from "../../support/fanout.ts";
+import { joining, startFanout } from "../../support/fanout.ts";
 import { copiesOf, markerOf } from "../../support/stored-copies.ts";
 
 const DLV = "DLV_main";
@@ -11,34 +11,34 @@ const HOUR_NS = 3600e9;
 
 /** Copies three posts to a member, then stores a fourth while no writer runs. */
 async function start() {
-  const rig = await startFanoutRig();
-  onTestFinished(rig.stop);
-  const { streams } = await jetstreamManager(rig.nc);
-  const member = await rig.member("member");
-  const first = rig.run();
+  const fanout = await startFanout();
+  onTestFinished(fanout.stop);
+  const { streams } = await jetstreamManager(fanout.nc);
+  const member = await fanout.member("member");
+  const first = fanout.run();
   await first.ask(joining(member, "general", 0));
-  await rig.passed(await rig.backlog("general", 3));
+  await fanout.passed(await fanout.backlog("general", 3));
   await first.stop();
-  await rig.post("general", "during the outage");
+  await fanout.post("general", "during the outage");
   const resume = async (): Promise<number[]> => {
     await streams.update(DLV, { max_age: 2 * HOUR_NS });
-    const second = rig.run();
-    await rig.passed(4);
+    const second = fanout.run();
+    await fanout.passed(4);
     await second.stop();
-    return (await copiesOf(rig.nc, member)).map(({ source }) => source);
+    return (await copiesOf(fanout.nc, member)).map(({ source }) => source);
   };
-  return { rig, streams, resume };
+  return { fanout, streams, resume };
 }
 
 test("after the marker expires, only posts that were never copied are copied", async () => {
-  const { rig, streams, resume } = await start();
+  const { fanout, streams, resume } = await start();
   await streams.update(DLV, { max_age: AGE_MS * 1e6, duplicate_window: AGE_MS * 1e6 });
-  const statuses = rig.nc.status();
-  await rig.broker.kill();
+  const statuses = fanout.nc.status();
+  await fanout.broker.kill();
   await sleep(AGE_MS);
-  await rig.broker.restart();
+  await fanout.broker.restart();
   for await (const { type } of statuses) if (type === "reconnect") break;
-  expect(await markerOf(rig.nc)).toBeUndefined();
+  expect(await markerOf(fanout.nc)).toBeUndefined();
   expect(await resume()).toEqual([4]);
 });
 

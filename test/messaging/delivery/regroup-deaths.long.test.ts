@@ -1,17 +1,17 @@
 /** Crashes a regroup at each step, with joins in progress and one group ahead of the others. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
-import { type FanoutRig, startFanoutRig } from "../../support/fanout.ts";
+import { type TestFanout, startFanout } from "../../support/fanout.ts";
 import { hasDied, regroupingOf } from "../support/regrouping.ts";
 import { markerOf } from "../../support/stored-copies.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 
-let rig: FanoutRig;
+let fanout: TestFanout;
 beforeAll(async () => {
-  rig = await startFanoutRig();
+  fanout = await startFanout();
 }, 60_000);
-afterAll(async () => rig.stop());
+afterAll(async () => fanout.stop());
 
 const CHANGES = [
   [1, 3],
@@ -21,7 +21,7 @@ const CHANGES = [
 const MOMENTS: readonly WriteCrashPoint["when"][] = ["before", "after"];
 
 test("A.03 a regroup resumes after a crash at any step, and each member gets each post once", async () => {
-  const { written, allPassed, firstPassed, finished, memberOf, beginJoin, crowd } = regroupingOf(rig);
+  const { written, allPassed, firstPassed, finished, memberOf, beginJoin, crowd } = regroupingOf(fanout);
   const members = crowd("crowd");
   await members.gather(6);
   let [deaths, isOver] = [0, false];
@@ -30,7 +30,7 @@ test("A.03 a regroup resumes after a crash at any step, and each member gets eac
     for (const [from, to] of CHANGES) {
       for (const when of MOMENTS) {
         await finished(from);
-        const cursor = await rig.frontier();
+        const cursor = await fanout.frontier();
         await written(from, async () => allPassed(from, await members.say(2)));
         await firstPassed(from, await members.say(2));
         // A join recorded in the marker and one without copies, in the leading group and possibly another.
@@ -44,9 +44,9 @@ test("A.03 a regroup resumes after a crash at any step, and each member gets eac
           }
         }
         // Once sealed, the regroup must finish even if the count is unchanged.
-        if (from === to) await hasDied(rig.regrouped(to + 1, { at: 1, when: "after" }));
-        expect((await markerOf(rig.nc))?.state).toBe(from === to ? "sealed" : undefined);
-        const died = await hasDied(rig.regrouped(to, { at, when }));
+        if (from === to) await hasDied(fanout.regrouped(to + 1, { at: 1, when: "after" }));
+        expect((await markerOf(fanout.nc))?.state).toBe(from === to ? "sealed" : undefined);
+        const died = await hasDied(fanout.regrouped(to, { at, when }));
         deaths += Number(died);
         if (died) isOver = false;
         await finished(to);

@@ -9,7 +9,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type FanoutRig, joining, startFanoutRig } from "../../support/fanout.ts";
+import { type TestFanout, joining, startFanout } from "../../support/fanout.ts";
 import { hasDied, regroupingOf, upTo } from "../support/regrouping.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
@@ -18,17 +18,17 @@ vi.setConfig({ testTimeout: 180_000 });
 
 const MANY = 60_000;
 
-let rig: FanoutRig;
+let fanout: TestFanout;
 let around: ReturnType<typeof regroupingOf>;
 beforeAll(async () => {
-  rig = await startFanoutRig();
-  around = regroupingOf(rig);
+  fanout = await startFanout();
+  around = regroupingOf(fanout);
   // The count exists once a writer has started.
-  await around.written(1, async () => rig.passed(await rig.post("begin", "here")));
+  await around.written(1, async () => fanout.passed(await fanout.post("begin", "here")));
 }, 60_000);
-afterAll(async () => rig.stop());
+afterAll(async () => fanout.stop());
 
-const texts = async (who: Lifecycle, of = rig) => (await copiesOf(of.nc, who)).map(({ text }) => text);
+const texts = async (who: Lifecycle, of = fanout) => (await copiesOf(of.nc, who)).map(({ text }) => text);
 const MOMENTS: readonly WriteCrashPoint["when"][] = ["before", "after"];
 
 test("A.03 one of two conflicting changes wins, and each member gets each post once", async () => {
@@ -43,12 +43,12 @@ test("A.03 one of two conflicting changes wins, and each member gets each post o
     [1, 6],
   ] as const) {
     await firstPassed(now, await members.say(3));
-    await Promise.all([one, other].map((wanted) => rig.regrouped(wanted).catch(() => undefined)));
-    const settled = await markerOf(rig.nc);
+    await Promise.all([one, other].map((wanted) => fanout.regrouped(wanted).catch(() => undefined)));
+    const settled = await markerOf(fanout.nc);
     now = settled?.state === undefined && settled?.of !== now ? (settled?.of ?? 0) : one;
     await finished(now);
     expect([one, other]).toContain(now);
-    const markers = await Promise.all(upTo(now).map((group) => markerOf(rig.nc, group)));
+    const markers = await Promise.all(upTo(now).map((group) => markerOf(fanout.nc, group)));
     expect(new Set(markers.map((row) => JSON.stringify([row?.of, row?.state, row?.sequence]))).size).toBe(1);
     await written(now, async () => allPassed(now, await members.say(2)));
     await members.expectExact();
@@ -63,14 +63,14 @@ describe("A.03 W7.11 a join backfilled under the old count has no duplicates", (
     for (let at = 1; !isOver; at += 1) {
       for (const when of MOMENTS) {
         await finished(1);
-        const cursor = await rig.frontier();
+        const cursor = await fanout.frontier();
         await written(1, async () => allPassed(1, await members.say(2)));
-        const who = await rig.member(`named_${at}_${when}`);
+        const who = await fanout.member(`named_${at}_${when}`);
         await beginJoin(who, "named", cursor, 1, 3);
         members.add(who, 2);
         // The only group is caught up, so only the join remains.
-        expect((await markerOf(rig.nc))?.joins).toHaveLength(1);
-        isOver = !(await hasDied(rig.regrouped(2, { at, when })));
+        expect((await markerOf(fanout.nc))?.joins).toHaveLength(1);
+        isOver = !(await hasDied(fanout.regrouped(2, { at, when })));
         deaths += Number(!isOver);
         await finished(2);
         await written(2, async () => allPassed(2, await members.say(1)));
@@ -87,28 +87,28 @@ describe("A.03 W7.11 a join backfilled under the old count has no duplicates", (
     const members = crowd("late");
     for (let [at, isOver] = [1, false]; !isOver; at += 1) {
       await finished(2);
-      const cursor = await rig.frontier();
+      const cursor = await fanout.frontier();
       await written(2, async () => allPassed(2, await members.say(2)));
       await firstPassed(2, await members.say(1));
       // The stale process finds both groups sealed and the second behind, then pauses.
-      expect(await hasDied(rig.regrouped(3, { at: 2, when: "after" }))).toBe(true);
+      expect(await hasDied(fanout.regrouped(3, { at: 2, when: "after" }))).toBe(true);
       const [hasRead, mayGoOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       const wanted = async () => {
         hasRead.resolve();
         await mayGoOn.promise;
         return 3;
       };
-      const late = hasDied(rig.regrouped(wanted, { at, when: "after" }).catch(onlyLost));
+      const late = hasDied(fanout.regrouped(wanted, { at, when: "after" }).catch(onlyLost));
       await hasRead.promise;
       // Another process catches the second group up and stops.
-      await expect(rig.regrouped(endingAt(2))).rejects.toThrow("ended");
+      await expect(fanout.regrouped(endingAt(2))).rejects.toThrow("ended");
       // A writer paused since before the seal starts a join under the old count.
       const who = await memberOf(1, 2, `late${at}`);
       const row = { v: 1, pattern: "late", state: "joining", join: cursor };
-      await rig.put(spaceNames("main").bucket.members, ledgerKey.member(who.principal, who.uid, "late"), row);
+      await fanout.put(spaceNames("main").bucket.members, ledgerKey.member(who.principal, who.uid, "late"), row);
       members.add(who, 3);
       // A third process sees both caught up. The stale one resumes before its recheck.
-      await rig.regrouped(async () => {
+      await fanout.regrouped(async () => {
         mayGoOn.resolve();
         isOver = !(await late);
         return 3;
@@ -126,33 +126,33 @@ test("A.03 W8.10 new groups sweep a read list that only some old groups swept", 
   await finished(2);
   const [one, other] = [await memberOf(0, 2, "one"), await memberOf(1, 2, "other")];
   const posted = await written(2, async (writers) => {
-    const cursor = await rig.frontier();
+    const cursor = await fanout.frontier();
     for (const [n, who] of [one, other].entries()) await writers[n]?.ask(joining(who, "narrow", cursor));
-    const seq = await rig.post("narrow", "secret");
+    const seq = await fanout.post("narrow", "secret");
     await allPassed(2, seq);
     return seq;
   });
   expect(await texts(other)).toEqual(["secret"]);
-  await rig.list(other, ["elsewhere"]);
+  await fanout.list(other, ["elsewhere"]);
   // The first group sees a later list, and the second sees neither.
-  await rig.list(one, [">"]);
-  const [narrowed, later] = [(await rig.listed(other))?.seq ?? 0, (await rig.listed(one))?.seq ?? 0];
-  const first = rig.run({ group: 0, groups: 2 });
-  await until("the first group has swept", async () => ((await markerOf(rig.nc, 0))?.acl ?? 0) >= later, MANY);
+  await fanout.list(one, [">"]);
+  const [narrowed, later] = [(await fanout.listed(other))?.seq ?? 0, (await fanout.listed(one))?.seq ?? 0];
+  const first = fanout.run({ group: 0, groups: 2 });
+  await until("the first group has swept", async () => ((await markerOf(fanout.nc, 0))?.acl ?? 0) >= later, MANY);
   await first.stop();
   // Both are caught up, so no old writer will sweep.
-  expect(await markerOf(rig.nc, 0)).toMatchObject({ sequence: posted });
-  expect(await markerOf(rig.nc, 1)).toMatchObject({ sequence: posted });
-  expect((await markerOf(rig.nc, 1))?.acl).toBeLessThan(narrowed);
+  expect(await markerOf(fanout.nc, 0)).toMatchObject({ sequence: posted });
+  expect(await markerOf(fanout.nc, 1)).toMatchObject({ sequence: posted });
+  expect((await markerOf(fanout.nc, 1))?.acl).toBeLessThan(narrowed);
   await finished(1);
-  await written(1, async () => allPassed(1, await rig.post("narrow", "last")));
+  await written(1, async () => allPassed(1, await fanout.post("narrow", "last")));
   expect(await texts(one)).toEqual(["secret", "last"]);
   expect(await texts(other)).toEqual([]);
-  expect(await rowsOf(rig.nc, other)).toMatchObject([{ state: "left" }]);
+  expect(await rowsOf(fanout.nc, other)).toMatchObject([{ state: "left" }]);
 });
 
 test("A.03 W8.11 a paused writer for the old count can neither commit nor claim", async () => {
-  const own = await startFanoutRig();
+  const own = await startFanout();
   const who = await own.member("stopped");
   const first = own.run();
   await first.ask(joining(who, "z", await own.frontier()));

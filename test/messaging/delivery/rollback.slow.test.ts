@@ -6,7 +6,7 @@ import { SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
 import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
 import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { joining, leaving, startFanoutRig } from "../../support/fanout.ts";
+import { joining, leaving, startFanout } from "../../support/fanout.ts";
 import { preparePowerCut } from "../support/power-cut.ts";
 import { take, texts } from "../../support/sessions.ts";
 import { copiesOf } from "../../support/stored-copies.ts";
@@ -21,49 +21,53 @@ async function metricsOf(log: string): Promise<string> {
   return (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
 }
 
-async function startRig() {
-  const rig = await startFanoutRig();
-  onTestFinished(rig.stop);
+async function setUp() {
+  const fanout = await startFanout();
+  onTestFinished(fanout.stop);
   const prepare = (...streams: string[]) => {
-    const cut = preparePowerCut(rig.broker, rig.broker.folder, streams);
+    const cut = preparePowerCut(fanout.broker, fanout.broker.folder, streams);
     return async (): Promise<void> => {
-      const statuses = rig.nc.status();
+      const statuses = fanout.nc.status();
       await cut();
       for await (const { type } of statuses) if (type === "reconnect") return;
     };
   };
-  const sources = async (member: Lifecycle) => (await copiesOf(rig.nc, member)).map(({ source }) => source);
-  return { ...rig, prepare, sources };
+  const sources = async (member: Lifecycle) => (await copiesOf(fanout.nc, member)).map(({ source }) => source);
+  return { ...fanout, prepare, sources };
 }
 
 /** CHAT loses posts 3 to 6. One member joined and one left at 6. Then `count` posts arrive while no writer runs. */
 async function afterRollback(count: number) {
-  const rig = await startRig();
-  const [steady, joiner, leaver] = [await rig.member("steady"), await rig.member("joiner"), await rig.member("leaver")];
-  const first = rig.run();
+  const fanout = await setUp();
+  const [steady, joiner, leaver] = [
+    await fanout.member("steady"),
+    await fanout.member("joiner"),
+    await fanout.member("leaver"),
+  ];
+  const first = fanout.run();
   for (const member of [steady, leaver]) await first.ask(joining(member, "general", 0));
-  await rig.backlog("general", 2);
-  const cut = rig.prepare("CHAT_main");
-  await rig.passed(await rig.backlog("general", 4));
+  await fanout.backlog("general", 2);
+  const cut = fanout.prepare("CHAT_main");
+  await fanout.passed(await fanout.backlog("general", 4));
   await first.ask(joining(joiner, "general", 6));
   await first.ask(leaving(leaver, "general"));
   await first.stop();
   await cut();
-  const last = await rig.backlog("general", count);
+  const last = await fanout.backlog("general", count);
 
   const expectRecovery = async (groups = 1): Promise<void> => {
     for (const group of range(0, groups - 1)) {
-      const writer = rig.run({ group, groups });
+      const writer = fanout.run({ group, groups });
       await until("claimed", () => writer.events.some(({ type }) => type === "claimed"));
-      await rig.passed(last, group);
+      await fanout.passed(last, group);
       await writer.stop();
     }
-    expect(await rig.sources(steady)).toEqual([...range(1, 6), ...range(3, last)]);
-    expect(await rig.sources(joiner)).toEqual(range(3, last));
-    expect(await rig.sources(leaver)).toEqual(range(1, 6));
-    expect(await lastRollback(rig.nc, "main")).toMatchObject({ stream: "CHAT_main", from: 6, to: 2 });
+    expect(await fanout.sources(steady)).toEqual([...range(1, 6), ...range(3, last)]);
+    expect(await fanout.sources(joiner)).toEqual(range(3, last));
+    expect(await fanout.sources(leaver)).toEqual(range(1, 6));
+    expect(await lastRollback(fanout.nc, "main")).toMatchObject({ stream: "CHAT_main", from: 6, to: 2 });
   };
-  return { rig, expectRecovery };
+  return { fanout, expectRecovery };
 }
 
 test.each([1, 4, 10])("%i posts sent after four were lost are copied once, to current members only", async (count) => {
@@ -71,49 +75,49 @@ test.each([1, 4, 10])("%i posts sent after four were lost are copied once, to cu
 });
 
 test.each(range(1, 6))("the repair survives a crash after write %i", async (at) => {
-  const { rig, expectRecovery } = await afterRollback(10);
-  await expect(rig.run({ crashAt: { at, when: "after" } }).ended).rejects.toThrow(SimulatedCrash);
+  const { fanout, expectRecovery } = await afterRollback(10);
+  await expect(fanout.run({ crashAt: { at, when: "after" } }).ended).rejects.toThrow(SimulatedCrash);
   await expectRecovery();
 });
 
 test("changing the group count does not hide a rollback", async () => {
-  const { rig, expectRecovery } = await afterRollback(10);
-  expect(await rig.regrouped(2)).toBe(2);
+  const { fanout, expectRecovery } = await afterRollback(10);
+  expect(await fanout.regrouped(2)).toBe(2);
   await expectRecovery(2);
 });
 
 test("a restart that loses nothing reports nothing and repeats no copy", async () => {
-  const rig = await startRig();
-  const member = await rig.member("member");
+  const fanout = await setUp();
+  const member = await fanout.member("member");
   for (const last of [3, 6]) {
-    const writer = rig.run();
+    const writer = fanout.run();
     await writer.ask(joining(member, "general", 0));
-    await rig.passed(await rig.backlog("general", 3));
+    await fanout.passed(await fanout.backlog("general", 3));
     await writer.stop();
-    expect(await rig.sources(member)).toEqual(range(1, last));
-    await rig.prepare()();
+    expect(await fanout.sources(member)).toEqual(range(1, last));
+    await fanout.prepare()();
   }
-  expect(await lastRollback(rig.nc, "main")).toBeUndefined();
+  expect(await lastRollback(fanout.nc, "main")).toBeUndefined();
 });
 
 test("a read list narrowed at a reused revision is swept and reaches followers", async () => {
-  const rig = await startRig();
-  const member = await rig.member("member");
-  const cut = rig.prepare("KV_cotal_acl_main");
-  const lost = await rig.member("lost");
-  const first = rig.run();
+  const fanout = await setUp();
+  const member = await fanout.member("member");
+  const cut = fanout.prepare("KV_cotal_acl_main");
+  const lost = await fanout.member("lost");
+  const first = fanout.run();
   for (const each of [member, lost]) await first.ask(joining(each, "general", 0));
-  await rig.passed(await rig.post("general", "secret"));
+  await fanout.passed(await fanout.post("general", "secret"));
   await first.stop();
-  const feed = followDurable(rig.nc, "main");
+  const feed = followDurable(fanout.nc, "main");
   await feed.refresh();
   expect([...feed.all()]).toHaveLength(2);
   await cut();
-  await rig.list(member, ["other"]);
+  await fanout.list(member, ["other"]);
   await feed.refresh();
   expect([...feed.all()]).toEqual([]);
-  const second = rig.run();
-  await until("the copy is removed", async () => (await rig.sources(member)).length === 0);
+  const second = fanout.run();
+  await until("the copy is removed", async () => (await fanout.sources(member)).length === 0);
   await second.stop();
 });
 

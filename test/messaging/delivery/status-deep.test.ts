@@ -6,14 +6,14 @@ import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type FanoutRig, OWNER, startFanoutRig } from "../../support/fanout.ts";
+import { type TestFanout, OWNER, startFanout } from "../../support/fanout.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
-let rig: FanoutRig;
+let fanout: TestFanout;
 beforeAll(async () => {
-  rig = await startFanoutRig();
+  fanout = await startFanout();
 });
-afterAll(() => rig.stop());
+afterAll(() => fanout.stop());
 
 const { members } = spaceNames("main").bucket;
 const segments = (count: number): string => Array.from({ length: count }, () => "a").join(".");
@@ -26,17 +26,17 @@ test("finds exactly the family members of a deep channel in a few requests", asy
   for (const [n, pattern] of patterns.entries()) {
     const key = ledgerKey.member(who, uids[n] ?? "", pattern);
     const row = { v: 1, pattern, state: "joined", join: 0 };
-    await rig.nc.request(kvKey(members, key), JSON.stringify(row), LONG_TIMEOUT);
+    await fanout.nc.request(kvKey(members, key), JSON.stringify(row), LONG_TIMEOUT);
   }
   const cost = async (channel: string) => {
-    const before = rig.nc.stats().outMsgs;
-    const { candidates: owed, whole } = await findCandidateRecipients(rig.nc, "main", {
+    const before = fanout.nc.stats().outMsgs;
+    const { candidates: owed, whole } = await findCandidateRecipients(fanout.nc, "main", {
       channel,
       seq: 1,
       mentions: [],
     });
     const found = uids.flatMap((uid, n) => (owed.some(({ lifecycle }) => lifecycle.uid === uid) ? [patterns[n]] : []));
-    return { found, whole, asked: rig.nc.stats().outMsgs - before };
+    return { found, whole, asked: fanout.nc.stats().outMsgs - before };
   };
   const deep = await cost(DEEP);
   expect(deep).toMatchObject({ found: patterns.slice(0, 4), whole: true });

@@ -3,7 +3,7 @@ import { type MsgHdrs, connect, headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type WakeSignal, createWakeSignal } from "../../../services/delivery/fanout/wake-signal.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { type FanoutRig, startFanoutRig } from "../../support/fanout.ts";
+import { type TestFanout, startFanout } from "../../support/fanout.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
@@ -11,11 +11,11 @@ import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 const FOR_EVER = 600_000;
 const GROUPS = 32;
 
-let rig: FanoutRig;
+let fanout: TestFanout;
 beforeAll(async () => {
-  rig = await startFanoutRig();
+  fanout = await startFanout();
 }, 60_000);
-afterAll(() => rig.stop());
+afterAll(() => fanout.stop());
 
 const withOthers = (wakeSignal: WakeSignal): WakeSignal[] => [
   wakeSignal,
@@ -25,7 +25,7 @@ const allWoken = (bells: readonly WakeSignal[]) => Promise.all(bells.map((wakeSi
 
 /** A connection without echo, to simulate a lost or early signal. */
 async function deaf(work: (nc: Awaited<ReturnType<typeof connect>>, bells: readonly WakeSignal[]) => Promise<void>) {
-  const nc = await connect({ servers: rig.broker.url, noEcho: true });
+  const nc = await connect({ servers: fanout.broker.url, noEcho: true });
   const wakeSignal = createWakeSignal(nc, "main");
   const bells = withOthers(wakeSignal);
   try {
@@ -46,10 +46,10 @@ function toAnother(): MsgHdrs {
 }
 
 test("a post, a read list change and shutdown wake all waiters", async () => {
-  const wakeSignal = createWakeSignal(rig.nc, "main");
+  const wakeSignal = createWakeSignal(fanout.nc, "main");
   const bells = withOthers(wakeSignal);
   const ends = async (): Promise<void> => wakeSignal.stop();
-  for (const rung of [() => rig.post("wake", "one"), () => rig.member("listed"), ends]) {
+  for (const rung of [() => fanout.post("wake", "one"), () => fanout.member("listed"), ends]) {
     const woken = allWoken(bells);
     await rung();
     expect(await woken).toHaveLength(GROUPS + 1);
@@ -59,7 +59,7 @@ test("a post, a read list change and shutdown wake all waiters", async () => {
 test("polling finds a post whose signal was lost or early", async () => {
   await deaf(async (nc, bells) => {
     const woken = allWoken(bells);
-    await nc.request(rig.posterSubject("wake"), "unheard", LONG_TIMEOUT);
+    await nc.request(fanout.posterSubject("wake"), "unheard", LONG_TIMEOUT);
     expect(await woken).toHaveLength(GROUPS + 1);
   });
 });
@@ -76,7 +76,7 @@ test("a direct signal wakes its own waiter, and idle waiters share one poll with
     own?.wake();
     await own?.wait(FOR_EVER);
     // Received but not stored.
-    await rig.nc.request(rig.posterSubject("wake"), "refused", { headers: toAnother(), timeout: 10_000 });
+    await fanout.nc.request(fanout.posterSubject("wake"), "refused", { headers: toAnother(), timeout: 10_000 });
     await Promise.all(waiting);
     expect(woken).toBe(GROUPS);
     const again = others.map((wakeSignal) => wakeSignal.wait(FOR_EVER).then(() => (woken += 1)));

@@ -4,49 +4,50 @@
  */
 import { expect } from "vitest";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { type FanoutRig, type Running, joining } from "../../support/fanout.ts";
+import { type TestFanout, type Running, joining } from "../../support/fanout.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 
 export const upTo = (groups: number): number[] => Array.from({ length: groups }, (_, group) => group);
 
-export function regroupingOf(rig: FanoutRig) {
+export function regroupingOf(fanout: TestFanout) {
   /** Runs a writer for every group while `work` runs. */
   const written = async <T>(groups: number, work: (writers: readonly Running[]) => Promise<T>): Promise<T> => {
-    const writers = upTo(groups).map((group) => rig.run({ group, groups }));
+    const writers = upTo(groups).map((group) => fanout.run({ group, groups }));
     try {
       return await work(writers);
     } finally {
       await Promise.all(writers.map((one) => one.stop()));
     }
   };
-  const allPassed = (groups: number, seq: number) => Promise.all(upTo(groups).map((group) => rig.passed(seq, group)));
+  const allPassed = (groups: number, seq: number) =>
+    Promise.all(upTo(groups).map((group) => fanout.passed(seq, group)));
   return {
     written,
     allPassed,
     /** Runs only the first group's writer, so that it gets ahead. */
     firstPassed: async (groups: number, seq: number): Promise<void> => {
-      const first = rig.run({ group: 0, groups });
-      await rig.passed(seq, 0);
+      const first = fanout.run({ group: 0, groups });
+      await fanout.passed(seq, 0);
       await first.stop();
     },
     /** Regroups until done, as the service does. */
     finished: async (wanted: number): Promise<void> => {
       for (;;) {
-        const first = await markerOf(rig.nc);
+        const first = await markerOf(fanout.nc);
         if (first?.of === wanted && first.state === undefined) return;
-        await rig.regrouped(wanted);
+        await fanout.regrouped(wanted);
       }
     },
     /** Finds a member of the given group for the given group count. */
     memberOf: async (group: number, groups: number, actor: string): Promise<Lifecycle> => {
       for (let n = 0; ; n += 1) {
-        const who = await rig.member(`${actor}_${n}`);
-        if (rig.groupOf(who, groups) === group) return who;
+        const who = await fanout.member(`${actor}_${n}`);
+        if (fanout.groupOf(who, groups) === group) return who;
       }
     },
     /** A join whose writer crashes before any copy (step 2) or after the marker records it (step 3). */
     beginJoin: async (who: Lifecycle, channel: string, cursor: number, groups: number, at: 2 | 3): Promise<void> => {
-      const dying = rig.run({ group: rig.groupOf(who, groups), groups, crashAt: { at, when: "after" } });
+      const dying = fanout.run({ group: fanout.groupOf(who, groups), groups, crashAt: { at, when: "after" } });
       await expect(dying.ask(joining(who, channel, cursor))).rejects.toThrow("died after");
     },
     /** Members of one channel. */
@@ -61,7 +62,7 @@ export function regroupingOf(rig: FanoutRig) {
           let last = 0;
           for (let n = 0; n < count; n += 1) {
             const words = `${channel} ${said.length + 1}`;
-            last = await rig.post(channel, words);
+            last = await fanout.post(channel, words);
             said.push(words);
             for (const list of owed.values()) list.push(words);
           }
@@ -69,8 +70,8 @@ export function regroupingOf(rig: FanoutRig) {
         },
         /** Adds members while there is one group. */
         gather: async (count: number): Promise<void> => {
-          const cursor = await rig.frontier();
-          for (let n = 0; n < count; n += 1) owed.set(await rig.member(`${channel}_${n}`), []);
+          const cursor = await fanout.frontier();
+          for (let n = 0; n < count; n += 1) owed.set(await fanout.member(`${channel}_${n}`), []);
           await written(1, ([writer]) =>
             Promise.all([...owed.keys()].map(async (who) => writer?.ask(joining(who, channel, cursor)))),
           );
@@ -79,13 +80,13 @@ export function regroupingOf(rig: FanoutRig) {
         add: (who: Lifecycle, last: number): void => void owed.set(who, said.slice(-last)),
         /** Asserts that the member has joined, and stops tracking its copies. */
         expectJoined: async (who: Lifecycle): Promise<void> => {
-          expect(await rowsOf(rig.nc, who)).toMatchObject([{ state: "joined" }]);
+          expect(await rowsOf(fanout.nc, who)).toMatchObject([{ state: "joined" }]);
           owed.delete(who);
         },
         /** Asserts that each member got exactly its expected copies, in order, since the last check. */
         expectExact: async (): Promise<void> => {
           for (const [who, list] of owed) {
-            const copies = await copiesOf(rig.nc, who, "main", (seen.get(who) ?? 0) + 1);
+            const copies = await copiesOf(fanout.nc, who, "main", (seen.get(who) ?? 0) + 1);
             expect([who.key, ...copies.map(({ text }) => text)]).toEqual([who.key, ...list.splice(0)]);
             seen.set(who, copies.at(-1)?.seq ?? seen.get(who) ?? 0);
           }

@@ -27,7 +27,7 @@ type Asked = { readonly [K in "seq" | "id" | "count" | "epoch"]: TakeRequest[K] 
 };
 
 /** A holder with real components and a fake transport. */
-function rig() {
+function setUp() {
   const told: SessionEvent[] = [];
   const sent: string[] = [];
   const asked: Asked[] = [];
@@ -144,7 +144,7 @@ function reading(mailbox: { next: () => Promise<string | undefined> }): string[]
 }
 
 async function ready() {
-  const one = rig();
+  const one = setUp();
   await one.taker.begin();
   return one;
 }
@@ -428,7 +428,7 @@ describe("W81.19 W81.20 diagnostics when takes fail", () => {
   ])(
     "W81.19 W81.20 %s: pauses pulling, reports the cause and remedy once, and resumes",
     async (_what, cause, daemon) => {
-      const one = rig();
+      const one = setUp();
       const works = one.state.daemon;
       one.state.daemon = daemon;
       await one.taker.begin();

@@ -10,7 +10,7 @@ import { ServingClient } from "../../../shared/serving/index.ts";
 import { createPrivate } from "../../../shared/identity/keys/folder.ts";
 import { until } from "../../support/until.ts";
 import { hostApplication } from "./parts.ts";
-import { type Rig, type TestService, createService, startRig } from "./gateway-space.ts";
+import { type GatewaySpace, type TestService, createService, startGatewaySpace } from "./gateway-space.ts";
 import type { Party } from "./victim.ts";
 
 const points = (writes: number): WriteCrashPoint[] =>
@@ -19,7 +19,7 @@ const points = (writes: number): WriteCrashPoint[] =>
 /** `crashed` resolves once the party has reached its crash point. */
 type Doomed = { readonly url: string; readonly crashed: Promise<unknown> };
 
-async function startProcess({ space: { url, state } }: Rig, party: Party, point: WriteCrashPoint): Promise<Doomed> {
+async function startProcess({ url, state }: GatewaySpace, party: Party, point: WriteCrashPoint): Promise<Doomed> {
   const execArgv =
     party.party === "client" ? ["--import", join(import.meta.dirname, "../../support/dying-writes.ts")] : [];
   const env = { ...process.env, COTAL_TEST_WRITES: String(point.at), COTAL_TEST_STRIKE: point.when };
@@ -33,7 +33,7 @@ async function startProcess({ space: { url, state } }: Rig, party: Party, point:
 }
 
 /** Runs a processor or gateway in this process. It makes no write after its crash point. */
-async function startSimulated({ parts }: Rig, party: Party, point: WriteCrashPoint): Promise<Doomed> {
+async function startSimulated({ parts }: GatewaySpace, party: Party, point: WriteCrashPoint): Promise<Doomed> {
   const { promise: crashed, resolve: kill } = deferred<void>();
   const setup = { crashAt: { ...point, kill } };
   if (party.party === "processor")
@@ -53,14 +53,14 @@ async function expectOneOutcome({ caller, slots }: TestService, id: number, phas
 /** With `simulated`, only applications and clients run as processes. */
 export function testCrashes(daemons: "simulated" | "processes"): void {
   const start = daemons === "simulated" ? startSimulated : startProcess;
-  let rig: Rig;
+  let space: GatewaySpace;
   let service: TestService;
   let lastId = 0;
   beforeAll(async () => {
-    rig = await startRig();
-    service = await createService(rig, "crashes");
+    space = await startGatewaySpace();
+    service = await createService(space, "crashes");
   }, 120_000);
-  afterAll(() => rig.stop());
+  afterAll(() => space.stop());
 
   /** Stores `inputs` while there is no processor, lets a processor crash on them, and starts its successor. */
   const crashProcessor = async (point: WriteCrashPoint, inputs: () => Promise<unknown>): Promise<void> => {
@@ -69,7 +69,7 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
     await service.stopProcessor();
     await inputs();
     await (
-      await start(rig, { party: "processor", configuration: service.configuration }, point)
+      await start(space, { party: "processor", configuration: service.configuration }, point)
     ).crashed;
     service.startProcessor();
   };
@@ -114,14 +114,14 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
   });
 
   test.each(points(1))("processor, $when committing a binding together with an admission", async (point) => {
-    const { caller, configuration, stopProcessor, startProcessor } = await createService(rig, `binding${point.when}`);
-    const { store } = rig.parts;
+    const { caller, configuration, stopProcessor, startProcessor } = await createService(space, `binding${point.when}`);
+    const { store } = space.parts;
     const signed = caller.sign(1, "a");
     await stopProcessor();
     await caller.offer(signed);
     await store.append(configuration.service, configuration.administrator, { kind: "retire", expectedRevision: 1 });
     await (
-      await start(rig, { party: "processor", configuration }, point)
+      await start(space, { party: "processor", configuration }, point)
     ).crashed;
     startProcessor();
     expect(await caller.settle(signed)).toMatchObject({ stage: "completed" });
@@ -131,8 +131,8 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
 
   test.each(points(1))("gateway, $when storing an input", async (point) => {
     const id = (lastId += 1);
-    const { url, crashed } = await start(rig, { party: "gateway" }, point);
-    const { input, status } = await new ServingClient({ ...service.caller, urls: [url, rig.gateway.url] }).send(
+    const { url, crashed } = await start(space, { party: "gateway" }, point);
+    const { input, status } = await new ServingClient({ ...service.caller, urls: [url, space.gateway.url] }).send(
       id,
       "a",
     );
@@ -145,7 +145,7 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
     const [{ profile, key, journal, client }, operation] = [service.caller, (lastId += 1)];
     const options = { profile, journal, key: key.export({ format: "pem", type: "pkcs8" }) };
     await (
-      await startProcess(rig, { party: "client", options, operation }, point)
+      await startProcess(space, { party: "client", options, operation }, point)
     ).crashed;
     const isUnfinished = point.when === (point.at === 1 ? "after" : "before");
     expect(await client.recover()).toMatchObject(isUnfinished ? [{ operation, receipt: { stage: "completed" } }] : []);
@@ -157,17 +157,17 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
   test.concurrent.each(points(1))(
     "application, $when its effect",
     async (point) => {
-      const own = await createService(rig, point.when);
+      const own = await createService(space, point.when);
       const { setup } = own.application;
-      const effects = mkdtempSync(join(rig.space.state, "effects-"));
+      const effects = mkdtempSync(join(space.state, "effects-"));
       await own.application.stop();
-      const { crashed } = await startProcess(rig, { party: "application", setup, effects }, point);
+      const { crashed } = await startProcess(space, { party: "application", setup, effects }, point);
       await own.caller.client.send(1, "a", { waitMs: 0 });
       await crashed;
       const host = await hostApplication(setup, {
         handle: ({ key }) => createPrivate(join(effects, key), () => "second"),
       });
-      rig.cleanups.push(host.drain);
+      space.defer(host.drain);
       await own.caller.client.send(1, "a");
       expect(String(await own.caller.client.result(1))).toBe(point.when === "after" ? "first" : "second");
       expect(readdirSync(effects)).toHaveLength(1);

@@ -19,25 +19,22 @@ import {
 import type { CallContext } from "../../../shared/endpoints/server/handlers.ts";
 import { type Invocation, ServingClient } from "../../../shared/serving/index.ts";
 import { commandRequest, publicKeyHex, signSend } from "../../../shared/serving/client/signing.ts";
-import { startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
 import { type ProcessorSetup, hostApplication, joinAsDaemon } from "./parts.ts";
+import { extend } from "../../support/fixture.ts";
 
-export type Rig = Awaited<ReturnType<typeof startRig>>;
+export type GatewaySpace = Awaited<ReturnType<typeof startGatewaySpace>>;
 export type TestService = Awaited<ReturnType<typeof createService>>;
 export type Answer = { readonly code: number; readonly [field: string]: unknown };
 
-export async function startRig() {
-  const space = await startSpace();
+export const startGatewaySpace = async () => extend(await startSpace(), addGateway);
+
+async function addGateway(space: TestSpace) {
   const parts = await joinAsDaemon(space);
+  space.defer(parts.close);
   const gateway = await parts.startGateway();
   const { text: hostCredential } = await space.mint({ actor: "application", capabilities: ["serve"] });
-  const cleanups: (() => Promise<unknown>)[] = [];
-  const stop = async (): Promise<void> => {
-    await parts.close();
-    await Promise.all(cleanups.map((cleanup) => cleanup()));
-    await space.stop();
-  };
-  return { space, parts, gateway, hostCredential, cleanups, stop };
+  return { parts, gateway, hostCredential };
 }
 
 export async function post(url: string, route: "command" | "read", body: unknown): Promise<Answer> {
@@ -47,7 +44,8 @@ export async function post(url: string, route: "command" | "read", body: unknown
 }
 
 /** The application echoes its payload. It answers `hold` only after `release`, and `large` with 65 bytes. */
-async function startApplication({ space, parts, hostCredential: credential, cleanups }: Rig, service: string) {
+async function startApplication(space: GatewaySpace, service: string) {
+  const { parts, hostCredential: credential } = space;
   const setup = { url: space.url, credential, service, endpoint: `com.example.${service}`, origin: parts.origin };
   const [invocations, cancellations]: [Invocation[], Invocation[]] = [[], []];
   const { promise: released, resolve: release } = deferred<void>();
@@ -61,14 +59,14 @@ async function startApplication({ space, parts, hostCredential: credential, clea
     onCancel: (invocation) => void cancellations.push(invocation),
   });
   const stop = (): Promise<void> => (release(), host.drain());
-  cleanups.push(stop);
+  space.defer(stop);
   return { setup, invocations, cancellations, release, stop };
 }
 
-export async function createService(rig: Rig, name: string) {
-  const { parts, gateway } = rig;
+export async function createService(space: GatewaySpace, name: string) {
+  const { parts, gateway } = space;
   const { store } = parts;
-  const application = await startApplication(rig, name);
+  const application = await startApplication(space, name);
   const { endpoint } = application.setup;
   const created = deferred<void>();
   const handlers = administrationHandlers({
@@ -86,7 +84,7 @@ export async function createService(rig: Rig, name: string) {
   let processor = parts.startProcessor(configuration);
   await published;
   const addCaller = (actor: string, policy: object = {}, capabilities = [endpoint]) =>
-    createCaller(rig, `${name}_${actor}`, capabilities, (args) => admin("policy", { ...args, ...policy }));
+    createCaller(space, `${name}_${actor}`, capabilities, (args) => admin("policy", { ...args, ...policy }));
   return {
     application,
     configuration,
@@ -101,11 +99,15 @@ export async function createService(rig: Rig, name: string) {
 }
 
 async function createCaller(
-  { space, gateway, parts: { store } }: Rig,
+  space: GatewaySpace,
   actor: string,
   capabilities: readonly string[],
   setPolicy: (args: object) => Promise<unknown>,
 ) {
+  const {
+    gateway,
+    parts: { store },
+  } = space;
   const { principal: who } = (await space.mint({ actor, capabilities })).view;
   const key = generateKeyPairSync("ed25519").privateKey;
   const { profile } = PolicyAnswer.parse(await setPolicy({ caller: who, publicKey: publicKeyHex(key) }));

@@ -6,13 +6,13 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { type Host, hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import { PolicyAnswer } from "../../../shared/serving/contract/commands.ts";
 import { type ApplicationOptions, servingApplication } from "../../../shared/serving/index.ts";
-import type { TestPlane } from "../cli.ts";
+import type { LocalSpace } from "../local-space.ts";
 
 export const ENDPOINT = "com.example.jobs";
 
 /** Publishes the service `jobs` and hosts its application in this process. */
 export async function publishJobs(
-  { json, server, state }: TestPlane,
+  { json, url, state }: LocalSpace,
   handle: ApplicationOptions["handle"],
 ): Promise<Host> {
   const [service] = await json("serving", "publish", "jobs", ENDPOINT);
@@ -21,13 +21,13 @@ export async function publishJobs(
   await json("actor", "grant", "jobs", "--capability", "serve");
   const application = servingApplication({ service: "jobs", origin: String(service?.["origin"]), handle });
   return hostEndpoint(
-    { servers: [server], credentials: signedIn({ actor: "jobs", state }) },
+    { servers: [url], credentials: signedIn({ actor: "jobs", state }) },
     { endpoint: ENDPOINT, ...application },
   );
 }
 
 /** Grants an actor and registers a new key for it. `flags` select it in `cotal serving` commands. */
-export async function enrolCaller({ json }: TestPlane, actor: string, folder: string) {
+export async function enrolCaller({ json }: LocalSpace, actor: string, folder: string) {
   const key = generateKeyPairSync("ed25519").privateKey;
   const [keyFile, profileFile] = [join(folder, `${actor}.pem`), join(folder, `${actor}.json`)];
   writeFileSync(keyFile, key.export({ format: "pem", type: "pkcs8" }));

@@ -46,7 +46,7 @@ function marked(lifecycleUid: string): NativeServiceUid {
   };
 }
 
-type World = {
+type Setup = {
   readonly ledger: MemoryLedger;
   readonly store: LedgerStore;
   readonly uid: string;
@@ -54,14 +54,14 @@ type World = {
 };
 
 /** Alice's lifecycle after sign-in, with its reservation marked for custody. */
-async function taken(): Promise<World> {
+async function taken(): Promise<Setup> {
   const ledger = memoryLedger();
   const { uid, credentialId } = await createAuthority(memoryPlaneDeps(ledger.store())).enrol(alice, SIGN_IN);
   ledger.put("records", `uid.${uid}`, marked(uid));
   return { ledger, store: ledger.store(), uid, root: credentialId };
 }
 
-const plane = ({ store }: World) => createAuthority(memoryPlaneDeps(store));
+const plane = ({ store }: Setup) => createAuthority(memoryPlaneDeps(store));
 const acl: AclRow = {
   v: 1,
   name: "a",
@@ -71,7 +71,7 @@ const acl: AclRow = {
   credential: `U${"A".repeat(55)}`,
 };
 
-const OPERATIONS: Readonly<Record<string, (world: World) => Promise<unknown>>> = {
+const OPERATIONS: Readonly<Record<string, (setup: Setup) => Promise<unknown>>> = {
   "an activation": ({ store, uid }) => {
     const request = { opId: "op9", principal: { owner: OWNER, actor: "bob" }, requestDigest: "d", uid };
     return activate(store, { ...request, managerInstance: "m", now: 1, random: seededBytes }, () => Promise.resolve());
@@ -85,16 +85,16 @@ const OPERATIONS: Readonly<Record<string, (world: World) => Promise<unknown>>> =
   },
   "recording a credential": ({ store, uid, root }) =>
     recordRootCredential(store, { principal: alice, uid, credentialId: root, expires: 9 }),
-  "an exchange": (world) => plane(world).enrol(alice, SIGN_IN),
+  "an exchange": (setup) => plane(setup).enrol(alice, SIGN_IN),
   "a takeover": ({ store, uid }) =>
     takeOver(store, { principal: alice, uid, opId: "t", fromEpoch: 1 }, () => Promise.resolve()),
-  "a takeover through the plane": (world) => plane(world).takeOver(alice, world.uid, 1),
+  "a takeover through the plane": (setup) => plane(setup).takeOver(alice, setup.uid, 1),
   "a process start": ({ store, uid }) => beginNextEpoch(store, alice, uid),
   "a retirement": ({ store, uid }) => beginRetirement(store, alice, "r", uid),
-  "a retirement through the plane": (world) => plane(world).retire(alice, world.uid),
-  "a revocation": (world) => plane(world).revoke(alice),
-  "narrowing a grant": (world) => plane(world).narrow(alice, { allowPublish: [] }),
-  "a grant": (world) => plane(world).grant({ ...alice, ...EVERYTHING, name: "A", kind: "interactive" }),
+  "a retirement through the plane": (setup) => plane(setup).retire(alice, setup.uid),
+  "a revocation": (setup) => plane(setup).revoke(alice),
+  "narrowing a grant": (setup) => plane(setup).narrow(alice, { allowPublish: [] }),
+  "a grant": (setup) => plane(setup).grant({ ...alice, ...EVERYTHING, name: "A", kind: "interactive" }),
   "a mint that adopts a restored lifecycle": async ({ ledger, store, uid }) => {
     const stage = { v: 1, opId: restoredOp("static", uid), ...alice, lifecycleUid: uid, inboxNonce: "n" } as const;
     ledger.put("auth", `stage.${stage.opId}.activation`, { ...stage, requestDigest: "d" });
@@ -112,9 +112,9 @@ const OPERATIONS: Readonly<Record<string, (world: World) => Promise<unknown>>> =
     const bound = { decision: "self", opId: "o", commitKey: "k", commitBaseRevision: 0, commitValue: {} } as const;
     return admit(store, name, alice, { ...bound, commitDigest: canonicalDigest({}) });
   },
-  "registering a daemon": (world) =>
-    plane(world).recordDaemonCredentials(
-      { principal: { owner: SYSTEM, actor: "delivery" }, uid: world.uid },
+  "registering a daemon": (setup) =>
+    plane(setup).recordDaemonCredentials(
+      { principal: { owner: SYSTEM, actor: "delivery" }, uid: setup.uid },
       {
         begin: true,
         credentials: [],
@@ -124,23 +124,23 @@ const OPERATIONS: Readonly<Record<string, (world: World) => Promise<unknown>>> =
 
 describe("W131S.02 a UID that is reserved for service custody", () => {
   test.each(Object.entries(OPERATIONS))("W131S.02 %s refuses it before anything is written", async (_, run) => {
-    const world = await taken();
-    const before = world.ledger.writes.length;
-    expect(await failure(run(world))).toMatchObject({
+    const setup = await taken();
+    const before = setup.ledger.writes.length;
+    expect(await failure(run(setup))).toMatchObject({
       code: "failed-precondition",
       outcome: "not-executed",
       details: [{ kind: SERVICE_CUSTODY }],
     });
-    expect(world.ledger.writes.slice(before)).toEqual([]);
+    expect(setup.ledger.writes.slice(before)).toEqual([]);
   });
 
   test("W131S.02 fails both a connect and the check before issuing a token", async () => {
-    const world = await taken();
-    const act = { ...alice, lifecycleUid: world.uid, credentialId: world.root };
-    expect(await plane(world).check(act)).toEqual({
+    const setup = await taken();
+    const act = { ...alice, lifecycleUid: setup.uid, credentialId: setup.root };
+    expect(await plane(setup).check(act)).toEqual({
       ok: false,
       code: "failed-precondition",
-      reason: `the lifecycle UID ${world.uid} is reserved for service custody`,
+      reason: `the lifecycle UID ${setup.uid} is reserved for service custody`,
     });
   });
 
@@ -162,15 +162,15 @@ describe("W131S.02 a UID that is reserved for service custody", () => {
   });
 
   test("W131S.02 appears in the list of held gates by key only, without an operation", async () => {
-    const world = await taken();
-    world.ledger.put("auth", `gate.${world.uid}`, {
+    const setup = await taken();
+    setup.ledger.put("auth", `gate.${setup.uid}`, {
       state: "frozen",
       generation: 1,
-      op: { opId: `retire-${world.uid}`, kind: "retirement" },
+      op: { opId: `retire-${setup.uid}`, kind: "retirement" },
     });
-    expect(await listFrozenGates(memoryPlaneDeps(world.store))).toEqual({
+    expect(await listFrozenGates(memoryPlaneDeps(setup.store))).toEqual({
       held: [],
-      unreadable: [`gate.${world.uid}`],
+      unreadable: [`gate.${setup.uid}`],
     });
   });
 
