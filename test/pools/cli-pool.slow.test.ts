@@ -12,8 +12,8 @@ import { startLocalSpace } from "../support/local-space.ts";
 
 const sourceUrl = (folder: string): string => new URL(`../../shared/${folder}/index.ts`, import.meta.url).href;
 const WORKER = `
-  import { connect, managedAgent } from "${sourceUrl("client")}";
-  import { definePool, startWorker, z } from "${sourceUrl("endpoint")}";
+  import { connect, managedAgent } from "${sourceUrl("sdk")}";
+  import { definePool, startWorker, z } from "${sourceUrl("sdk/endpoint")}";
   const pool = definePool({ name: "shout", input: z.string(), output: z.string() });
   await startWorker(await connect(managedAgent()), { endpoint: "${endpoint}", pool }, async (text) => text.toUpperCase());`;
 

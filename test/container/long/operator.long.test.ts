@@ -183,7 +183,7 @@ test("A.03 a rolling upgrade under traffic loses nothing", async () => {
   const before = await readBackIds(member);
   const traffic = await startTraffic([await agents.as("sender_a"), await agents.as("sender_b")], member, PAUSE_MS);
   await traffic.waitForAcks(20);
-  appendFileSync(join(place.root, "shared", "protocol", "base", "errors.ts"), "\n// A newer version.\n");
+  appendFileSync(join(place.root, "shared", "core", "contract", "errors.ts"), "\n// A newer version.\n");
   for (const command of commandsOf(blockWith("operations/upgrade.md", "docker compose build"))) {
     await run(command);
     await traffic.waitForAcks(20);
