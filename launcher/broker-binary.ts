@@ -1,10 +1,10 @@
 /** Locates the nats-server binary and checks its version. */
 import { execFile, spawnSync } from "node:child_process";
-import { accessSync, constants } from "node:fs";
 import { createRequire } from "node:module";
 import { homedir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { promisify } from "node:util";
+import { isExecutable } from "../shared/core/files.ts";
 import { assertBrokerVersion, compareVersions } from "../shared/core/broker/connection/minimum-version.ts";
 import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
 
@@ -102,15 +102,6 @@ export function brokerFromNpm(): string | undefined {
   } catch {
     // The optional dependency is not installed.
     return undefined;
-  }
-}
-
-function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
   }
 }
 

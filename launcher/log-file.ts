@@ -3,7 +3,8 @@
  *
  * Writes are synchronous so that the last line before an exit is not lost.
  */
-import { closeSync, existsSync, fstatSync, openSync, readFileSync, renameSync, writeSync } from "node:fs";
+import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } from "node:fs";
+import { tryReadFile } from "../shared/core/files.ts";
 
 export type LogFile = { readonly write: (chunk: Uint8Array) => void; readonly close: () => void };
 
@@ -40,9 +41,5 @@ export function openLogFile(path: string, maxBytes = MAX_BYTES): LogFile {
 
 /** Returns the last lines of a log, or none if it is unreadable. */
 export function lastLines(path: string, count: number): string[] {
-  try {
-    return readFileSync(path, "utf8").trimEnd().split("\n").slice(-count);
-  } catch {
-    return [];
-  }
+  return tryReadFile(path)?.trimEnd().split("\n").slice(-count) ?? [];
 }

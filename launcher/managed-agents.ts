@@ -2,10 +2,11 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { readIfThere } from "../shared/core/files.ts";
 import { killLeftovers } from "../services/manager/runner/descendants.ts";
 import { ProcessIdentity, terminateProcess } from "../shared/daemon/process/process-identity.ts";
 import { parseJson } from "../shared/core/contract/json.ts";
-import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
+import { knownSpaces, planePaths } from "./state-folder.ts";
 
 /** The launcher drops all other `COTAL_MANAGER_*` variables. */
 const USER_SETTINGS = [

@@ -6,12 +6,13 @@
  */
 import { rmSync } from "node:fs";
 import { z } from "zod";
+import { readIfThere } from "../shared/core/files.ts";
 import { parseJson } from "../shared/core/contract/json.ts";
 import { AuthMode } from "../shared/core/contract/space-settings.ts";
 import { writePrivate } from "../shared/identity/keys/folder.ts";
 import { ProcessIdentity, isAlive } from "../shared/daemon/process/process-identity.ts";
 import { ManagerStart } from "./manager-start.ts";
-import { planePaths, readIfThere } from "./state-folder.ts";
+import { planePaths } from "./state-folder.ts";
 
 export const ChildRecord = z.looseObject({
   name: z.string(),

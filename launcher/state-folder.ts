@@ -9,10 +9,11 @@
  *   exchange files, which are secret and have mode 0600
  * - `logs/`: one size-limited log per child process of the launcher
  */
-import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { z } from "zod";
+import { readIfThere, tryListFolder } from "../shared/core/files.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../shared/core/contract/errors.ts";
 import { SPACE_TOKEN } from "../shared/core/contract/grammar.ts";
 import { parseJson } from "../shared/core/contract/json.ts";
@@ -158,21 +159,7 @@ export function sweepState(state: string): void {
 
 /** Returns the spaces that have keys in this state directory. */
 export function knownSpaces(state: string): string[] {
-  try {
-    return readdirSync(trustPaths(state).spaces).filter(
-      (name) => SPACE_TOKEN.test(name) && existsSync(trustPaths(state).spaceTrust(name)),
-    );
-  } catch {
-    // No space exists yet.
-    return [];
-  }
-}
-
-export function readIfThere(path: string): string | undefined {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw error;
-  }
+  return tryListFolder(trustPaths(state).spaces).filter(
+    (name) => SPACE_TOKEN.test(name) && existsSync(trustPaths(state).spaceTrust(name)),
+  );
 }

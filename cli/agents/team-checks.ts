@@ -1,6 +1,7 @@
 /** Finds what would make `cotal team up` fail, before it stops an agent or changes a persona. */
 import { join } from "node:path";
-import { planePaths, readIfThere } from "../../launcher/state-folder.ts";
+import { readIfThere } from "../../shared/core/files.ts";
+import { planePaths } from "../../launcher/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
 import { type ActorPermissions, excessDelegation } from "../../services/auth/plane/envelope.ts";
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../services/manager/personas/defined.ts";

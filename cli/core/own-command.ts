@@ -1,8 +1,8 @@
 /** The command that starts this CLI, for hints that the user can paste into a shell. */
 import { existsSync, realpathSync } from "node:fs";
 import { basename, delimiter, dirname, join, resolve } from "node:path";
+import { readIfThere } from "../../shared/core/files.ts";
 import { ancestors } from "../../launcher/project.ts";
-import { readIfThere } from "../../launcher/state-folder.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 
 type Start = { readonly script?: string | undefined; readonly path?: string | undefined };

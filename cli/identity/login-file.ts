@@ -4,9 +4,10 @@
  * The file may contain tokens, so its mode is 0600. It is replaced atomically under the lock in `login-lock.ts`, and
  * read on every use so that running commands pick up a new sign-in.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { readIfThere } from "../../shared/core/files.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
@@ -59,13 +60,8 @@ export function hasLogin(location: LoginLocation): boolean {
 
 export function readLogin(location: LoginLocation): Login | undefined {
   const path = loginPath(location);
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw error;
-  }
+  const text = readIfThere(path);
+  if (text === undefined) return undefined;
   try {
     return Login.parse(JSON.parse(text));
   } catch {

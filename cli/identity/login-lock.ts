@@ -11,8 +11,9 @@
  * 2. Every wait has a timeout.
  */
 import { randomBytes } from "node:crypto";
-import { readFileSync, readdirSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { listIfThere, readIfThere } from "../../shared/core/files.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
@@ -52,37 +53,19 @@ function tryLock(location: LoginLocation, folder: string): string | undefined {
 }
 
 function hasOtherLiveLock(folder: string, lockFile = ""): boolean {
-  return entries(folder).some(
+  return listIfThere(folder).some(
     (name) => LOCK_FILE.test(name) && name !== basename(lockFile) && isHeld(join(folder, name)),
   );
 }
 
-function entries(folder: string): string[] {
-  try {
-    return readdirSync(folder);
-  } catch (error) {
-    if (isMissing(error)) return [];
-    throw error;
-  }
-}
-
 /** Checks whether the lock file's process is alive, and removes the file if it is not. */
 function isHeld(path: string): boolean {
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch (error) {
-    if (isMissing(error)) return false;
-    throw error;
-  }
+  const text = readIfThere(path);
+  if (text === undefined) return false;
   const holder = ProcessIdentity.safeParse(parseJson(text)).data;
   if (holder !== undefined && isAlive(holder)) return true;
   rmSync(path, { force: true });
   return false;
-}
-
-function isMissing(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "ENOENT";
 }
 
 function lockTimeoutError({ space }: LoginLocation): CotalError {

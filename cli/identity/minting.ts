@@ -10,7 +10,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, linkSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, systemCode } from "../../shared/core/contract/errors.ts";
 import { MintAnswer, type MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { readOrCreateKey, writePrivate } from "../../shared/identity/keys/folder.ts";
@@ -120,7 +120,7 @@ function createCredsFile(target: Target, file: string, text: string): void {
   try {
     linkSync(staged, file);
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "EEXIST") throw fileExistsError(file);
+    if (systemCode(error) === "EEXIST") throw fileExistsError(file);
     throw error;
   } finally {
     rmSync(staged, { force: true });

@@ -1,6 +1,6 @@
 /** Reads the identities stored for `--as`, to resolve the names of offline actors, which are not in the roster. */
-import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
+import { tryListFolder } from "../../shared/core/files.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { OPEN_OWNER, type Principal, parseDotForm } from "../../shared/core/contract/principals.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
@@ -12,7 +12,7 @@ export type StoredIdentity = { readonly principal: Principal; readonly name: str
 /** Lists identities that have a stored credential or, in an open space, a stored lifecycle UID. */
 export function storedIdentities({ state, space, auth }: Target): StoredIdentity[] {
   const folder = trustPaths(state).agents(space);
-  return entries(folder).flatMap((entry) => {
+  return tryListFolder(folder).flatMap((entry) => {
     const file = join(folder, entry);
     const identity = auth === "open" ? fromUid(file) : fromCreds(file);
     return identity === undefined ? [] : [identity];
@@ -32,15 +32,6 @@ export async function resolveWithStoredFallback(
     const [only, other] = storedIdentities(target).filter(({ name }) => name === who);
     if (only === undefined || other !== undefined) throw thrown;
     return only.principal;
-  }
-}
-
-function entries(folder: string): string[] {
-  try {
-    return readdirSync(folder);
-  } catch {
-    // No credential has been minted yet.
-    return [];
   }
 }
 

@@ -9,7 +9,7 @@
  * 1. It listens beyond loopback only if both the address and the secret file are set.
  * 2. A listener serves exactly one space (§10).
  */
-import { readFileSync } from "node:fs";
+import { tryReadFile } from "../../shared/core/files.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../shared/core/contract/errors.ts";
 import { FACE_SETTING, type PublicEntry, listenersBySpace } from "./public-faces.ts";
 import { addedPort } from "../../shared/identity/keys/added-spaces.ts";
@@ -57,18 +57,10 @@ const ACCESS_SECRET_PATTERN = /^[A-Za-z0-9_-]{43,128}$/;
 
 /** Throws `failed-precondition` if the file is missing or invalid. The error never quotes it. */
 export function readCapabilityFile(path: string): string {
-  const text = tryRead(path);
+  const text = tryReadFile(path)?.trim();
   if (text !== undefined && ACCESS_SECRET_PATTERN.test(text)) return text;
   throw new CotalError(ErrorCode.FailedPrecondition, `${path} does not hold a capability`, {
     outcome: Outcome.NotExecuted,
     next: "run the initialiser to generate one (43 to 128 letters, digits, - or _)",
   });
-}
-
-function tryRead(path: string): string | undefined {
-  try {
-    return readFileSync(path, "utf8").trim();
-  } catch {
-    return undefined;
-  }
 }

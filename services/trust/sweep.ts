@@ -6,8 +6,8 @@
  * 2. It skips files that other programs write: the CLI's login and agent credentials, and the development issuer's key
  *    and subject.
  */
-import { readdirSync } from "node:fs";
 import { basename, dirname } from "node:path";
+import { tryListFolder } from "../../shared/core/files.ts";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { AuthFile, formerKeyFile, nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
@@ -33,11 +33,4 @@ export function sweepTrust(state: string): void {
   }
 }
 
-export function listSpaces(state: string): readonly string[] {
-  try {
-    return readdirSync(trustPaths(state).spaces);
-  } catch {
-    // No space exists yet.
-    return [];
-  }
-}
+export const listSpaces = (state: string): readonly string[] => tryListFolder(trustPaths(state).spaces);

@@ -7,7 +7,7 @@
  * 3. A closed output (`| head`) exits quietly. A command that needs to clean up first uses `outputFailureSignal`.
  */
 import { styleText } from "node:util";
-import { type CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { type CotalError, ErrorCode, systemCode } from "../../../shared/core/contract/errors.ts";
 import { wellFormedJson } from "../../../shared/core/contract/json.ts";
 import { Exit, UsageError } from "../exit.ts";
 import { oneLine } from "./text.ts";
@@ -79,7 +79,7 @@ const STREAMS = [process.stdout, process.stderr];
 
 /** A closed pipe (`| head`) is a normal way to finish; any other write error is a failure. */
 export function writeErrorExit(error: unknown): Exit {
-  return error instanceof Error && "code" in error && error.code === "EPIPE" ? Exit.Done : Exit.Refused;
+  return systemCode(error) === "EPIPE" ? Exit.Done : Exit.Refused;
 }
 
 /** Exits as soon as stdout or stderr fails. */

@@ -4,8 +4,8 @@
  * The URL must be a local file or have been validated by `address.ts`. It is passed as one argument, without a shell.
  */
 import { spawn } from "node:child_process";
-import { accessSync, constants } from "node:fs";
 import { delimiter, join } from "node:path";
+import { isExecutable } from "../../../shared/core/files.ts";
 
 type Env = Readonly<Record<string, string | undefined>>;
 type Opener = { readonly file: string; readonly args: readonly string[] };
@@ -29,15 +29,6 @@ function onPath(name: string, env: Env): Opener | undefined {
     .map((folder) => join(folder, name))
     .find(isExecutable);
   return file === undefined ? undefined : { file, args: [] };
-}
-
-function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 const isEmpty = (value: string | undefined): boolean => value === undefined || value === "";

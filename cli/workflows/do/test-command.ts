@@ -2,7 +2,8 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { z } from "zod";
-import { planePaths, readIfThere } from "../../../launcher/state-folder.ts";
+import { readIfThere } from "../../../shared/core/files.ts";
+import { planePaths } from "../../../launcher/state-folder.ts";
 import { commandFiles, installedCommandFile } from "../../../services/manager/workspace/open.ts";
 import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";

@@ -5,7 +5,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { createInterface } from "node:readline";
-import { readIfThere } from "../../../launcher/state-folder.ts";
+import { readIfThere } from "../../../shared/core/files.ts";
 
 /** A question appears once no key has been pressed for this long. */
 const QUIET_MS = 300;

@@ -7,7 +7,9 @@
  * 2. If several processes share a path, it describes the last to start, even after another one exits.
  */
 import { randomBytes } from "node:crypto";
-import { readFileSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
+import { tryReadFile } from "../../../shared/core/files.ts";
+import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
 import type { LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 
@@ -30,10 +32,6 @@ export function removeFaceFile(path: string, { capability }: Pick<LocalExchangeF
 }
 
 function readCapability(path: string): unknown {
-  try {
-    const found: unknown = JSON.parse(readFileSync(path, "utf8"));
-    return typeof found === "object" && found !== null ? Reflect.get(found, "capability") : undefined;
-  } catch {
-    return undefined;
-  }
+  const found = parseJson(tryReadFile(path) ?? "");
+  return isObject(found) ? found["capability"] : undefined;
 }

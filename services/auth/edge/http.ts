@@ -14,7 +14,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import type { RequestListener } from "node:http";
 import helmet from "@fastify/helmet";
 import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from "fastify";
-import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, systemCode } from "../../../shared/core/contract/errors.ts";
 import { ExchangeHeader } from "../../../shared/identity/contract/exchange.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { BearerKey } from "../../../shared/identity/keys/bearer.ts";
@@ -108,7 +108,7 @@ export async function startFace(options: FaceOptions): Promise<OpenFace> {
     await close();
     throw new CotalError(
       ErrorCode.FailedPrecondition,
-      `the ${kind.face} exchange can't listen on ${host}:${port} (${systemErrorCode(cause)})`,
+      `the ${kind.face} exchange can't listen on ${host}:${port} (${systemCode(cause) ?? "unknown error"})`,
       { next: `set ${setting} to a free address on this machine`, cause },
     );
   }
@@ -223,8 +223,4 @@ function assertSafeOptions({ kind, host, setting }: FaceOptions): void {
   throw new CotalError(ErrorCode.FailedPrecondition, `cannot start the loopback exchange: ${reason}`, {
     next: `listen on 127.0.0.1 (${setting})`,
   });
-}
-
-function systemErrorCode(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "unknown error";
 }

@@ -1,6 +1,7 @@
 /** Checks whether an agent program has a key or a stored login. It never asks the provider whether that is valid. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { tryReadFile } from "../../../shared/core/files.ts";
 import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { claudeClouds, configPath, readSettings, withClaudeSettings } from "../runner/environment.ts";
 
@@ -19,13 +20,7 @@ const hasJson = (path: string): boolean => Object.keys(readSettings(path)).lengt
 
 /** Reports the first of the files that matches `pattern`, and so may configure a sign-in. */
 function configuredIn(files: readonly string[], pattern: RegExp): SignIn | undefined {
-  const file = files.find((path) => {
-    try {
-      return pattern.test(readFileSync(path, "utf8"));
-    } catch {
-      return false;
-    }
-  });
+  const file = files.find((path) => tryReadFile(path)?.match(pattern));
   return file === undefined ? undefined : { unknown: `it may be configured in ${file}` };
 }
 

@@ -8,7 +8,8 @@
  */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
+import { tryReadFile } from "../../../shared/core/files.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import {
   type ProcessIdentity,
@@ -115,14 +116,8 @@ function listFromProc(runner: ProcessIdentity): Listed[] {
   });
 }
 
-function readProc(pid: number, name: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${name}`, "latin1");
-  } catch {
-    // The process has exited, or belongs to another user.
-    return "";
-  }
-}
+/** Empty if the process has exited, or belongs to another user. */
+const readProc = (pid: number, name: string): string => tryReadFile(`/proc/${pid}/${name}`, "latin1") ?? "";
 
 /** The `ps` of macOS does not report sessions, so the process group takes their place. */
 async function listFromPs(runner: ProcessIdentity): Promise<Listed[]> {

@@ -2,10 +2,10 @@
  * Chooses which of the manager's environment variables an agent gets. A variable that may hold a secret is passed only
  * to the program that signs in with it, or if the persona lists it.
  */
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { tryReadFile } from "../../../shared/core/files.ts";
 import type { Persona, PresetName } from "../../../shared/agents/files/persona.ts";
-import { isObject } from "../../../shared/core/contract/json.ts";
+import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
 import type { Environment } from "./presets/preset.ts";
 import { PROGRAMS } from "./programs.ts";
 
@@ -99,10 +99,6 @@ export function configPath(env: NodeJS.ProcessEnv, variable: string, inHome: str
 
 /** Reads another program's JSON file. One that is missing or invalid is empty, as it is for that program. */
 export function readSettings(path: string): Record<string, unknown> {
-  try {
-    const value: unknown = JSON.parse(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
-    return isObject(value) ? value : {};
-  } catch {
-    return {};
-  }
+  const value = parseJson(tryReadFile(path)?.replace(/^\uFEFF/, "") ?? "");
+  return isObject(value) ? value : {};
 }

@@ -1,17 +1,9 @@
 /** The files in an agent's directory, and the location of the runner's programs. */
 import { createHash } from "node:crypto";
-import {
-  chmodSync,
-  chownSync,
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, extname, join, resolve } from "node:path";
+import { readIfThere } from "../../../shared/core/files.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { OsUser, RunnerStatus } from "./control/protocol.ts";
@@ -73,23 +65,10 @@ export function replaceFile(path: string, text: string, reader?: OsUser): string
   return path;
 }
 
-export function readOptional(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return "";
-    throw error;
-  }
-}
+export const readOptional = (path: string): string => readIfThere(path) ?? "";
 
 /** Parses JSON that a runner or manager wrote. Returns undefined if it is empty or was cut short by a crash. */
-export function parseOwn<T>(text: string): T | undefined {
-  try {
-    return JSON.parse(text) as T;
-  } catch {
-    return undefined;
-  }
-}
+export const parseOwn = <T>(text: string): T | undefined => parseJson(text) as T | undefined;
 
 export const readJson = <T>(dir: string, name: string): T | undefined => parseOwn<T>(readOptional(join(dir, name)));
 

@@ -121,6 +121,10 @@ export function withOutcome(error: CotalError, outcome: Outcome): CotalError {
   });
 }
 
+/** The `code` of a Node error, such as `ENOENT`. */
+export const systemCode = (thrown: unknown): string | undefined =>
+  thrown instanceof Error && "code" in thrown ? String(thrown.code) : undefined;
+
 /** Returns a `CotalError` unchanged, and wraps anything else as the cause of an `internal` error. */
 export function toCotalError(thrown: unknown): CotalError {
   if (thrown instanceof CotalError) return thrown;

@@ -7,8 +7,9 @@
  *    not show whether its writer is still running.
  */
 import { randomBytes } from "node:crypto";
-import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { listIfThere } from "../files.ts";
 
 const STAGED = /^(.+)\.[0-9a-f]{12}\.tmp$/;
 
@@ -31,17 +32,8 @@ export function removeOnFailure(temporary: string, write: () => void): void {
 
 /** Removes leftover temporary files whose destination name passes `ownsFile`. A missing directory is ignored. */
 export function sweepStaged(folder: string, ownsFile: (file: string) => boolean): void {
-  for (const name of entries(folder)) {
+  for (const name of listIfThere(folder)) {
     const file = STAGED.exec(name)?.[1];
     if (file !== undefined && ownsFile(file)) rmSync(join(folder, name), { force: true });
-  }
-}
-
-function entries(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder);
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
-    throw error;
   }
 }

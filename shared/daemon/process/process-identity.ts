@@ -7,11 +7,11 @@
  * 3. Off Linux, start times come from `ps`. While it fails, a PID that is in use counts as alive and is not signalled.
  */
 import { execFile, execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { z } from "zod";
+import { tryReadFile } from "../../core/files.ts";
 import { retry } from "../../core/async/retry.ts";
-import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, systemCode } from "../../core/contract/errors.ts";
 
 export const ProcessIdentity = z.strictObject({
   pid: z.number().int().positive(),
@@ -90,7 +90,7 @@ export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals)
     process.kill(identity.pid, signal);
     return true;
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ESRCH") return false;
+    if (systemCode(error) === "ESRCH") return false;
     throw new CotalError(ErrorCode.PermissionDenied, `process ${identity.pid} belongs to another user`, {
       next: "stop it as the user who started it",
       cause: error,
@@ -124,12 +124,8 @@ export type ProcessStat = {
 
 /** Linux only. Returns `undefined` if no such process is running. */
 export function readStat(pid: number): ProcessStat | undefined {
-  let stat: string;
-  try {
-    stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  } catch {
-    return undefined;
-  }
+  const stat = tryReadFile(`/proc/${pid}/stat`);
+  if (stat === undefined) return undefined;
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const start = fields[FIELD.start];
   // Z is a zombie and X a dead process.
@@ -179,12 +175,5 @@ export function startFromPs(pid: number, format: NodeJS.ProcessEnv = PS_FORMAT):
 let boot: string | undefined;
 
 export function bootId(): string {
-  if (boot === undefined) {
-    try {
-      boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-    } catch {
-      boot = "";
-    }
-  }
-  return boot;
+  return (boot ??= tryReadFile("/proc/sys/kernel/random/boot_id")?.trim() ?? "");
 }

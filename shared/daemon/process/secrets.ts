@@ -8,6 +8,7 @@
  * 3. A file that others can read causes only a warning, because container secrets are mounted 0444 by default.
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
+import { systemCode } from "../../core/contract/errors.ts";
 
 export const MAX_SECRET_BYTES = 64 * 1024;
 
@@ -34,7 +35,10 @@ export function inspectSecret(path: string): SecretRead {
       ? { ok: true, text, warning: `is accessible to other users (mode ${modeText(stat.mode)}); make it 0600` }
       : { ok: true, text };
   } catch (error) {
-    return failure(ERRNO_MESSAGES[errorCode(error)] ?? `cannot be read (${errorCode(error)})`);
+    return failure(
+      ERRNO_MESSAGES[systemCode(error) ?? "unknown error"] ??
+        `cannot be read (${systemCode(error) ?? "unknown error"})`,
+    );
   } finally {
     if (fd !== undefined) closeSync(fd);
   }
@@ -58,10 +62,6 @@ function readFully(fd: number, buffer: Buffer): number {
     bytesRead = readSync(fd, buffer, size, buffer.length - size, null);
   }
   return size;
-}
-
-function errorCode(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "unknown error";
 }
 
 function modeText(mode: number): string {

@@ -3,8 +3,9 @@
  *
  * Invariant: errors name an invalid file but never quote it.
  */
-import { existsSync, readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { tryListFolder } from "../../core/files.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { LIFECYCLE_UID, SPACE_TOKEN } from "../../core/contract/grammar.ts";
 import { DAEMONS, type DaemonName, daemonVariable } from "./daemons.ts";
@@ -77,14 +78,10 @@ export function keyFolder(daemon: DaemonName, pattern: string, space: string): K
 export function spacesWithKeys(pattern: string): string[] {
   const [prefix = "", ...rest] = pattern.split(PLACEHOLDER);
   if (rest.length === 0) return [];
-  try {
-    return readdirSync(prefix.endsWith("/") ? prefix : dirname(prefix)).filter(
-      (name) => SPACE_TOKEN.test(name) && existsSync(join(pattern.replace(PLACEHOLDER, name), KeyFile.Space)),
-    );
-  } catch {
-    // The parent folder is created with the first space.
-    return [];
-  }
+  // The parent folder is created with the first space.
+  return tryListFolder(prefix.endsWith("/") ? prefix : dirname(prefix)).filter(
+    (name) => SPACE_TOKEN.test(name) && existsSync(join(pattern.replace(PLACEHOLDER, name), KeyFile.Space)),
+  );
 }
 
 export function parseUid(content: string): string {
