@@ -12,8 +12,9 @@
  *    because something else may be writing the ledger.
  */
 import { randomBytes } from "node:crypto";
+import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { beginNextEpoch } from "../../shared/identity/server/lifecycle/epoch.ts";
-import { type DaemonLedger, type Identity, nowSeconds } from "../../shared/daemon/identity.ts";
+import { type DaemonLedger, type Identity } from "../../shared/daemon/identity.ts";
 import { RECONNECT_FOREVER, type SpaceScope } from "../../shared/daemon/scope.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";

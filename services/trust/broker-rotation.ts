@@ -12,18 +12,17 @@
 import { existsSync, renameSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
+import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { systemJwt } from "../../shared/profiles/accounts.ts";
 import { nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { SigningKey } from "../../shared/core/keys/keys.ts";
-import { type BrokerTrust, ensureBrokerTrust, systemCredential, trustedKeys, upcomingKey } from "./broker-trust.ts";
+import { type BrokerTrust, ensureBrokerTrust, trustedKeys, upcomingKey } from "./broker-trust.ts";
 import { renewSpaces } from "./renewal.ts";
 import { type SignedAccount, signSpaceAccounts } from "./space-accounts.ts";
 import { listSpaces } from "./sweep.ts";
-import { type ServerFacts, assertServers, connectSystem, pushAccount } from "./system-account.ts";
-
-const nowSeconds = (): number => Math.floor(Date.now() / 1000);
+import { type ServerFacts, assertServers, pushAccount, withSystemConnection } from "./system-account.ts";
 
 /** Generates the two new keys, and adds them to the operator and system JWTs. */
 export async function beginBrokerRotation(state: string): Promise<object> {
@@ -73,8 +72,7 @@ function existingTrust(state: string): Promise<BrokerTrust> {
 }
 
 async function pushEveryAccount(state: string, server: string, trust: BrokerTrust, next: SigningKey): Promise<void> {
-  const connection = await connectSystem(server, await systemCredential(trust, nowSeconds()));
-  try {
+  await withSystemConnection(server, trust, async (connection) => {
     const servers = await assertServers(connection);
     if (pendingRotationStep(trust, servers) === "restart") {
       throw notExecuted(
@@ -86,9 +84,7 @@ async function pushEveryAccount(state: string, server: string, trust: BrokerTrus
     for (const { account, jwt } of await signEveryAccount(state, { ...trust, operator: next })) {
       await pushAccount(connection, account, jwt, servers.length);
     }
-  } finally {
-    await connection.drain();
-  }
+  });
 }
 
 async function signEveryAccount(state: string, trust: BrokerTrust): Promise<SignedAccount[]> {

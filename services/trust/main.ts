@@ -27,6 +27,7 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { publishKeyFolders } from "./daemon-trust.ts";
 import { CotalError, ErrorCode, badRequest, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
@@ -34,7 +35,7 @@ import { spaceToken } from "../../shared/core/contract/subjects.ts";
 import { USER_NKEY } from "../../shared/core/contract/grammar.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
-import { ensureBrokerTrust, systemCredential } from "./broker-trust.ts";
+import { ensureBrokerTrust } from "./broker-trust.ts";
 import { serverConfigText } from "./server-config.ts";
 import { ensureAuthTrust, hasAuthTrust, publishAuth } from "./auth-trust.ts";
 import { setAccountLimits } from "./account-limits.ts";
@@ -53,10 +54,10 @@ import { addRevoked, ensureSpaceTrust, publishSpace } from "./space-trust.ts";
 import {
   READ_ONLY_ATTEMPTS,
   assertServers,
-  connectSystem,
   connectedUsers,
   pushAccount,
   serverFacts,
+  withSystemConnection,
 } from "./system-account.ts";
 import { signSpaceAccounts } from "./space-accounts.ts";
 import { beginBrokerRotation, finishBrokerRotation, pendingRotationStep } from "./broker-rotation.ts";
@@ -125,8 +126,7 @@ async function space(options: Options): Promise<object> {
   const name = spaceToken(required(options, "space"));
   const trust = await ensureBrokerTrust(stateDir);
   const now = nowSeconds();
-  const connection = await connectSystem(required(options, "server"), await systemCredential(trust, now));
-  try {
+  return withSystemConnection(required(options, "server"), trust, async (connection) => {
     await assertServers(connection);
     assertNoUnfinishedRestore(stateDir, name);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
@@ -142,9 +142,7 @@ async function space(options: Options): Promise<object> {
     publishKeyFolders(stateDir, spaceTrust, auth);
     publishSpace(stateDir, spaceTrust, auth);
     return { kind: "space-trust", space: name };
-  } finally {
-    await connection.drain();
-  }
+  });
 }
 
 async function renew(options: Options): Promise<object> {
@@ -190,13 +188,10 @@ async function withExistingSpace(options: Options, run: (update: SpaceUpdate) =>
   assertTrust(stateDir, name);
   assertNoUnfinishedRestore(stateDir, name);
   const trust = await ensureBrokerTrust(stateDir);
-  const connection = await connectSystem(required(options, "server"), await systemCredential(trust, nowSeconds()));
-  try {
+  return withSystemConnection(required(options, "server"), trust, async (connection) => {
     await assertServers(connection);
-    return await run({ state: stateDir, name, push: () => pushSpace(stateDir, name, connection) });
-  } finally {
-    await connection.drain();
-  }
+    return run({ state: stateDir, name, push: () => pushSpace(stateDir, name, connection) });
+  });
 }
 
 /** Does not contact the broker. */
@@ -224,17 +219,14 @@ async function restore(options: Options): Promise<object> {
   if (phase === "proved") return { kind: "restore-trust", space: name, phase };
   const trust = await ensureBrokerTrust(stateDir);
   const now = nowSeconds();
-  const connection = await connectSystem(required(options, "server"), await systemCredential(trust, now));
-  try {
+  return withSystemConnection(required(options, "server"), trust, async (connection) => {
     await assertServers(connection);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
     if (auth === "user") ensureAuthTrust(stateDir, spaceTrust);
     await pushSpace(stateDir, name, connection);
     const credential = await mintBackupCredential(stateDir, spaceTrust, auth, "restore", now);
     return { kind: "restore-trust", space: name, phase, ...credential };
-  } finally {
-    await connection.drain();
-  }
+  });
 }
 
 /** Revokes the restore credentials and lets the daemons open the space. */
@@ -253,8 +245,7 @@ async function revoke(options: Options): Promise<object> {
   const trust = await ensureBrokerTrust(stateDir);
   const now = nowSeconds();
   addRevoked(stateDir, name, users, now);
-  const connection = await connectSystem(required(options, "server"), await systemCredential(trust, now));
-  try {
+  return withSystemConnection(required(options, "server"), trust, async (connection) => {
     await pushSpace(stateDir, name, connection);
     const stillConnected = await retry({ until: (count) => count === 0, delay: 250, timeoutMs: EVICTION_WAIT_MS }, () =>
       connectedUsers(connection, users),
@@ -265,9 +256,7 @@ async function revoke(options: Options): Promise<object> {
       });
     }
     return { kind: "revoked", space: name, users: users.length };
-  } finally {
-    await connection.drain();
-  }
+  });
 }
 
 /** Prevents a command for an existing space from generating new keys in the wrong directory. */
@@ -290,14 +279,15 @@ function userKey(text: string): string {
 
 async function servers(options: Options): Promise<object> {
   const trust = await ensureBrokerTrust(required(options, "state"));
-  const credential = await systemCredential(trust, nowSeconds());
-  const connection = await connectSystem(required(options, "server"), credential, READ_ONLY_ATTEMPTS);
-  try {
-    const { servers: facts, gap } = await serverFacts(connection);
-    return { kind: "servers", servers: facts, gap, rotation: pendingRotationStep(trust, facts) };
-  } finally {
-    await connection.drain();
-  }
+  return withSystemConnection(
+    required(options, "server"),
+    trust,
+    async (connection) => {
+      const { servers: facts, gap } = await serverFacts(connection);
+      return { kind: "servers", servers: facts, gap, rotation: pendingRotationStep(trust, facts) };
+    },
+    READ_ONLY_ATTEMPTS,
+  );
 }
 
 async function pushSpace(stateDir: string, name: string, connection: Parameters<typeof pushAccount>[0]): Promise<void> {
@@ -329,10 +319,6 @@ function required(options: Options, name: string): string {
   const value = options[name];
   if (typeof value !== "string" || value === "") throw badRequest(`--${name} is missing`);
   return value;
-}
-
-function nowSeconds(): number {
-  return Math.floor(Date.now() / 1000);
 }
 
 async function main(): Promise<number> {

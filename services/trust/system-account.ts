@@ -8,6 +8,7 @@
  * 3. A missing or truncated reply never proves that a user is disconnected.
  */
 import { z } from "zod";
+import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
@@ -17,7 +18,7 @@ import { type Connection, openConnection } from "../../shared/core/broker/connec
 import { createGather } from "../../shared/core/broker/cluster/gather.ts";
 import { listBrokerServers } from "../../shared/core/broker/cluster/servers.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
-import { trustedKeys } from "./broker-trust.ts";
+import { type BrokerTrust, systemCredential, trustedKeys } from "./broker-trust.ts";
 
 /** Enough connection attempts to wait for a broker that is starting at the same time. */
 const STARTING_ATTEMPTS = 5;
@@ -39,6 +40,17 @@ export function connectSystem(
     name: "cotal trust",
     reconnect: { kind: "bounded", attempts },
   });
+}
+
+/** Calls `run` with a new connection, and closes it afterwards. */
+export async function withSystemConnection<T>(
+  server: string,
+  trust: BrokerTrust,
+  run: (connection: Connection) => Promise<T>,
+  attempts?: number,
+): Promise<T> {
+  const connection = await connectSystem(server, await systemCredential(trust, nowSeconds()), attempts);
+  return run(connection).finally(() => connection.drain());
 }
 
 const ClaimsAnswer = z.looseObject({

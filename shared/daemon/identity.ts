@@ -16,7 +16,7 @@ import { generateNonce } from "../core/contract/principals.ts";
 import type { SigningKey } from "../core/keys/keys.ts";
 import type { DaemonKeys } from "./keys.ts";
 import type { SpaceScope } from "./scope.ts";
-import { limitLifetime, CredentialLifetime } from "../core/keys/lifetimes.ts";
+import { CredentialLifetime, limitLifetime, nowSeconds } from "../core/keys/lifetimes.ts";
 
 /** A NATS user, with the account and signing key that issue its JWTs. */
 export type DaemonUser = {
@@ -60,8 +60,6 @@ export type Identity = {
   /** Call once at startup. Records the user keys so far in the ledger, starts renewals and returns the new epoch. */
   readonly begin: (ledger: DaemonLedger) => Promise<number>;
 };
-
-export const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 
 /** `storeHolder`, if given, is the principal and UID to use in the store account instead of the service's own. */
 export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?: Holder): Identity {

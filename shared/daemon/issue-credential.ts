@@ -5,6 +5,7 @@
  * 1. The holder is the caller, as the broker identified it. `DAEMONS` lists which profiles it may have.
  * 2. A JWT is returned only after its ledger row is written (§13.1).
  */
+import { nowSeconds } from "../core/keys/lifetimes.ts";
 import { UNLIMITED } from "../profiles/self-minted-credential.ts";
 import { PROFILES } from "../profiles/matrix.ts";
 import { recordRootCredential } from "../identity/server/credentials/record.ts";
@@ -17,7 +18,6 @@ import { ErrorCode, badRequest, notExecuted } from "../core/contract/errors.ts";
 import { dotForm } from "../core/contract/principals.ts";
 import { DAEMONS, DAEMON_NAMES } from "../identity/keys/daemons.ts";
 import { mintUser } from "../profiles/jwt.ts";
-import { nowSeconds } from "./identity.ts";
 import { type DaemonKeys, signerFor } from "./keys.ts";
 
 export async function issueDaemonCredential(

@@ -18,10 +18,10 @@ import { DAEMONS } from "../identity/keys/daemons.ts";
 import { readIssuedList } from "../identity/keys/issued.ts";
 import { type SigningKey, newKey } from "../core/keys/keys.ts";
 import type { OneShotCall } from "./calls.ts";
-import { type DaemonLedger, type Identity, type LedgerEntry, type ProfileArgs, nowSeconds } from "./identity.ts";
+import { type DaemonLedger, type Identity, type LedgerEntry, type ProfileArgs } from "./identity.ts";
 import type { Reconnect, SpaceScope } from "./scope.ts";
 import { type Wait, waitFor } from "./wait.ts";
-import { CredentialLifetime } from "../core/keys/lifetimes.ts";
+import { CredentialLifetime, nowSeconds } from "../core/keys/lifetimes.ts";
 import type { AuthCommand, ProvisionerCommand } from "../endpoints/client/builtin-digests.ts";
 
 const DEADLINE_MS = 5_000;

@@ -3,11 +3,8 @@
  *
  * Only https URLs, or http on the loopback interface, are fetched or opened in a browser.
  */
+import { isLoopback } from "../../../shared/identity/client/exchange.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
-
-export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "[::1]" || /^127(?:\.\d{1,3}){3}$/.test(host);
-}
 
 /** Returns the URL if it is https or loopback http and contains no credentials. */
 export function safeAddress(text: string): URL | undefined {

@@ -7,10 +7,11 @@
  * 3. Requests have a timeout, responses have a size limit, and redirects are not followed.
  */
 import * as oidc from "openid-client";
+import { isLoopback } from "../../../shared/identity/client/exchange.ts";
 import { fetchBounded } from "../../../shared/core/fetch.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
-import { isLoopback, issuerAddress, safeAddress } from "./address.ts";
+import { issuerAddress, safeAddress } from "./address.ts";
 import { providerResponseError, issuerMismatchError, toProviderError } from "./errors.ts";
 
 export type OidcProviderOptions = {

@@ -6,6 +6,7 @@
  * ledger.
  */
 import { setMaxListeners } from "node:events";
+import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
 import type { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
@@ -13,7 +14,6 @@ import { dotForm, type Caller } from "../../../shared/core/contract/principals.t
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
 import { issueDaemonCredential } from "../../../shared/daemon/issue-credential.ts";
-import { nowSeconds } from "../../../shared/daemon/identity.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
 import type { ResumeEvent } from "../plane/operations.ts";

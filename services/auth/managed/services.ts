@@ -2,6 +2,7 @@
  * Serves `service-authority`, which runs one step on a user-owned service's instance authority (§13.1; see
  * `AuthorityStep`). Only the provisioner may call, and it is trusted to have checked the owner's approval.
  */
+import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { activateInstance, renewInstance, revokeAuthority, stageInstance } from "../managers/operations.ts";
 import { bindAuthority, readAuthority } from "../../../shared/identity/server/authorities.ts";
 import { requireName } from "../../../shared/identity/server/instances/gate.ts";
@@ -11,7 +12,6 @@ import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
 import { SERVICE_AUTHORITY_CLUSTER, type StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
 import { SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
-import { nowSeconds } from "../../../shared/daemon/identity.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import type { AuthKeys } from "../keys.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";

@@ -2,6 +2,7 @@
  * Serves the commands for instance authorities. In the background, it revokes authorities that have expired, and
  * finishes revocations that were interrupted.
  */
+import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { revokeAuthority } from "./operations.ts";
@@ -12,7 +13,6 @@ import { AuthorityRow, isInForce } from "../../../shared/identity/rows/authoriti
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { AUTHORITY_CLUSTER, type CheckArgs } from "../../../shared/identity/contract/authorities.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
-import { nowSeconds } from "../../../shared/daemon/identity.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import { platformOwner } from "../../../shared/identity/keys/owner.ts";

@@ -21,9 +21,9 @@ import {
   fetchDocumentClosure,
   fetchSchemaClosure,
 } from "../../../shared/endpoints/contract/schema/closure.ts";
-import { contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { assertUnique, contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
 import type { ClusterDocument, CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
-import { assertValidCluster, firstDuplicate } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { assertValidCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
 import { threadCpuMs } from "../../../shared/endpoints/contract/schema/meter.ts";
 import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
@@ -157,15 +157,6 @@ function assertWithinLimit(what: string, count: number, limit: number): void {
 
 function addClosure(referenced: Map<string, Artifact>, { manifest, members }: Closure): void {
   for (const artifact of [manifest, ...members.values()]) referenced.set(artifact.digest, artifact);
-}
-
-function assertUnique(what: string, names: readonly string[]): void {
-  const duplicate = firstDuplicate(names);
-  if (duplicate === undefined) return;
-  throw contractInvalid(
-    `the contract declares the ${what} ${JSON.stringify(duplicate)} twice`,
-    "rename one of them; names must be unique across the contract",
-  );
 }
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -95,9 +95,9 @@ export function badRequest(message: string, next?: string): CotalError {
 }
 
 /** Creates an error for a reply that no service of this version would send. */
-export function malformedReply(message: string): CotalError {
+export function malformedReply(message: string, outcome: Outcome = Outcome.Executed): CotalError {
   const next = "check that the services and this client are the same version";
-  return new CotalError(ErrorCode.Internal, message, { outcome: Outcome.Executed, next });
+  return new CotalError(ErrorCode.Internal, message, { outcome, next });
 }
 
 /** Whether the other side is down or did not answer in time. */

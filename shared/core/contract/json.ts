@@ -16,6 +16,13 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
+/** The name of a value's type in the schema of an answer. */
+export function fieldType(value: unknown): string {
+  if (value === null) return "null";
+  if (Array.isArray(value)) return "array";
+  return typeof value === "object" ? "record" : typeof value;
+}
+
 /** Like `JSON.stringify`, but writes U+FFFD for half of a surrogate pair, which jq and other strict parsers reject. */
 export function wellFormedJson(value: unknown, indent?: number): string {
   // `JSON.stringify` escapes a surrogate only if it is unpaired. An escaped backslash is matched too, and left

@@ -6,6 +6,9 @@
  */
 import { badRequest } from "../contract/errors.ts";
 
+/** Unix time, as JWTs state it. */
+export const nowSeconds = (): number => Math.floor(Date.now() / 1000);
+
 export const LIFETIME_LIMIT = { variable: "COTAL_MAX_CREDENTIAL_SECONDS", min: 30, max: 3650 * 86_400 } as const;
 
 /** Renewal is due after half a lifetime, so this leaves three attempts. */

@@ -35,10 +35,8 @@ export function inspectSecret(path: string): SecretRead {
       ? { ok: true, text, warning: `is accessible to other users (mode ${modeText(stat.mode)}); make it 0600` }
       : { ok: true, text };
   } catch (error) {
-    return failure(
-      ERRNO_MESSAGES[systemCode(error) ?? "unknown error"] ??
-        `cannot be read (${systemCode(error) ?? "unknown error"})`,
-    );
+    const code = systemCode(error) ?? "unknown error";
+    return failure(ERRNO_MESSAGES[code] ?? `cannot be read (${code})`);
   } finally {
     if (fd !== undefined) closeSync(fd);
   }

@@ -163,7 +163,7 @@ function routeUrl({ url, plaintext = false }: ExchangeAt, path: string): URL {
   return parsed;
 }
 
-function isLoopback(host: string): boolean {
+export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "[::1]" || /^127(?:\.\d{1,3}){3}$/.test(host);
 }
 

@@ -5,7 +5,7 @@
  * A failed read or malformed reply is always an error, never an empty result (§6).
  */
 import type { z } from "zod";
-import { CotalError, ErrorCode, Outcome, malformedReply } from "../../core/contract/errors.ts";
+import { malformedReply } from "../../core/contract/errors.ts";
 import { eachPage } from "../../core/async/each-page.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import {
@@ -41,10 +41,7 @@ export function createReads(call: Call, deadlineMs: number): Reads {
     const { data } = await call(endpoint, command, args, { deadlineMs });
     const parsed = replySchema.safeParse(data);
     if (parsed.success) return parsed.data;
-    throw new CotalError(ErrorCode.Internal, `the reply to ${command} is malformed`, {
-      outcome: Outcome.Executed,
-      next: "check that the services and this client are the same version",
-    });
+    throw malformedReply(`the reply to ${command} is malformed`);
   };
   return {
     space: () => read("space", {}, SpaceAnswer),

@@ -1,7 +1,7 @@
 /** The SDK for workflow runs and their schedules. */
 import type { z } from "zod";
 import { retry } from "../../core/async/retry.ts";
-import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, malformedReply } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
@@ -33,10 +33,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     assertExactJson(args, "args");
     const parsed = reply.safeParse((await session.call(EndpointName.Workflow, command, args, { deadlineMs })).data);
     if (parsed.success) return parsed.data;
-    throw new CotalError(ErrorCode.Internal, `the reply to ${command} is malformed`, {
-      outcome: Outcome.Executed,
-      next: "check that the services and this client are the same version",
-    });
+    throw malformedReply(`the reply to ${command} is malformed`);
   };
   const runs: Runs = {
     start: async (args) => call("run-start", withLanguage(args), shape.Started),

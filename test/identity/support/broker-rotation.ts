@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect } from "vitest";
+import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { type BrokerTrust, ensureBrokerTrust, systemCredential } from "../../../services/trust/broker-trust.ts";
 import { connectSystem, pushAccount } from "../../../services/trust/system-account.ts";
-import { nowSeconds } from "../../../shared/daemon/identity.ts";
 import { systemJwt } from "../../../shared/profiles/accounts.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { runTrust, sourceFile } from "../../support/programs.ts";

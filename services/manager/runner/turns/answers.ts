@@ -1,33 +1,24 @@
 /** Checks a model's answer to a workflow's `ask`. */
+import { fieldType, parseJson } from "../../../../shared/core/contract/json.ts";
 import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
 
 const MAX_ANSWER_BYTES = 32 * 1024;
 
-function typeOf(value: unknown): string {
-  if (value === null) return "null";
-  if (Array.isArray(value)) return "array";
-  return typeof value === "object" ? "record" : typeof value;
-}
-
 /** Throws an error that names each field that is missing or has the wrong type. */
 export function parseAnswer(text: string, schema: Readonly<Record<string, string>>): Record<string, Json> {
   if (Buffer.byteLength(text) > MAX_ANSWER_BYTES) throw badRequest(`the answer is over ${MAX_ANSWER_BYTES} bytes`);
   const next = `call cotal_answer with an object that has these fields and types: ${JSON.stringify(schema)}`;
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    throw badRequest("the answer is not valid JSON", next);
-  }
-  if (typeOf(value) !== "record") throw badRequest("the answer is not an object", next);
+  const value = parseJson(text);
+  if (value === undefined) throw badRequest("the answer is not valid JSON", next);
+  if (fieldType(value) !== "record") throw badRequest("the answer is not an object", next);
   // Starting at depth 4 leaves room within the nesting limit for the documents that will contain the answer.
   const unsupported = nonJsonPath(value, "value", 4);
   if (unsupported !== undefined) throw badRequest(`${unsupported} is out of range or nested too deeply`, next);
   const answer = value as Record<string, Json>;
   const problems = Object.entries(schema).flatMap(([field, type]) => {
     if (!Object.hasOwn(answer, field)) return [`field ${field} is missing`];
-    return typeOf(answer[field]) === type ? [] : [`field ${field} must be ${type}, not ${typeOf(answer[field])}`];
+    return fieldType(answer[field]) === type ? [] : [`field ${field} must be ${type}, not ${fieldType(answer[field])}`];
   });
   if (problems.length > 0) throw badRequest(problems.join("; "), next);
   return answer;

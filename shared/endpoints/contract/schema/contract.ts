@@ -157,7 +157,7 @@ function artifactsOf(closures: readonly Closure[]): Artifact[] {
   return [...byDigest.values()].toSorted((a, b) => (a.digest < b.digest ? -1 : 1));
 }
 
-function assertUnique(kind: string, names: readonly string[]): void {
+export function assertUnique(kind: string, names: readonly string[]): void {
   const duplicate = firstDuplicate(names);
   if (duplicate === undefined) return;
   throw contractInvalid(

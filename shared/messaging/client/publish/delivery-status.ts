@@ -3,7 +3,7 @@
  *
  * A trace fetches up to `MAX_PAGES` pages of recipients. `whole` is false if the list is incomplete.
  */
-import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, malformedReply } from "../../../core/contract/errors.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import {
   DeliveryStatusAnswer,
@@ -29,10 +29,7 @@ export function createDeliveryStatus(call: Call, mode: Identity["mode"], deadlin
     const { data } = await call(EndpointName.Delivery, "proof" satisfies DeliveryCommand, args, { deadlineMs });
     const reply = DeliveryStatusAnswer.safeParse(data);
     if (reply.success && isAbout(reply.data, about)) return reply.data;
-    throw new CotalError(ErrorCode.Internal, "the delivery status reply is malformed", {
-      outcome: Outcome.Executed,
-      next: "check that the services and this client are the same version",
-    });
+    throw malformedReply("the delivery status reply is malformed");
   };
   /** Fetches the remaining pages of a post's recipients. They are `shown` only to those who may read its channel. */
   const withAllRecipients = async (message: TracedMessage, id: string): Promise<TracedMessage> => {

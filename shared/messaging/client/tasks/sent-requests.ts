@@ -1,5 +1,5 @@
 /** Implements `session.asked`: status and cancellation of role requests (§8.1). */
-import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, malformedReply } from "../../../core/contract/errors.ts";
 import { AnycastStatus } from "../../contract/anycast.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
@@ -14,10 +14,7 @@ export function createSentRequests(call: Call, mode: Identity["mode"], deadlineM
     const { data } = await call(EndpointName.Delivery, command, args, { deadlineMs });
     const status = AnycastStatus.safeParse(data);
     if (status.success) return status.data;
-    throw new CotalError(ErrorCode.Internal, `the reply to ${command} is malformed`, {
-      outcome: Outcome.Unknown,
-      next: "check that the services and this client are the same version",
-    });
+    throw malformedReply(`the reply to ${command} is malformed`, Outcome.Unknown);
   };
   return {
     status: (request) => callCommand("anycast-status", request),

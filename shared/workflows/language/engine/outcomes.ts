@@ -1,6 +1,6 @@
 /** Checks what agents, people and endpoints answer. */
 import { type Json, MAX_DEPTH, nonJsonPath } from "../../../core/contract/canonical.ts";
-import { isObject } from "../../../core/contract/json.ts";
+import { fieldType, isObject } from "../../../core/contract/json.ts";
 import { CODES, type Code } from "../codes.ts";
 import { truncate } from "../diagnostics.ts";
 import { AnswerFields } from "../library/signatures.ts";
@@ -22,12 +22,6 @@ export function failure(
 /** The answer to a checkpoint must match its schema only in the default language, and if it has the form of an `ask`'s. */
 export const enforcedSchema = ({ standard, input }: EffectRequest<"checkpoint">): AnswerSchema | undefined =>
   standard ? undefined : AnswerFields.safeParse(input.schema).data;
-
-function fieldType(value: unknown): string {
-  if (value === null) return "null";
-  if (Array.isArray(value)) return "array";
-  return typeof value === "object" ? "record" : typeof value;
-}
 
 /** Returns why a value does not match a schema, or undefined if it does. Extra fields are allowed. */
 export function schemaMismatch(schema: AnswerSchema, value: unknown): string | undefined {
