@@ -22,7 +22,7 @@ export type SpawnGoal = z.infer<typeof SpawnGoal>;
  * The states that may follow each state of a name. `preserved` means that the agent's manager has shut down,
  * `relaunching` that the agent is being started again after that, and `draining` that it is being retired.
  */
-export const NAME_TRANSITIONS = {
+const NAME_TRANSITIONS = {
   claimed: ["launching", "released"],
   launching: ["live", "draining"],
   live: ["preserved", "draining"],
@@ -31,7 +31,6 @@ export const NAME_TRANSITIONS = {
   draining: ["released"],
   released: ["claimed"],
 } as const;
-export type NameState = keyof typeof NAME_TRANSITIONS;
 
 const nameFields = {
   v: z.literal(1),
@@ -69,10 +68,6 @@ export function changeName(row: NameRow, change: NameChange): NameRow | undefine
 
 export const nameKey = (owner: string, actor: string): string =>
   recordKey("epname", { endpoint: EndpointName.Manager, nameToken: dashForm({ owner, actor }) });
-
-/** Whether the agent that this spawn goal started has ended for good, judging by the row of its name. */
-export const isAgentDown = (row: NameRow, spawnGoalId: string): boolean =>
-  row.state === "draining" || row.claimant?.goalId !== spawnGoalId;
 
 export const LAUNCH_TRANSITIONS = {
   claimed: ["launching", "settled"],

@@ -22,7 +22,7 @@ import { parseReplySubject, parseRequestSubject } from "../../shared/endpoints/c
 import { parsePlaneSubject } from "../../shared/endpoints/contract/wire/planes.ts";
 import { readEvent, readReply, readRequest } from "../../shared/endpoints/contract/wire/read-envelope.ts";
 import { parseStrictJson } from "../../shared/actions/contract/strict-json.ts";
-import { parseDecisionSubject, parseNoticeSubject } from "../../shared/actions/contract/subjects.ts";
+import { parseDecisionSubject } from "../../shared/actions/contract/subjects.ts";
 import { parseRecordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { type Codec, decode, encode } from "../../shared/serving/contract/codec.ts";
 import * as records from "../../shared/serving/rows/records.ts";
@@ -72,7 +72,6 @@ const NAME_PARSERS = [
   parseReplySubject,
   parsePlaneSubject,
   parseDecisionSubject,
-  parseNoticeSubject,
   parseAck,
   parseRecordKey,
   parseDotForm,

@@ -127,11 +127,6 @@ export const noticeSubject = (space: string, submission: SubmissionRef): string 
 export const noticeFilter = (space: string, match: Match = {}): string =>
   subject(space, "epn", matchEndpoint(match), matchSubmitter(match), ">");
 
-export function parseNoticeSubject(text: string): SubmissionRef | undefined {
-  const [root, , plane, ...tokens] = splitSubject(text);
-  return root === ROOT && plane === "epn" ? SUBMISSION.read(tokens) : undefined;
-}
-
 /** The instance sends on `request` and the provisioner on `signal`. Replies to both go to subjects under `reply`. */
 export function executorSubjects(space: string, executor?: Executor) {
   const prefix = subject(space, "epx", ...(executor === undefined ? ["*", "*", "*"] : EXECUTOR.write(executor)));

@@ -3,7 +3,6 @@ import { describe, expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import {
   type Args,
-  type ArgsIn,
   type ClusterDeclaration,
   type CommandDeclaration,
   type CommandName,
@@ -243,7 +242,6 @@ test("PA.01: types are inferred from the declared schemas", () => {
   type Jobs = typeof jobs;
   expectTypeOf<CommandName<Jobs>>().toEqualTypeOf<"start" | "stop">();
   expectTypeOf<Args<Jobs, "start">>().toEqualTypeOf<{ id: string; times: number }>();
-  expectTypeOf<ArgsIn<Jobs, "start">>().toEqualTypeOf<{ id: string; times?: number | undefined }>();
   expectTypeOf<Result<Jobs, "start">["started"]>().toEqualTypeOf<boolean>();
   expectTypeOf<Args<Jobs, "stop">>().toEqualTypeOf<undefined>();
   expect(compile(jobs).commands.size).toBe(2);

@@ -62,9 +62,6 @@ export type Command<C extends ClusterDeclaration, N> = Extract<Commands<C>, { re
 /** The parsed arguments that a handler receives. */
 export type Args<C extends ClusterDeclaration, N extends CommandName<C>> =
   Command<C, N> extends { readonly input: infer I extends z.ZodType } ? z.output<I> : undefined;
-/** The arguments that a caller passes. */
-export type ArgsIn<C extends ClusterDeclaration, N extends CommandName<C>> =
-  Command<C, N> extends { readonly input: infer I extends z.ZodType } ? z.input<I> : undefined;
 /** The value that a handler returns, in wire form. */
 export type Result<C extends ClusterDeclaration, N extends CommandName<C>> =
   Command<C, N> extends { readonly output: infer O extends z.ZodType } ? z.input<O> : undefined;
