@@ -3,11 +3,10 @@
  *
  * There is no default disk limit: the broker reserves it up front, and no value suits every disk.
  */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { badRequest } from "../../shared/core/contract/errors.ts";
-import { readTrustFile, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { readTrustJson, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 
 export const AccountLimits = z.strictObject({
   /** For the store account. -1 uses the server's limit. */
@@ -22,10 +21,7 @@ const DEFAULT_ACCOUNT_LIMITS: AccountLimits = { diskBytes: -1, connections: 10_0
 const pathOf = (state: string, space: string): string => join(trustPaths(state).spaceTrust(space), "limits.json");
 
 export function accountLimits(state: string, space: string): AccountLimits {
-  const path = pathOf(state, space);
-  return existsSync(path)
-    ? readTrustFile(path, (text) => AccountLimits.parse(JSON.parse(text)))
-    : DEFAULT_ACCOUNT_LIMITS;
+  return readTrustJson(pathOf(state, space), AccountLimits) ?? DEFAULT_ACCOUNT_LIMITS;
 }
 
 /** Omitted limits are unchanged. */

@@ -26,6 +26,7 @@ import {
   createPrivate,
   readOrCreateUid,
   readTrustFile,
+  readTrustJson,
   trustPaths,
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
@@ -55,8 +56,7 @@ const recordPath = (state: string, space: string): string =>
   join(trustPaths(state).spaceTrust(space), "restoring.json");
 
 function readRecord(state: string, space: string): RestoreRecord | undefined {
-  const path = recordPath(state, space);
-  return existsSync(path) ? readTrustFile(path, (text) => RestoreRecord.parse(JSON.parse(text))) : undefined;
+  return readTrustJson(recordPath(state, space), RestoreRecord);
 }
 
 export function assertNoUnfinishedRestore(state: string, space: string): void {

@@ -22,7 +22,7 @@ import { MAX_BEARER_SECONDS, formerBearer, newBearerJwk } from "../../shared/ide
 import {
   createPrivate,
   readOrCreateKey,
-  readTrustFile,
+  readTrustJson,
   trustPaths,
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
@@ -65,8 +65,7 @@ const KEYS_SWITCHED_AT_FINISH = [
 ] as const;
 
 function readFormerSigners(state: string, space: string): FormerSigners {
-  const path = formerPath(state, space);
-  return existsSync(path) ? readTrustFile(path, (text) => FormerSigners.parse(JSON.parse(text))) : [];
+  return readTrustJson(formerPath(state, space), FormerSigners) ?? [];
 }
 
 /** The previous and upcoming public keys, which accounts must accept in addition to the installed ones. */

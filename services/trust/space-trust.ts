@@ -25,6 +25,7 @@ import {
   readOrCreateSecret,
   readOrCreateUid,
   readTrustFile,
+  readTrustJson,
   trustPaths,
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
@@ -182,8 +183,7 @@ const RevokedList = z.record(z.string(), z.number());
 
 /** Maps each revoked user key to its revocation time in Unix seconds. */
 function revokedUsers(state: string, space: string): Record<string, number> {
-  const path = join(trustPaths(state).spaceTrust(space), "revoked.json");
-  return existsSync(path) ? readTrustFile(path, (text) => RevokedList.parse(JSON.parse(text))) : {};
+  return readTrustJson(join(trustPaths(state).spaceTrust(space), "revoked.json"), RevokedList) ?? {};
 }
 
 /** How long a revocation stays in the account JWT: twice the longest credential lifetime. */

@@ -50,7 +50,11 @@ export async function withSystemConnection<T>(
   attempts?: number,
 ): Promise<T> {
   const connection = await connectSystem(server, await systemCredential(trust, nowSeconds()), attempts);
-  return run(connection).finally(() => connection.drain());
+  try {
+    return await run(connection);
+  } finally {
+    await connection.drain();
+  }
 }
 
 const ClaimsAnswer = z.looseObject({

@@ -4,6 +4,7 @@
  */
 import type { Msg } from "@nats-io/transport-node";
 import type { z } from "zod";
+import { createKeyedLimiter } from "../../../shared/endpoints/server/fair-share.ts";
 import { headersOf } from "../../../shared/core/broker/headers.ts";
 import { MAX_CHECKPOINT_BYTES } from "../../../shared/checkpoints/contract/shapes.ts";
 import { CancelArgs, ResumeArgs } from "../../../shared/actions/contract/goal-shapes.ts";
@@ -150,19 +151,14 @@ async function runGoalCommand(journal: Journal, subject: EndpointRequestSubject,
 }
 
 function createLimiter(): <T>(key: string, run: () => Promise<T>) => Promise<T> {
-  const counts = new Map<string, number>();
+  const { acquire, release } = createKeyedLimiter(MAX_CONCURRENT);
   return async (key, run) => {
-    const count = counts.get(key) ?? 0;
-    if (count >= MAX_CONCURRENT) {
+    if (!acquire(key))
       throw notExecuted(ErrorCode.ResourceExhausted, "too many concurrent requests", "try again shortly");
-    }
-    counts.set(key, count + 1);
     try {
       return await run();
     } finally {
-      const left = (counts.get(key) ?? 1) - 1;
-      if (left === 0) counts.delete(key);
-      else counts.set(key, left);
+      release(key);
     }
   };
 }

@@ -17,6 +17,7 @@
 import { randomBytes } from "node:crypto";
 import { chmodSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { type z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { generateLifecycleUid } from "../../core/contract/principals.ts";
 import { type KeyKind, type SigningKey, keyFromSeed, newKey } from "../../core/keys/keys.ts";
@@ -132,6 +133,11 @@ export function readOrCreateKey(path: string, kind: KeyKind): SigningKey {
 
 export function readOrCreateUid(path: string): string {
   return readOrCreateFile(path, () => generateLifecycleUid(randomBytes), parseUid);
+}
+
+/** Like `readTrustFile`, for a JSON file that need not exist. */
+export function readTrustJson<T>(path: string, schema: z.ZodType<T>): T | undefined {
+  return existsSync(path) ? readTrustFile(path, (text) => schema.parse(JSON.parse(text))) : undefined;
 }
 
 /** Throws `failed-precondition` if the file is invalid. */

@@ -1,9 +1,8 @@
 /** Formats of `space.json`, which gives a daemon the space's accounts and auth mode. */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { AuthMode } from "../../core/contract/space-settings.ts";
-import { ProvisionerFile, readTrustFile, trustPaths } from "./folder.ts";
+import { ProvisionerFile, readTrustJson, trustPaths } from "./folder.ts";
 
 /** The format for every daemon except the provisioner (`SpaceFile`) and the auth service (`AuthSpaceFile`). */
 export const DaemonSpaceFile = z.strictObject({
@@ -29,6 +28,5 @@ export type SpaceFile = z.infer<typeof SpaceFile>;
 
 /** Returns the auth mode that a space was created with, or `undefined` if it does not exist. */
 export function storedAuthMode(state: string, space: string): SpaceFile["auth"] | undefined {
-  const path = join(trustPaths(state).provisioner(space), ProvisionerFile.Space);
-  return existsSync(path) ? readTrustFile(path, (text) => SpaceFile.parse(JSON.parse(text)).auth) : undefined;
+  return readTrustJson(join(trustPaths(state).provisioner(space), ProvisionerFile.Space), SpaceFile)?.auth;
 }

@@ -2,7 +2,7 @@
  * Checks a request's class, deadline, `goalId` and schema digests against its command's contract (§13.3). The rules are
  * the same for direct (`ephemeral`) requests and for those stored in a stream first (`journal`).
  */
-import { CotalError, ErrorCode, Outcome, badRequest } from "../../../core/contract/errors.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../core/contract/errors.ts";
 import { DeliveryClass, MAX_DEADLINE_MS } from "./envelope.ts";
 import type { AuthzMode } from "./modes.ts";
 import { DESCRIBE } from "./names.ts";
@@ -20,10 +20,7 @@ export type CommandContract = {
 };
 
 export function rejectBeforeExecution(code: ErrorCode, message: string, next?: string): never {
-  throw new CotalError(code, message, {
-    outcome: Outcome.NotExecuted,
-    ...(next === undefined ? {} : { next }),
-  });
+  throw notExecuted(code, message, next);
 }
 
 /** The request, the command and the subject that it arrived on (`transportClass`) must agree on the class (§13.5). */

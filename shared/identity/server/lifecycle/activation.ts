@@ -12,7 +12,7 @@
  *    unused.
  * 4. A UID reserved for a service is rejected before any write (`reservation.ts`).
  */
-import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import {
   type Principal,
   type RandomBytes,
@@ -123,12 +123,7 @@ function activationFailed(who: Principal, gate: GateRow | undefined): CotalError
   return lostRaceForAlias ? aliasTaken(who) : gateClosedError(who, gate);
 }
 
-function conflict(message: string, next?: string): CotalError {
-  return new CotalError(ErrorCode.Conflict, message, {
-    outcome: Outcome.NotExecuted,
-    ...(next === undefined ? {} : { next }),
-  });
-}
+const conflict = (message: string, next?: string): CotalError => notExecuted(ErrorCode.Conflict, message, next);
 
 function aliasTaken(who: Principal): CotalError {
   return new CotalError(ErrorCode.AlreadyExists, `${dotForm(who)} is already active`, {
