@@ -32,7 +32,8 @@ const LOCK_FILE = /^login\.lock\.[0-9a-f]{16}$/;
 export async function withLoginLock<T>(location: LoginLocation, run: () => Promise<T>, waitMs = WAIT_MS): Promise<T> {
   const folder = dirname(loginPath(location));
   const delay = (): number => POLL_MS + Math.random() * POLL_JITTER_MS;
-  const lockFile = await retry({ until: Boolean, delay, timeoutMs: waitMs }, () => tryLock(location, folder));
+  const take = (): string | undefined => tryLock(location, folder);
+  const lockFile = take() ?? (await retry({ until: Boolean, delay, timeoutMs: waitMs }, take));
   if (lockFile === undefined) throw lockTimeoutError(location);
   try {
     return await run();

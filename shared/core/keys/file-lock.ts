@@ -31,7 +31,9 @@ type Database = { exec(sql: string): void; close(): void };
 
 /** Calls `run` while holding the lock. */
 export async function withFileLock<T>({ path, waitMs, held }: LockOptions, run: () => Promise<T> | T): Promise<T> {
-  const release = await retry({ until: Boolean, delay: POLL_MS, timeoutMs: waitMs }, () => tryLock(path));
+  // If the lock is free, `run` starts synchronously.
+  const release =
+    tryLock(path) ?? (await retry({ until: Boolean, delay: POLL_MS, timeoutMs: waitMs }, () => tryLock(path)));
   if (release === undefined) throw held();
   try {
     return await run();
