@@ -84,7 +84,7 @@ async function cliCommands(): Promise<string[]> {
 async function endpointCommands(): Promise<string[]> {
   const clusters: ClusterDeclaration[] = [];
   for (const file of globSync("{shared,services}/**/*.ts", { cwd: ROOT })) {
-    for (const name of captures(read(file), /^export const (\w+)(?:: \w+)? = defineCluster\(/gm)) {
+    for (const name of captures(read(file), /^export const (\w+)(?:: \w+)? = define(?:Builtin)?Cluster\(/gm)) {
       const module = (await import(join(ROOT, file))) as Record<string, ClusterDeclaration>;
       clusters.push(module[name] as ClusterDeclaration);
     }
