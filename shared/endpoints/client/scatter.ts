@@ -9,7 +9,6 @@
  * 3. The scatter ends when all have replied, or at the deadline. An instance that did not reply is `churn` if its
  *    registration or epoch changed, and otherwise `missing`.
  */
-import { pause } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../core/contract/errors.ts";
 import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
 import { replyError } from "../contract/wire/envelope.ts";
@@ -94,7 +93,7 @@ export async function scatter(options: ScatterRequest): Promise<Scattered> {
     if (outstanding.length === 0 || nobody)
       return collector.result(nobody, await changedInstances(options, outstanding));
     collector.end();
-    const [changed] = await Promise.all([changedInstances(options, outstanding), pause(graceMs, undefined)]);
+    const [changed] = await Promise.all([changedInstances(options, outstanding), pause(graceMs)]);
     return collector.result(nobody, changed);
   } finally {
     stop();
@@ -205,3 +204,8 @@ async function changedInstances(
       .map(({ instanceId }) => instanceId),
   );
 }
+
+const pause = (ms: number) =>
+  new Promise<void>((resolve) => {
+    setTimeout(resolve, ms);
+  });
