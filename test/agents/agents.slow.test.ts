@@ -19,7 +19,6 @@ import { type ManagedSpace, collect, personaText, startManagedSpace, untilAgent 
 import { expectOnlyListedRunners } from "./support/manager-scenarios.ts";
 import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { allRows } from "../../shared/core/broker/storage/reads.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 
@@ -385,7 +384,7 @@ describe("personas that a client defines", () => {
 });
 
 test("PB.04 a launch is settled once its spawn has a result", async () => {
-  const { nc, close } = await connectStoreObserver(space.state, space.url);
+  const { nc, close } = await space.openStore();
   onTestFinished(close);
   const launches = async () =>
     (await collect(allRows(nc, "cotal_records_main", { filter: "goaleff.>", limit: 100 }))).map(({ data }) =>

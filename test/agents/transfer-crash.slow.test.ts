@@ -17,7 +17,6 @@ import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digest
 import { objectStream, transferBucket } from "../../shared/core/contract/names.ts";
 import { CHUNK_BYTES, ReceiveAnswer, TRANSFER_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { type ManagedSpace, collect, startManagedSpace } from "../support/managed-space.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { runnerProgram } from "../../services/manager/runner/files.ts";
 import { until } from "../support/until.ts";
 
@@ -32,7 +31,7 @@ let admin: Session;
 let store: Connection;
 let second: ReturnType<ManagedSpace["startManager"]>;
 let to: string;
-const connectStore = () => connectStoreObserver(space.state, space.url);
+const connectStore = () => space.openStore();
 const credentials = () => signedIn({ actor: "mover", state: space.state });
 
 beforeAll(async () => {

@@ -4,7 +4,6 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
 import { stopAllProcesses, eventually } from "../support/cli.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { NOTHING_LOST, compare, startTraffic, storedIds } from "../support/traffic.ts";
 import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
@@ -54,7 +53,7 @@ test("A.03 every message is stored and delivered during a rolling restart", asyn
     expect(status.out).toMatch(new RegExp(`${name} +ok`));
     await traffic.waitForAcks(30);
   }
-  const looking = await connectStoreObserver(space.state, space.url);
+  const looking = await space.openStore();
   const counted = await traffic.settle(() => storedIds(looking.nc));
   await looking.close();
   // Sends succeed as long as the broker is up.

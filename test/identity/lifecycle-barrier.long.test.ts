@@ -35,11 +35,7 @@ beforeAll(async () => {
   await delivery.ready();
   barrier = await barrierCaller(space, "auth-server");
 }, 120_000);
-afterAll(async () => {
-  await delivery.kill("SIGTERM");
-  await edge.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 const say = (command: string, args: unknown) =>
   space.call(command, args, { endpoint: EndpointName.Auth, deadlineMs: 45_000 });

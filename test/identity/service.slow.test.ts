@@ -192,11 +192,7 @@ describe("two processes for one space", () => {
     await comesIn(first, "alice");
     second = await startAuthService(space, { name: "second" });
   }, 60_000);
-  afterAll(async () => {
-    await second.stop();
-    await first.stop();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("the standby serves enrolled actors and forwards new enrolments", async () => {
     expect(await comesIn(second, "alice")).toMatchObject({ actor: "alice" });
@@ -232,10 +228,7 @@ describe("separate edge processes", () => {
       ),
     );
   }, 180_000);
-  afterAll(async () => {
-    for (const one of [...edges, plane]) await one.stop();
-    await space.stop();
-  });
+  afterAll(() => space.stop());
 
   test("concurrent sign-ins at every edge enrol each actor once", async () => {
     const actors = Array.from({ length: 6 }, (_, at) => `many_${at}`);

@@ -34,11 +34,7 @@ beforeAll(async () => {
   first = await startAuthService(space, { waitMs: 60_000 });
   second = await startAuthService(space, { name: "second", waitMs: 60_000 });
 }, 120_000);
-afterAll(async () => {
-  await second.stop();
-  await first.stop();
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 async function plane(): Promise<PlaneRow | undefined> {
   const entry = await leaderLast(store, bucketStream(bucket), kvKey(bucket, "plane")).catch(() => undefined);

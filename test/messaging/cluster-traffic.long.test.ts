@@ -1,6 +1,5 @@
 /** Kills and restarts three brokers in turn for a minute, including the leader of CHAT. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { NOTHING_LOST, compare, liftCountLimits, memberSession, startTraffic, storedIds } from "../support/traffic.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
@@ -24,7 +23,7 @@ test("A.06 every acknowledged message is stored and delivered during a minute of
     await broker?.restart();
   }
   await traffic.waitForAcks(20);
-  const looking = await connectStoreObserver(space.state, space.url);
+  const looking = await space.openStore();
   const counted = await traffic.settle(() => storedIds(looking.nc));
   await looking.close();
   expect(compare(counted)).toMatchObject(NOTHING_LOST);

@@ -17,7 +17,6 @@ import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { storedSubjects } from "../support/stored-work.ts";
 
 const POOLS = [
@@ -234,7 +233,7 @@ test("retention removes a finished item's result and lease, and its id does not 
   await space.call("work-limits", { retentionSeconds: 1 });
   onTestFinished(async () => void (await space.call("work-limits", { retentionSeconds: null })));
   await expect.poll(() => goal.status(), POLL).toMatchObject({ state: "succeeded", data: { evicted: true } });
-  const store = await connectStoreObserver(space.state, space.url);
+  const store = await space.openStore();
   onTestFinished(store.close);
   const left = async () => (await storedSubjects(store.nc)).filter((subject) => /\.pruned\.u_/.test(subject));
   await expect.poll(left, POLL).toEqual([]);

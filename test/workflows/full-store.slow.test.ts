@@ -5,7 +5,6 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { matching, withDaemons } from "../support/cli.ts";
 import { runTrust } from "../support/programs.ts";
 import { put } from "../support/raw-jetstream.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { storedBytes } from "../support/stored-work.ts";
 import { until } from "../support/until.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
@@ -19,9 +18,9 @@ let store: NatsConnection;
 
 beforeAll(async () => {
   space = await startWorkflowSpace("manager", "workflow");
-  ({ nc: store } = await connectStoreObserver(space.state, space.url));
+  store = await space.store();
 }, 120_000);
-afterAll(() => store.close().then(space.stop), 60_000);
+afterAll(() => space.stop(), 60_000);
 
 /** Each run stores about 200 KB. */
 async function storeRuns(): Promise<void> {

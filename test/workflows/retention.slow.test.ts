@@ -16,7 +16,6 @@ import { matching } from "../support/cli.ts";
 import { collect } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
 import { put } from "../support/raw-jetstream.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import { finishAgentRun, storedBytes, storedSubjects, writeAskingPersona } from "../support/stored-work.ts";
 import { until } from "../support/until.ts";
 import { openTestHost } from "../support/workflow-host.ts";
@@ -33,7 +32,7 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startWorkflowSpace("manager");
   ({ host } = await space.openHost());
-  ({ nc: store } = await connectStoreObserver(space.state, space.url));
+  ({ nc: store } = await space.openStore());
   writeAskingPersona(space);
 }, 120_000);
 afterAll(() => store.close().then(space.stop), 60_000);

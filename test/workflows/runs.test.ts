@@ -14,7 +14,6 @@ import { matching } from "../support/cli.ts";
 import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflow-host.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -75,7 +74,7 @@ describe("a run", () => {
   test.each(
     Object.entries({ version: { v: 2 }, run: { run: "other" }, gap: { n: 2 }, kind: { kind: "x" }, field: { x: 1 } }),
   )("F1.03 has a damaged journal if a record has an unexpected %s", async (run, change) => {
-    const { nc, close } = await connectStoreObserver(space.state, space.url);
+    const { nc, close } = await space.openStore();
     onTestFinished(close);
     const append = (fields: object) => {
       const record = JSON.stringify({ v: 1, kind: "step", run, at: 1, entry: {}, ...fields });

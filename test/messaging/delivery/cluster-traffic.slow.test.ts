@@ -5,7 +5,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { cli } from "../../support/cli.ts";
 import { api } from "../../support/raw-jetstream.ts";
-import { connectStoreObserver } from "../../support/store-observer.ts";
 import {
   NOTHING_LOST,
   compare,
@@ -29,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => space?.stop(), 60_000);
 
 test("A.06 every store has replicas on three servers", async () => {
-  const looking = await connectStoreObserver(space.state, space.url);
+  const looking = await space.openStore();
   const listed = (await api(looking.nc, "STREAM.LIST"))["streams"] as readonly Listed[];
   await looking.close();
   expect(listed.length).toBeGreaterThan(10);
@@ -48,7 +47,7 @@ test("A.06 every acknowledged message is stored and delivered across a broker re
   await traffic.waitForAcks(50);
   await second?.restart();
   await traffic.waitForAcks(50);
-  const looking = await connectStoreObserver(space.state, space.url);
+  const looking = await space.openStore();
   const counted = await traffic.settle(() => storedIds(looking.nc));
   await looking.close();
   expect(counted.sent.length).toBeGreaterThanOrEqual(150);

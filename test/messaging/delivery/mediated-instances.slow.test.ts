@@ -51,10 +51,7 @@ beforeAll(async () => {
   }
   await daemons[1].ready();
 }, 60_000);
-afterAll(async () => {
-  await daemons[1].kill("SIGTERM");
-  await space.stop();
-});
+afterAll(() => space.stop());
 
 async function page(fromSeq: number, deadlineMs = 10_000) {
   const { data, instanceId } = await call(
