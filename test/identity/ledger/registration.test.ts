@@ -207,8 +207,9 @@ describe("a registration", () => {
     const { instanceId, registrationRevision } = answer;
     expect(answer.epoch).toBe(1);
     expect(await specRow(endpoint, instanceId)).toEqual({
-      spec: { ...specOf(endpoint, OWNER, ONE.clusterDigests), epoch: 1 },
+      value: { ...specOf(endpoint, OWNER, ONE.clusterDigests), epoch: 1 },
       revision: registrationRevision,
+      timeMs: expect.any(Number),
     });
     expect(await statusOf(endpoint, instanceId)).toEqual({
       epoch: 1,
@@ -269,7 +270,7 @@ describe("a registration", () => {
         expect([at, epoch, activeOf(ledger)]).toEqual([at, 1, [asked.userKey]]);
         expect(ledger.keys("records")).toEqual([`uid.${instanceId}`]);
         const spec = await specRow(endpoint, instanceId);
-        expect((await headOf(endpoint)).registration.specDigest).toBe(canonicalDigest(spec?.spec));
+        expect((await headOf(endpoint)).registration.specDigest).toBe(canonicalDigest(spec?.value));
         expect([spec?.revision, (await statusOf(endpoint, instanceId)).observedSpecRevision]).toEqual([
           registrationRevision,
           registrationRevision,
@@ -306,7 +307,7 @@ describe("a registration", () => {
     const asked = argsOf({ endpoint, userKey: key(), contract: ONE });
     const twice = { ...asked, clusterDigests: [...asked.clusterDigests, ...asked.clusterDigests] };
     const { instanceId } = await registerService(contextOver(registration), caller(), twice);
-    expect((await specRow(endpoint, instanceId))?.spec.clusterDigests).toEqual(ONE.clusterDigests);
+    expect((await specRow(endpoint, instanceId))?.value.clusterDigests).toEqual(ONE.clusterDigests);
     expect(gateOf(ledger, endpoint, instanceId).state).toBe("open");
   });
 
@@ -404,7 +405,7 @@ describe("a process superseded during registration", () => {
   // The record and gate are in different buckets, so the record carries its writer's epoch.
   test("W131.07 PA.08 leaves its successor's record alone", async () => {
     const { second, spec } = await overtaken(TWO, ONE);
-    expect([spec?.revision, spec?.spec.clusterDigests]).toEqual([second.registrationRevision, ONE.clusterDigests]);
+    expect([spec?.revision, spec?.value.clusterDigests]).toEqual([second.registrationRevision, ONE.clusterDigests]);
   });
 });
 
@@ -578,7 +579,7 @@ describe("PA.12 PB.06 the governance head", () => {
     const again = await register(contextOver(registration), first);
     expect([again.instanceId, again.epoch]).toEqual([dead, 1]);
     const late = await headOf(endpoint);
-    expect(late.registration.specDigest).toBe(canonicalDigest((await specRow(endpoint, dead))?.spec));
+    expect(late.registration.specDigest).toBe(canonicalDigest((await specRow(endpoint, dead))?.value));
     expect(late.clusters.map(({ revision }) => revision)).toEqual([2]);
     expect(activeOf(ledger)).toHaveLength(2);
   });
