@@ -21,7 +21,7 @@ async function hostEcho(endpoint, actor, options = {}) {
     {
       endpoint,
       clusters: [defineCluster({ urn: `${endpoint}.v1`, revision: 1, commands: [say] })],
-      handlers: { say: async (text) => `echo ${text}` },
+      handlers: { say: async (text: string) => `echo ${text}` },
       ...options,
     },
   );
