@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { PROFILES } from "../../../shared/profiles/matrix.ts";
+import { PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import { generateConfiguration } from "../../../scripts/generate/configuration.ts";
 import { type Generator, staleFiles, writeFiles } from "../../../scripts/generate/generated.ts";
@@ -32,10 +32,7 @@ describe("W5.08 W9.03 PD.05 every generated file is current (npm run generate)",
     const missing = Object.keys(PROFILES).filter((name) => !page.includes(`\`${name}\``));
     expect(missing).toEqual([]);
     const rows = page.split("\n").filter((line) => /^\| (front|store|auth|system) \|/.test(line));
-    const expected = Object.entries(EXAMPLE_HOLDERS).flatMap(([name, scope]) => {
-      const profile = PROFILES[name as keyof typeof EXAMPLE_HOLDERS];
-      return (profile.rows as (scope: unknown) => unknown[])(scope);
-    });
+    const expected = Object.entries(EXAMPLE_HOLDERS).flatMap(([name, scope]) => profileRows(name, scope));
     expect(rows).toHaveLength(expected.length);
   });
 
