@@ -34,7 +34,7 @@ try {
   const gemini = await execa(
     process.execPath,
     [
-      join(import.meta.dirname, "../agents/node_modules/.bin/gemini"),
+      join(import.meta.dirname, "node_modules/.bin/gemini"),
       "--model",
       "gemini-2.5-flash",
       "--yolo",
