@@ -113,7 +113,7 @@ test("delete markers of retired actors do not count towards the lookup limit", a
   onTestFinished(async () => {
     await api(store, "STREAM.PURGE.KV_cotal_acl_main", { filter: "$KV.cotal_acl_main.retired.>" });
   });
-  const as = await space.mint({ actor: "asker" });
+  const as = await space.mint({ actor: "lookup_caller" });
   await space.mint({ actor: "auditor", role: "audit" });
   const lookUp = () => space.call("recipients", { kind: "ask", role: "audit" }, { as });
   await expect.poll(lookUp).toMatchObject({ state: "offline" });
