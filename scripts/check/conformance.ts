@@ -1,18 +1,22 @@
 /**
- * Checks the conformance table against the tests. A row is `| Rule | Requirement | Coverage | Tests | Remaining |`.
+ * Checks the conformance table against the tests. A row is
+ * `| Rule | Status | Requirement | Coverage | Tests | Notes |`, and a total is `| STATUS | COUNT | Meaning |`.
  *
  * Invariants
  * 1. Every required rule has a row, and no rule has two.
  * 2. Each rule's id appears in a test title, in one of the row's test files if it names any. Otherwise the Tests cell
  *    says `not tested: <reason>`, or `—` with the reason in the last column.
  * 3. Every file that a row names exists.
+ * 4. A row has one of the four statuses. A rule that conforms has a test, and any other has a reason in its notes.
+ * 5. The totals are those of the rows.
  */
 import { RULE_ID, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
 const TABLE = "docs/appendix/conformance.md";
 const REQUIRED = "docs/appendix/required-rules.json";
-const COLUMNS = 5;
+const COLUMNS = 6;
+const STATUSES: readonly string[] = ["conforms", "partial", "deviates", "not implemented"];
 const FILE_NAME = /(?:[\w.-]+\/)+[\w.-]+\.[a-z]+/g;
 
 type Row = { readonly id: string; readonly line: number; readonly cells: readonly string[] };
@@ -21,7 +25,8 @@ export function checkConformance(tree: Tree): Finding {
   const missing = [TABLE, REQUIRED].filter((file) => !tree.files.includes(file));
   if (missing.length > 0) return { problems: missing.map((file) => `${file} is missing`) };
 
-  const rows = rowsOf(tree.read(TABLE));
+  const allRows = rowsOf(tree.read(TABLE));
+  const rows = allRows.filter(({ id }) => id.match(RULE_ID)?.[0] === id);
   const required = requiredIds(tree.read(REQUIRED));
   const titled = titledRules(tree);
   const files = new Set(tree.files);
@@ -39,10 +44,28 @@ export function checkConformance(tree: Tree): Finding {
     }
     const verdict = checkRow(row, titled, files);
     if (verdict.untested) untested += 1;
-    problems.push(...verdict.problems.map((problem) => `${location} ${problem}`));
+    const rowProblems = [...verdict.problems, ...checkStatus(row, verdict.untested)];
+    problems.push(...rowProblems.map((problem) => `${location} ${problem}`));
   }
   problems.push(...required.filter((id) => !seen.has(id)).map((id) => `${TABLE}: ${id} is required and has no row`));
+  problems.push(...checkTotals(rows, allRows));
   return { problems, note: `${rows.length} rules, ${untested} not tested` };
+}
+
+function checkStatus({ cells: [, status = "", , , , notes = ""] }: Row, untested: boolean): string[] {
+  if (!STATUSES.includes(status)) return [`has the status "${status}"; use one of: ${STATUSES.join(", ")}`];
+  if (status === "conforms") return untested ? ['is not tested, so its status cannot be "conforms"'] : [];
+  return /\w/.test(notes) ? [] : [`has the status "${status}" and no reason in its notes`];
+}
+
+function checkTotals(rules: readonly Row[], allRows: readonly Row[]): string[] {
+  return [...STATUSES, "total"].flatMap((label) => {
+    const count = rules.filter(({ cells }) => label === "total" || cells[1] === label).length;
+    const stated = allRows.find(({ id }) => id === label);
+    if (stated === undefined) return [`${TABLE}: the totals have no row "${label}"; its count is ${count}`];
+    if (stated.cells[1] === String(count)) return [];
+    return [`${TABLE}:${stated.line}: "${label}" is given as ${stated.cells[1]}, but the count is ${count}`];
+  });
 }
 
 function checkRow(
@@ -50,9 +73,9 @@ function checkRow(
   titled: ReadonlyMap<string, ReadonlySet<string>>,
   files: ReadonlySet<string>,
 ): { readonly untested: boolean; readonly problems: readonly string[] } {
-  const testsCell = row.cells[3] ?? "";
+  const testsCell = row.cells[4] ?? "";
   const reason =
-    /^(?:—\s*)?not tested:\s*(.*)$/i.exec(testsCell)?.[1] ?? (testsCell === "—" ? row.cells[4] : undefined);
+    /^(?:—\s*)?not tested:\s*(.*)$/i.exec(testsCell)?.[1] ?? (testsCell === "—" ? row.cells[5] : undefined);
   if (reason !== undefined) {
     return { untested: true, problems: /\w/.test(reason) ? [] : ["is not tested and gives no reason"] };
   }
@@ -76,8 +99,7 @@ function rowsOf(text: string): Row[] {
       .replace(/^\||\|\s*$/g, "")
       .split(/(?<!\\)\|/)
       .map((cell) => cell.trim());
-    const id = cells[0]?.match(RULE_ID)?.[0];
-    if (id !== undefined && id === cells[0]) rows.push({ id, line: index + 1, cells });
+    rows.push({ id: cells[0] ?? "", line: index + 1, cells });
   }
   return rows;
 }

@@ -2,14 +2,22 @@ import { describe, expect, test } from "vitest";
 import { checkConformance } from "../../../scripts/check/conformance.ts";
 import { memoryTree } from "../../../scripts/check/tree.ts";
 
-const HEAD = "| Rule | Requirement | Coverage | Tests | Remaining |\n| --- | --- | --- | --- | --- |\n";
+const HEAD = "| Rule | Status | Requirement | Coverage | Tests | Notes |\n| --- | --- | --- | --- | --- | --- |\n";
 const TEST = "test/unit/a.test.ts";
 
+function totalsOf(rows: string) {
+  const count = (text: string) => rows.split(text).length - 1;
+  const byStatus = ["conforms", "partial", "deviates", "not implemented"].map(
+    (status) => `| ${status} | ${count(`| ${status} |`)} | |\n`,
+  );
+  return `${byStatus.join("")}| total | ${count("| W99.")} | |\n\n`;
+}
+
 // These ids belong to no section, so the real check ignores them.
-function check(rows: string, tests: string, owed: readonly string[] = []) {
+function check(rows: string, tests: string, owed: readonly string[] = [], totals = totalsOf(rows)) {
   return checkConformance(
     memoryTree({
-      "docs/appendix/conformance.md": HEAD + rows,
+      "docs/appendix/conformance.md": totals + HEAD + rows,
       "docs/appendix/required-rules.json": JSON.stringify(owed),
       [TEST]: tests,
       "test/unit/b.test.ts": "",
@@ -26,7 +34,7 @@ describe("conformance", () => {
     ["each", `test.each([1])("case %i of W99.01", () => {});`],
     ["a table of titles", `for (const title of ["W99.01 holds"]) test(title, () => {});`],
   ])("a rule is covered by a title of %s", (_what, tests) => {
-    expect(check(`| W99.01 | asks | all | \`${TEST}\` | — |`, tests).problems).toEqual([]);
+    expect(check(`| W99.01 | conforms | asks | all | \`${TEST}\` | — |`, tests).problems).toEqual([]);
   });
 
   test.each([
@@ -38,28 +46,29 @@ describe("conformance", () => {
     ["text that only mentions it", `test("x", () => { log("see W99.01"); });`],
     ["a longer id", `test("W99.011 holds", () => {});`],
   ])("a rule is not covered by %s", (_what, tests) => {
-    expect(check("| W99.01 | asks | all | tests | — |", tests).problems).toEqual([
+    expect(check("| W99.01 | conforms | asks | all | tests | — |", tests).problems).toEqual([
       expect.stringContaining("W99.01 is in no test title"),
     ]);
   });
 
   test("counts untested rules that have a reason", () => {
     const rows = [
-      "| W99.01 | asks | all | not tested: no second machine | — |",
-      "| W99.02 | asks | all | — not tested: later | — |",
-      "| W99.03 | asks | nothing | — | comes with takes |",
+      "| W99.01 | partial | asks | all | not tested: no second machine | untested |",
+      "| W99.02 | partial | asks | all | — not tested: later | untested |",
+      "| W99.03 | not implemented | asks | nothing | — | comes with takes |",
     ];
     expect(check(rows.join("\n"), "")).toEqual({ problems: [], note: "3 rules, 3 not tested" });
   });
 
   test.each(["not tested:", "not tested: —", "—"])("refuses %s without a reason", (heldBy) => {
-    expect(check(`| W99.01 | asks | all | ${heldBy} | — |`, "").problems).toEqual([
+    expect(check(`| W99.01 | partial | asks | all | ${heldBy} | — |`, "").problems).toEqual([
       expect.stringContaining("gives no reason"),
+      expect.stringContaining("no reason in its notes"),
     ]);
   });
 
   test("rejects a required id without a row, and duplicate rows", () => {
-    const row = "| W99.01 | asks | all | not tested: later | — |";
+    const row = "| W99.01 | partial | asks | all | not tested: later | untested |";
     expect(check(`${row}\n${row}`, "", ["W99.01", "P99.07"]).problems).toEqual([
       expect.stringMatching(/W99\.01 has two rows/),
       expect.stringMatching(/P99\.07 is required and has no row/),
@@ -68,18 +77,55 @@ describe("conformance", () => {
 
   test("refuses a file that doesn't exist, and a named test that doesn't carry the id", () => {
     const tests = `test("W99.01 holds", () => {});`;
-    expect(check("| W99.01 | asks | all | test/unit/gone.test.ts | — |", tests).problems).toEqual([
+    expect(check("| W99.01 | conforms | asks | all | test/unit/gone.test.ts | — |", tests).problems).toEqual([
       expect.stringContaining("test/unit/gone.test.ts, which does not exist"),
       expect.stringContaining(`but in ${TEST}`),
     ]);
-    expect(check("| W99.01 | asks | all | test/unit/b.test.ts | — |", tests).problems).toEqual([
+    expect(check("| W99.01 | conforms | asks | all | test/unit/b.test.ts | — |", tests).problems).toEqual([
       expect.stringContaining(`but in ${TEST}`),
     ]);
   });
 
   test("refuses a row of the wrong width, and reads an escaped bar as text", () => {
-    expect(check("| W99.01 | asks | all | not tested: later |", "").problems[0]).toContain("4 columns instead of 5");
-    expect(check("| W99.01 | a \\| b | all | not tested: later | — |", "").problems).toEqual([]);
+    expect(check("| W99.01 | conforms | asks | all | not tested: later |", "").problems[0]).toContain(
+      "5 columns instead of 6",
+    );
+    expect(check("| W99.01 | partial | a \\| b | all | not tested: later | untested |", "").problems).toEqual([]);
+  });
+
+  test.each([
+    ["conforms", "—", []],
+    ["partial", "lacks a limit", []],
+    ["deviates", "uses a lock", []],
+    ["not implemented", "has no route", []],
+    ["partial", "—", ["no reason in its notes"]],
+    ["deviates", "", ["no reason in its notes"]],
+    ["not implemented", "—", ["no reason in its notes"]],
+    ["mostly", "lacks a limit", ['has the status "mostly"']],
+    ["", "—", ['has the status ""']],
+  ])("checks the status %j with the notes %j", (status, notes, expected) => {
+    const row = `| W99.01 | ${status} | asks | all | ${TEST} | ${notes} |`;
+    expect(check(row, `test("W99.01 holds", () => {});`).problems).toEqual(
+      expected.map((text) => expect.stringContaining(text)),
+    );
+  });
+
+  test("refuses to say that an untested rule conforms", () => {
+    expect(check("| W99.01 | conforms | asks | all | not tested: later | — |", "").problems).toEqual([
+      expect.stringContaining('its status cannot be "conforms"'),
+    ]);
+  });
+
+  test("refuses totals that are wrong or missing", () => {
+    const row = "| W99.01 | deviates | asks | all | not tested: later | uses a lock |";
+    expect(check(row, "", [], "| conforms | 1 |\n| partial | 0 |\n| deviates | 0 |\n| total | 2 |\n").problems).toEqual(
+      [
+        expect.stringContaining(':1: "conforms" is given as 1, but the count is 0'),
+        expect.stringContaining(':3: "deviates" is given as 0, but the count is 1'),
+        expect.stringContaining('no row "not implemented"; its count is 0'),
+        expect.stringContaining(':4: "total" is given as 2, but the count is 1'),
+      ],
+    );
   });
 
   test("refuses a tree without the table", () => {
