@@ -35,6 +35,7 @@ import { programPath } from "./program-path.ts";
 import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
 import { managerStart } from "./manager-start.ts";
 import { assignProjects, spaceOfDirectory } from "./project-spaces.ts";
+import { waitForRegistration } from "./registration.ts";
 import { renewUntilStopped, updateOtherSpaces } from "./renewal.ts";
 
 export type PlaneOptions = {
@@ -188,6 +189,8 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     });
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
   await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, () => startDaemon(name))));
+  await waitForRegistration(daemons, { space, healthPort: recorder.healthPort, report, signal });
+  signal.throwIfAborted();
   recorder.phase("ready");
   if (!isOpen) void updateOtherSpaces(options, server, space);
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };

@@ -2,6 +2,7 @@
 import { get } from "node:http";
 import { z } from "zod";
 import { parseJson } from "../shared/core/contract/json.ts";
+import { isUnregistered } from "../shared/daemon/registration-check.ts";
 import { LOOPBACK } from "./state-folder.ts";
 
 const Readyz = z.looseObject({
@@ -13,7 +14,7 @@ const TIMEOUT_MS = 2000;
 const MAX_BODY = 1024 * 1024;
 
 /** Returns `undefined` if the daemon gives no valid response. */
-async function healthChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
+export async function healthChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
   const text = await fetchReadyz(port);
   const parsed = Readyz.safeParse(text === undefined ? undefined : parseJson(text));
   return parsed.data?.checks;
@@ -23,9 +24,10 @@ export async function failingChecks(port: number): Promise<readonly HealthCheck[
   return (await healthChecks(port))?.filter(({ ok }) => !ok);
 }
 
-/** Whether the daemon has opened the space. The check is absent until the daemon finds the space's keys. */
+/** Whether the daemon has opened the space and registered there. It has no checks for a space that it has not found. */
 export async function servesSpace(port: number, space: string): Promise<boolean> {
-  return (await healthChecks(port))?.some(({ name, ok }) => ok && name === `loop:space:${space}`) ?? false;
+  const checks = (await healthChecks(port)) ?? [];
+  return checks.some(({ name, ok }) => ok && name === `loop:space:${space}`) && !isUnregistered(checks, space);
 }
 
 function fetchReadyz(port: number): Promise<string | undefined> {

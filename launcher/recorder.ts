@@ -11,6 +11,7 @@ export type Recorder = {
   readonly phase: (phase: PlaneRecord["phase"]) => void;
   /** Sets a child's health port, or clears it while the child restarts. */
   readonly health: (child: string, port: number | undefined) => void;
+  readonly healthPort: (child: string) => number | undefined;
   readonly write: () => void;
   /** Removes the record. */
   readonly end: () => void;
@@ -50,6 +51,7 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
       else ports.set(child, port);
       write();
     },
+    healthPort: (child) => ports.get(child),
     write,
     end: () => {
       record = undefined;

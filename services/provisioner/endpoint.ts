@@ -86,4 +86,5 @@ export async function serveProvisioner(
     await awaitStopReport(report("stopped"));
   });
   await report("ready");
+  scope.onRegistered?.();
 }

@@ -7,6 +7,7 @@
  * 2. Registration is retried until it succeeds. A stop is reported once, on a best-effort basis.
  */
 import { waitAtMost } from "../core/async/wait.ts";
+import { backoffDelay } from "../core/async/backoff.ts";
 import { repeat } from "../core/async/retry.ts";
 import { createCheckpoints } from "../checkpoints/client/checkpoints.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
@@ -23,7 +24,10 @@ import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
 
 const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
-const BACKOFF = { baseMs: 200, capMs: 10_000 };
+/** The first retries are quick, because `cotal up` waits for them while the provisioner starts. */
+const QUICK_RETRIES = 50;
+const registerDelay = (retries: number): number =>
+  retries < QUICK_RETRIES ? 200 : backoffDelay({ baseMs: 200, capMs: 10_000 }, retries - QUICK_RETRIES);
 
 export type DaemonEndpoint = {
   readonly endpoint: EndpointName;
@@ -76,9 +80,11 @@ export async function serveAndRegister(
   const stopping = new AbortController();
   let revision: number | undefined;
   const register = (): Promise<void> =>
-    repeat({ delay: BACKOFF, signal: stopping.signal }, async () => {
+    repeat({ delay: registerDelay, signal: stopping.signal }, async () => {
       revision = await report("ready", REGISTER_DEADLINE_MS).catch(() => undefined);
-      return revision === undefined ? undefined : "done";
+      if (revision === undefined) return undefined;
+      scope.onRegistered?.();
+      return "done";
     });
   const served = await serveBuiltin(scope, instance, { ...options, registrationRevision: () => revision });
   const stopActions = serveActions(scope, instance, options, call, register());

@@ -6,6 +6,7 @@ import type { Fields } from "./process/log.ts";
 import { spacesWithKeys } from "../identity/keys/daemon-folder.ts";
 import type { DaemonName } from "../identity/keys/daemons.ts";
 import type { DaemonValues } from "./config.ts";
+import { addRegistrationCheck } from "./registration-check.ts";
 import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
 import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
 import { violationTelemetry } from "./violations.ts";
@@ -43,7 +44,11 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
           log.debug("Served a request", event);
         };
         const onViolation = violations(hooks.space, log);
-        const opened = await openScope({ ...common, ...hooks, log, onServed, onViolation }, open);
+        const { registered: onRegistered, remove } = addRegistrationCheck(context.health, hooks.space);
+        const opened = await openScope({ ...common, ...hooks, log, onServed, onViolation, onRegistered }, (scope) => {
+          scope.onClose(remove);
+          return open(scope);
+        });
         log.info("Serving the space", opened.summary);
         return opened;
       },

@@ -29,6 +29,8 @@ export type ScopeOptions = SpaceHooks &
     readonly log: Log;
     readonly onServed: (event: ServedEvent) => void;
     readonly onViolation: (violation: Violation) => void;
+    /** Called when the service's endpoint is registered and answers `describe`. */
+    readonly onRegistered?: () => void;
     /** Lifetime of the service's own credentials. Default: one day. */
     readonly lifeSeconds?: number;
   };

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { type Item, cli, stopAllProcesses, eventually, matching } from "../support/cli.ts";
+import { type Item, cli, stopAllProcesses, matching } from "../support/cli.ts";
 import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
 import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
@@ -30,10 +30,9 @@ async function refused(code: number, ...args: string[]): Promise<Item | undefine
 describe("discovery", () => {
   test("endpoints lists registered instances, optionally by name", async () => {
     const named = (items: readonly Item[]) => new Set(items.map(({ endpoint }) => endpoint));
-    const found = await eventually(
-      () => space.json("endpoints"),
-      (items) => ["provisioner", "auth", "delivery"].every((name) => named(items).has(name)),
-    );
+    // `cotal up` has waited for every registration.
+    const found = await space.json("endpoints");
+    expect(named(found)).toEqual(new Set(["provisioner", "auth", "delivery"]));
     expect(found.find(({ endpoint }) => endpoint === "provisioner")).toMatchObject({
       kind: "endpoint",
       instanceId: matching(/^[a-z0-9]{26,32}$/),

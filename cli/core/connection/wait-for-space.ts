@@ -34,7 +34,7 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
   return reply;
 }
 
-/** `cotal up` is ready a moment before its optional daemons are. Does nothing if the launcher does not run this one. */
+/** Waits for a daemon that has just restarted or found the space. Does nothing if the launcher does not run this one. */
 export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Promise<void> {
   if (runningPlane(target.state)?.server !== target.server) return;
   await retry(USUAL_WAIT, () => assertLocalDaemonsServe(target, [daemon]));
