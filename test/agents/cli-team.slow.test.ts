@@ -57,6 +57,24 @@ test("a changed agent is replaced and a removed one is stopped", async () => {
   expect(await space.json("ps")).toEqual([]);
 });
 
+test("team up applies a file's default preset and channel settings, and keeps the other settings", async () => {
+  const ported = join(folder, "ported.yaml");
+  const channels = "channels:\n  notes: {description: Meeting notes, subscribe: [scribe]}";
+  const body = `agent: scripted\ndefaults: {replay: false}\nagents:\n  scribe: {instructions: Take notes.}\n${channels}`;
+  writeFileSync(ported, `apiVersion: cotal/v1\nkind: Mesh\n${body}\n`);
+  const config = async () => (await space.json("channels")).find(({ channel }) => channel === "notes")?.["config"];
+  await space.json("channel", "set", "notes", "--window", "2h");
+  expect(await space.json("team", "up", "--dry-run", ported)).toMatchObject([
+    { kind: "team-channel", channel: "notes", applied: false },
+    { name: "scribe", action: "start" },
+  ]);
+  expect(await config()).toEqual({ replayWindow: "2h" });
+  await space.json("team", "up", ported);
+  expect(await config()).toEqual({ replayWindow: "2h", replay: false, description: "Meeting notes" });
+  expect(await space.json("team", "up", ported)).toMatchObject([{ name: "scribe", action: "keep" }]);
+  await space.json("team", "down", ported);
+});
+
 test("doctor repeats a check that is unavailable because a launched daemon has not registered yet", async () => {
   const target = resolveTarget({ state: space.state, server: space.url, space: "main" });
   let attempts = 0;

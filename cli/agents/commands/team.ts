@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import type { Command } from "commander";
 import { findProject } from "../../../launcher/project.ts";
-import { type Persona, defaultAgentName } from "../../../shared/agents/files/persona.ts";
+import { defaultAgentName } from "../../../shared/agents/files/persona.ts";
 import { TEAM_FILE, type Team, readTeamFile } from "../../../shared/agents/files/team-file.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
@@ -11,6 +11,8 @@ import { spawnAndWait } from "../../../shared/agents/client/slow-start.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { agentSessionOptions } from "../connect.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
+import { applyChannelSettings } from "../team-channels.ts";
+import { rightsTable } from "../team-rights.ts";
 import { checkChanges } from "../team-checks.ts";
 import { isLocal, storePersona, unreachableError } from "../team-personas.ts";
 import { type TeamChange, inTeamFolder, isStart, planTeam, teamLabel } from "../team-plan.ts";
@@ -33,7 +35,13 @@ export function registerTeam(program: Command): void {
     .option("-f, --file <file>", `the team file (default: ${TEAM_FILE}, here or in the project's root)`)
     .addHelpText("after", examples("team check", "team up --dry-run", "team up staging.yaml"));
   const add = (name: string, description: string): Command => team.command(`${name} [file]`).description(description);
-  handle(add("check", "Validate the team file and look for its agents' programs. Needs no space."), check);
+  handle(
+    add(
+      "check",
+      "Validate the team file, show where each right comes from, and look for the agents' programs. Needs no space.",
+    ),
+    check,
+  );
   const upCommand = add("up", "Start missing agents, replace changed ones and stop removed ones.");
   handle(upCommand.option("--dry-run", "only check the changes and show them"), up);
   handle(add("down", "Despawn the team's agents."), down);
@@ -46,13 +54,14 @@ function findTeamFile(): string {
 
 /** The exit code depends only on the files, because the manager may have another environment than this shell. */
 async function check({ options, out }: Invocation<TeamOptions>, file = options.file ?? findTeamFile()): Promise<void> {
-  const { personas } = loadTeam(out, file);
+  const { personas, rights } = loadTeam(out, file);
   const rows = personas.map(({ name: persona, agent, role, subscribe, allowSubscribe, allowPublish }) => {
     const name = defaultAgentName(persona);
-    out.item({ kind: "team-agent", name, agent, role, subscribe, allowSubscribe, allowPublish });
+    const channels = { subscribe, allowSubscribe, allowPublish };
+    out.item({ kind: "team-agent", name, agent, role, ...channels, rights: rights.get(persona) });
     return [name, agent ?? "-", role ?? "-", subscribe.join(",") || "-", allowPublish.join(",") || "-"];
   });
-  out.lines(...tableWithHeader(["name", "agent", "role", "subscribes", "posts"], rows));
+  out.lines(...tableWithHeader(["name", "agent", "role", "subscribes", "posts"], rows), ...rightsTable(rights));
   const findings = checkInThisShell(personas, dirname(file));
   printLaunchFindings(out, findings);
   const has = (level: string): boolean => findings.some((finding) => finding.level === level);
@@ -62,27 +71,27 @@ async function check({ options, out }: Invocation<TeamOptions>, file = options.f
 }
 
 function up(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
-  const { space, personas } = loadTeam(invocation.out, file);
-  return reconcile(invocation, file, space, personas);
+  return reconcile(invocation, file, loadTeam(invocation.out, file));
 }
 
 /** Needs only the space's name from the file, so with `--space` it works even if the file is broken or deleted. */
 function down(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
-  return reconcile(invocation, file, invocation.options.space ?? loadTeam(invocation.out, file).space, []);
+  const space = invocation.options.space ?? loadTeam(invocation.out, file).space;
+  return reconcile(invocation, file, { space, personas: [], channels: [] });
 }
 
 function loadTeam(out: Output, file: string): Team {
   if (!existsSync(file)) throw notExecuted(ErrorCode.NotFound, `${file} does not exist`, "create it with cotal init");
   const team = readTeamFile(file);
-  for (const message of team.warnings) out.notice({ kind: "warning", message }, `Warning: ${oneLine(message)}`);
+  for (const message of [...team.warnings, ...team.rightsWarnings])
+    out.notice({ kind: "warning", message }, `Warning: ${oneLine(message)}`);
   return team;
 }
 
 async function reconcile(
   { options, out }: Invocation<TeamOptions>,
   file: string,
-  space: string | undefined,
-  personas: readonly Persona[],
+  { space, personas, channels }: Pick<Team, "space" | "personas" | "channels">,
 ): Promise<void> {
   const target = resolveTarget(space === undefined ? options : { space, ...options });
   const team = teamLabel(file);
@@ -94,6 +103,8 @@ async function reconcile(
     if (unreachable.length > 0) throw unreachableError(unreachable);
     const changes = planTeam(team, wanted, running);
     await checkChanges({ ...connection, session, agents }, changes);
+    // Before any agent starts, because an agent reads a channel's settings when it joins.
+    await applyChannelSettings(target, options, out, channels);
     if (changes.length === 0) out.lines("The team has no running agents.");
     const report = ({ action, name }: TeamChange): void => {
       const applied = options.dryRun !== true;

@@ -11,15 +11,30 @@ import {
   parsePersonaDraft,
   parsePersonaFields,
 } from "./persona-file.ts";
-import { ChannelField, type Persona, defaultAgentName, listOf } from "./persona.ts";
+import { type Persona, PersonaFields, type PresetName, defaultAgentName } from "./persona.ts";
+import { type ChannelSettings, parseChannels } from "./team-channels.ts";
 import { type TeamCommand, parseCommands } from "./team-commands.ts";
-import { type FieldPath, type YamlFile, omitEmpty, parseYamlFile, similarName } from "./yaml-file.ts";
+import {
+  CHANNEL_RIGHTS,
+  PersonaPermissions,
+  type Right,
+  type TeamChannels,
+  restrictPersona,
+  rightsBeyondTeamFile,
+  rightsIn,
+} from "./team-rights.ts";
+import { Fields, type YamlFile, omitEmpty, parseKnownFields, parseYamlFile, similarName } from "./yaml-file.ts";
 
 export type Team = {
   readonly space: string | undefined;
   /** Each persona is named after its agent. */
   readonly personas: readonly Persona[];
+  /** By the persona's name. */
+  readonly rights: ReadonlyMap<string, readonly Right[]>;
+  readonly channels: readonly ChannelSettings[];
   readonly warnings: readonly string[];
+  /** About agents whose rights differ from what the file's author may expect. */
+  readonly rightsWarnings: readonly string[];
 };
 
 export const TEAM_FILE = "cotal.yaml";
@@ -27,19 +42,44 @@ export const TEAM_FILE = "cotal.yaml";
 export const PERSONA_FOLDER = ".cotal/agents";
 const MAX_TEAM_BYTES = 256 * 1024;
 
-const Fields = z.record(z.string(), z.unknown(), 'expected indented lines of the form "name: value"');
+/** Product names that team files use in place of a preset's name. */
+const PRESET_ALIASES: ReadonlyMap<unknown, PresetName> = new Map([
+  ["claude-code", "claude"],
+  ["gemini-cli", "gemini"],
+  ["qwen-code", "qwen"],
+]);
+const Preset = z.preprocess((name) => PRESET_ALIASES.get(name) ?? name, PersonaFields.shape.agent).optional();
+
+/** Fields that other implementations of the format have, each with its alternative. */
+const IGNORED_TEAM_FIELDS = {
+  broker: "the team joins the running space, whose address and authentication cotal up or --server chooses",
+  runtime: "the manager runs the agents, and cotal attach shows one",
+};
+const IGNORED_AGENT_FIELDS = {
+  prompt: "send the first message with cotal dm",
+  continuity: "an agent keeps its conversation until it is despawned or replaced",
+};
+
 const TeamFields = z.object({
   apiVersion: z.literal("cotal/v1", "expected cotal/v1"),
   kind: z.literal("Mesh", "expected Mesh"),
   space: z.string().regex(SPACE_TOKEN, "use 1 to 32 letters, digits, _ and -").optional(),
   agents: Fields,
+  agent: Preset,
+  personaPermissions: PersonaPermissions.optional(),
   channels: Fields.default({}),
+  defaults: z.unknown().optional(),
   commands: z.unknown().optional(),
+  broker: z.unknown().optional(),
+  runtime: z.unknown().optional(),
 });
-const AgentFields = z.looseObject({ persona: z.string().optional(), instructions: z.string().optional() });
-const Members = listOf(z.string()).default([]);
-const ChannelMembers = z.object({ subscribe: Members, allowSubscribe: Members, allowPublish: Members });
-type MemberList = keyof typeof ChannelMembers.shape;
+type TeamFields = z.infer<typeof TeamFields>;
+const AgentFields = z.looseObject({
+  persona: z.string().optional(),
+  instructions: z.string().optional(),
+  agent: Preset,
+  personaPermissions: PersonaPermissions.optional(),
+});
 
 const readYaml = (file: string): YamlFile =>
   parseYamlFile(readTextFile(file, MAX_TEAM_BYTES).replaceAll(/\r\n?/g, "\n"), file);
@@ -51,81 +91,119 @@ export const readTeamCommands = (file: string): ReadonlyMap<string, TeamCommand>
 export function readTeamFile(file: string): Team {
   const yaml = readYaml(file);
   // A file that has commands needs no agents.
-  const fields = parseCommands(yaml).size > 0 ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
-  const { space, agents, channels } = parseKnownFields(yaml, TeamFields, fields, []);
-  const names = Object.keys(agents);
-  const channelsOf = parseChannels(yaml, channels, names);
-  const personas = names.map((name) => {
+  const given = parseCommands(yaml).size > 0 ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
+  if (given["agents"] === undefined && typeof given["agent"] === "object" && given["agent"] !== null) {
+    throw yaml.error(["agent"], "expected the name of the default preset", "list the agents under agents");
+  }
+  const team = parseKnownFields(yaml, TeamFields, given, []);
+  warnOfIgnored(yaml, team, IGNORED_TEAM_FIELDS, []);
+  const names = Object.keys(team.agents);
+  const { channelsOf, settings } = parseChannels(yaml, team, names);
+  const agents = names.map((name) => {
     const path = ["agents", name];
     if (!ROLE_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits, _ and - as the name");
     const first = names.find((other) => defaultAgentName(other) === defaultAgentName(name));
     if (first !== name) throw yaml.error(path, `this is the same agent as ${first}, because - becomes _`, "rename one");
-
-    const persona = completePersona(readAgent(yaml, dirname(file), name, agents[name]), yaml, path);
-    const extend = (own: readonly string[], ...lists: MemberList[]): string[] => [
-      ...new Set([...own, ...lists.flatMap((list) => channelsOf(name, list))]),
-    ];
-    return Object.assign(persona, {
-      subscribe: extend(persona.subscribe, "subscribe"),
-      allowSubscribe: extend(persona.allowSubscribe, "subscribe", "allowSubscribe"),
-      allowPublish: extend(persona.allowPublish, "allowPublish"),
-    });
+    return resolveAgent({ yaml, file, team }, name, channelsOf(name));
   });
-  return { space, personas, warnings: [...new Set(yaml.warnings)] };
-}
-
-/** Applies an agent's entry to its persona file. The file is optional if the entry sets `agent` and no `persona`. */
-function readAgent(yaml: YamlFile, folder: string, name: string, entry: unknown): PersonaDraft {
-  const path = ["agents", name];
-  const given = typeof entry === "string" ? { persona: entry } : omitEmpty(yaml.parse(Fields, entry ?? {}, path));
-  const { persona: stated, instructions, ...rest } = yaml.parse(AgentFields, given, path);
-  const overrides = parsePersonaFields(rest, yaml, path);
-
-  const reference = stated?.replaceAll("\\", "/") ?? name;
-  const relative = ROLE_TOKEN.test(reference) ? join(PERSONA_FOLDER, `${reference}.md`) : reference;
-  const file = isAbsolute(relative) ? relative : join(folder, relative);
-  const base = existsSync(file) ? parsePersonaDraft(readTextFile(file, MAX_PERSONA_BYTES), file) : undefined;
-  if (base === undefined && (stated !== undefined || overrides.agent === undefined)) {
-    throw yaml.error(path, `the persona file ${file} does not exist`, "create it, or correct the path");
-  }
-  yaml.warnings.push(...(base?.yaml.warnings ?? []));
   return {
-    ...base?.draft,
-    ...overrides,
-    name,
-    instructions: instructions?.trim() ?? base?.draft.instructions ?? "",
-    metadata: { ...base?.draft.metadata, ...overrides.metadata },
+    space: team.space,
+    personas: agents.map(({ persona }) => persona),
+    rights: new Map(agents.map(({ persona, rights }) => [persona.name, rights])),
+    channels: settings,
+    warnings: [...new Set(yaml.warnings)],
+    rightsWarnings: agents.flatMap(({ warning }) => warning ?? []),
   };
 }
 
-/** Validates the `channels` map, and returns a lookup of the channels that list an agent. */
-function parseChannels(
-  yaml: YamlFile,
-  channels: Readonly<Record<string, unknown>>,
-  agents: readonly string[],
-): (agent: string, list: MemberList) => string[] {
-  const parsed = Object.entries(channels).map(([name, entry]) => {
-    const path = ["channels", name];
-    const members = parseKnownFields(yaml, ChannelMembers, entry ?? {}, path);
-    for (const [list, names] of Object.entries(members)) {
-      const unknown = names.find((member) => !agents.includes(member));
-      if (unknown !== undefined) throw yaml.error([...path, list], `${unknown} is not listed under agents`);
-    }
-    return { channel: yaml.parse(ChannelField, name, path), members };
-  });
-  return (agent, list) => parsed.filter(({ members }) => members[list].includes(agent)).map(({ channel }) => channel);
+type Source = { readonly yaml: YamlFile; readonly file: string; readonly team: TeamFields };
+type ResolvedAgent = { readonly persona: Persona; readonly rights: Right[]; readonly warning: string | undefined };
+
+/** Combines the persona file, the agent's entry, which overrides it, and the channels, which add to both. */
+function resolveAgent(source: Source, name: string, channels: TeamChannels): ResolvedAgent {
+  const { yaml, file, team } = source;
+  const path = ["agents", name];
+  const { overrides, instructions, base, policy = team.personaPermissions } = readEntry(source, name);
+  const inherited = base && restrictPersona(base.draft, policy ?? "merge", channels);
+  const draft: PersonaDraft = {
+    ...inherited,
+    ...overrides,
+    name,
+    instructions: instructions?.trim() ?? inherited?.instructions ?? "",
+    metadata: { ...inherited?.metadata, ...overrides.metadata },
+  };
+  // A `command` without `agent` selects the preset `acp`.
+  if (team.agent !== undefined && draft.command === undefined) draft.agent ??= team.agent;
+  const persona = completePersona(draft, yaml, path);
+  const { subscribe, allowSubscribe, allowPublish } = channels.granted;
+  const listed = {
+    subscribe: [...subscribe],
+    allowSubscribe: allowSubscribe.filter((channel) => !subscribe.includes(channel)),
+    allowPublish: [...allowPublish],
+  };
+  const rights = [
+    ...rightsIn(listed, { source: "channels", file }),
+    ...rightsIn(overrides, { source: "agents", file }),
+    ...(base === undefined ? [] : rightsIn(base.draft, { source: "persona", file: base.file }, inherited, overrides)),
+  ];
+  for (const right of CHANNEL_RIGHTS) {
+    Object.assign(persona, { [right]: [...new Set([...persona[right], ...channels.granted[right]])] });
+  }
+  // Other implementations require `channels`, so a file without it was written for this one.
+  const problem = yaml.fields["channels"] === undefined ? undefined : rightsProblem(rights, policy, overrides);
+  return { persona, rights, warning: problem && yaml.describe(path, problem) };
 }
 
-/** Rejects unknown fields. As in Compose files, those that start with `x-` are free to hold YAML anchors. */
-function parseKnownFields<T>(
+function rightsProblem(
+  rights: readonly Right[],
+  policy: PersonaPermissions | undefined,
+  overrides: PersonaFields,
+): string | undefined {
+  const list = (some: readonly Right[]): string => some.map(({ right, value }) => `${right} ${value}`).join(", ");
+  const added = policy === undefined ? rightsBeyondTeamFile(rights) : [];
+  if (added.length > 0) {
+    const fix = "set personaPermissions: reject to leave them out, or merge to keep them";
+    return `${added[0]?.file} adds rights that this file does not give (${list(added)}); ${fix}`;
+  }
+  const lost = rights.filter(
+    ({ applied, right, value }) => !applied && overrides[right] === undefined && /[*>]/.test(value),
+  );
+  if (policy !== "include" || lost.length === 0) return undefined;
+  return `patterns in ${lost[0]?.file} are left out because they match listed channels (${list(lost)}); name the other channels instead`;
+}
+
+/** Parses an agent's entry and its persona file. The file is optional if the entry defines the agent itself. */
+function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
+  const [path, entry] = [["agents", name], team.agents[name]];
+  const given = typeof entry === "string" ? { persona: entry } : omitEmpty(yaml.parse(Fields, entry ?? {}, path));
+  const { persona: stated, instructions, personaPermissions: policy, ...rest } = yaml.parse(AgentFields, given, path);
+  const overrides = parsePersonaFields(rest, yaml, path);
+  warnOfIgnored(yaml, rest, IGNORED_AGENT_FIELDS, path);
+  for (const key of Object.keys(rest).filter((field) => similarName(field, ["personaPermissions"]) !== undefined)) {
+    yaml.warnings.push(yaml.describe([...path, key], "this field has no effect; did you mean personaPermissions?"));
+  }
+
+  const reference = stated?.replaceAll("\\", "/") ?? name;
+  const relative = ROLE_TOKEN.test(reference) ? join(PERSONA_FOLDER, `${reference}.md`) : reference;
+  const file = isAbsolute(relative) ? relative : join(dirname(teamFile), relative);
+  const base = existsSync(file) ? parsePersonaDraft(readTextFile(file, MAX_PERSONA_BYTES), file) : undefined;
+  // An empty entry is not enough even with a default preset, so that a misspelt name is still reported.
+  const isInline = overrides.agent !== undefined || (team.agent !== undefined && Object.keys(given).length > 0);
+  if (base === undefined && (stated !== undefined || !isInline)) {
+    throw yaml.error(path, `the persona file ${file} does not exist`, "create it, or correct the path");
+  }
+  yaml.warnings.push(...(base?.yaml.warnings ?? []));
+  return { overrides, instructions, policy, base: base && { draft: base.draft, file } };
+}
+
+function warnOfIgnored(
   yaml: YamlFile,
-  schema: z.ZodType<T> & { readonly shape: object },
-  value: unknown,
-  path: FieldPath,
-): T {
-  const fields = yaml.parse(Fields, value, path);
-  const known = Object.keys(schema.shape);
-  const unknown = Object.keys(fields).find((key) => !known.includes(key) && !key.startsWith("x-"));
-  if (unknown === undefined) return yaml.parse(schema, omitEmpty(fields), path);
-  throw yaml.error([...path, unknown], "unknown field", `use ${similarName(unknown, known) ?? known.join(", ")}`);
+  given: Readonly<Record<string, unknown>>,
+  ignored: Readonly<Record<string, string>>,
+  path: readonly string[],
+): void {
+  for (const [field, hint] of Object.entries(ignored)) {
+    if (given[field] !== undefined)
+      yaml.warnings.push(yaml.describe([...path, field], `this field has no effect; ${hint}`));
+  }
 }

@@ -1,6 +1,6 @@
 /** Parses the YAML of persona and team files, and reports problems with their file, line and field. */
 import { type Document, Lexer, LineCounter, isMap, isNode, isScalar, isSeq, parseDocument, visit } from "yaml";
-import type { z } from "zod";
+import { z } from "zod";
 import { type CotalError, badRequest, toCotalError } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
 
@@ -144,4 +144,20 @@ export function similarName(name: string, known: readonly string[]): string | un
   };
   const own = new Set(variants(name));
   return known.find((candidate) => variants(candidate).some((variant) => own.has(variant)));
+}
+
+export const Fields = z.record(z.string(), z.unknown(), 'expected indented lines of the form "name: value"');
+
+/** Rejects unknown fields. As in Compose files, those that start with `x-` are free to hold YAML anchors. */
+export function parseKnownFields<T>(
+  yaml: YamlFile,
+  schema: z.ZodType<T> & { readonly shape: object },
+  value: unknown,
+  path: FieldPath,
+): T {
+  const fields = yaml.parse(Fields, value, path);
+  const known = Object.keys(schema.shape);
+  const unknown = Object.keys(fields).find((key) => !known.includes(key) && !key.startsWith("x-"));
+  if (unknown === undefined) return yaml.parse(schema, omitEmpty(fields), path);
+  throw yaml.error([...path, unknown], "unknown field", `use ${similarName(unknown, known) ?? known.join(", ")}`);
 }

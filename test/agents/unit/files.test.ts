@@ -123,7 +123,8 @@ channels:
   });
 
   test.each([
-    ["agent:\n  coder:", "3: agent: unknown field"],
+    ["agent:\n  coder:", "3: agent: expected the name of the default preset"],
+    ["agnets:\n  coder:", "3: agnets: unknown field"],
     ["agents:\n  a: missing.md", "4: agents.a: the persona file"],
     ["agents:\n  a:\n    agent: acp", "5: agents.a.agent: acp needs a command"],
     ["agents:\n  a-b: coder\n  a_b: coder", "5: agents.a_b: this is the same agent"],
