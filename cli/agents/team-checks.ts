@@ -5,6 +5,7 @@ import { planePaths } from "../../launcher/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
 import { type ActorPermissions, excessDelegation } from "../../services/auth/plane/envelope.ts";
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../services/manager/personas/defined.ts";
+import { NOT_FOUND, fallbackProblem } from "../../services/manager/personas/fallback.ts";
 import { type LaunchFinding, groupFindings } from "../../services/manager/personas/launch-check.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import type { Agents } from "../../shared/agents/client/agents.ts";
@@ -40,7 +41,10 @@ export async function checkChanges(context: TeamContext, changes: readonly TeamC
   const named: [string, LaunchFinding[]][] = [];
   // One at a time, because each check stores a copy that counts towards the owner's limits.
   for (const change of starts) named.push([change.name, await askManagers(context, change, hosts.length)]);
-  const findings = groupFindings(named);
+  // The managers checked each persona alone, so they could not find a fallback that is yet to be stored.
+  const isPending = ({ message }: LaunchFinding): boolean =>
+    changes.some(({ persona, text }) => text !== undefined && message === fallbackProblem(persona, NOT_FOUND));
+  const findings = groupFindings(named.map(([name, found]) => [name, found.filter((one) => !isPending(one))]));
   const [first, ...others] = findings.filter(({ level }) => level === "error");
   printLaunchFindings(out, [...findings.filter(({ level }) => level !== "error"), ...others]);
   if (first === undefined) return;

@@ -3,6 +3,8 @@ import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
 import { FinalState } from "./host/agent-files.ts";
 
+export type AgentEvent = "fallback";
+
 export type Telemetry = {
   /** Updates the gauges from this manager's current agents and the most that it may run. */
   readonly sample: (agents: readonly AgentInfo[], capacity: number) => void;
@@ -11,6 +13,7 @@ export type Telemetry = {
   readonly detached: (reason: string) => void;
   readonly outputDropped: (bytes: number) => void;
   readonly crashed: () => void;
+  readonly happened: (event: AgentEvent, times?: number) => void;
   readonly ended: (state: FinalState) => void;
   /** `rejected` means that a command did not succeed, or that a change did not land. */
   readonly stepEnded: (step: "exec" | "diff" | "land", result: "ok" | "rejected" | "error") => void;
@@ -25,6 +28,7 @@ export const NO_TELEMETRY: Telemetry = {
   detached: ignore,
   outputDropped: ignore,
   crashed: ignore,
+  happened: ignore,
   ended: ignore,
   stepEnded: ignore,
 };
@@ -46,6 +50,13 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     help: "Unexpected agent exits.",
     labels: ["space"],
   });
+  const events = {
+    fallback: metrics.counter({
+      name: `${prefix}agent_fallbacks_total`,
+      help: "Switches to a fallback persona, because a quota ended.",
+      labels: ["space"],
+    }),
+  };
   const ends = metrics.counter({
     name: `${prefix}agents_ended_total`,
     help: "Retired agents, by final state.",
@@ -75,6 +86,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
     for (const state of FinalState.options) ends.inc({ space, state }, 0);
+    for (const counter of Object.values(events)) counter.inc({ space }, 0);
     return {
       sample: (agents, capacity) => {
         slots.set({ space }, Math.max(0, capacity - agents.length));
@@ -86,6 +98,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       detached: (reason) => detaches.inc({ space, reason }),
       outputDropped: (bytes) => dropped.inc({ space }, bytes),
       crashed: () => crashes.inc({ space }),
+      happened: (event, times = 1) => events[event].inc({ space }, times),
       ended: (state) => ends.inc({ space, state }),
       stepEnded: (command, result) => steps.inc({ space, command, result }),
     };

@@ -32,7 +32,11 @@ async function list(invocation: Invocation<object>, name?: string): Promise<Exit
       { kind: "persona", ...persona },
       ...(persona.instructions ? ["", indented(`  ${persona.instructions}`, 2)] : []),
     );
-    out.note(...persona.warnings.map((warning) => `Warning: ${oneLine(warning)}`));
+    const findings = persona.checks?.flatMap((check) => check.findings) ?? [];
+    const ofFallbacks = findings
+      .filter(({ about }) => about === "fallback")
+      .map(({ message }) => `${persona.name}: ${message}`);
+    out.note(...[...persona.warnings, ...new Set(ofFallbacks)].map((warning) => `Warning: ${oneLine(warning)}`));
   }
   return reportUnreachable(out, unreachable);
 }

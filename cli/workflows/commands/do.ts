@@ -36,6 +36,7 @@ export function registerDo(program: Command): void {
     .description("Have agents code, test and review a task on a branch, and land the change if you accept it.")
     .option("--coder <agent>", "a preset or persona (default: an installed agent, or scripted)")
     .option("--reviewer <agent>", "a preset or persona (default: another installed agent, if there is one)")
+    .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
     .addOption(
       new Option(
@@ -61,6 +62,8 @@ async function doTask(invocation: Invocation<DoOptions>, text = ""): Promise<Exi
     });
   }
   if (options.check?.trim() === "") throw new UsageError("--check is empty", { next: "give a command, or omit it" });
+  if (options.fallback?.trim() === "")
+    throw new UsageError("--fallback is empty", { next: "name an agent, or omit it" });
   if (!choosesSpace(options)) requireBranch(".");
   if (!(await startSpace(options, out))) return Exit.Refused;
 
@@ -74,10 +77,16 @@ async function doTask(invocation: Invocation<DoOptions>, text = ""): Promise<Exi
     if (workflow === undefined || session === undefined) return Exit.Refused;
 
     const chosen = await chooseAgents(options, local !== undefined, out);
-    const place = { agents: agentsOf(session), target, project: local, permissions: options.permissions };
+    const place = {
+      agents: agentsOf(session),
+      target,
+      project: local,
+      permissions: options.permissions,
+      fallback: options.fallback,
+    };
     const coder = await installAgent(place, "coder", chosen.coder);
     const reviewer = await installAgent(place, "reviewer", chosen.reviewer);
-    await checkAgents(place.agents, { coder: coder.persona, reviewer: reviewer.persona }, out);
+    await checkAgents(place, { coder: coder.persona, reviewer: reviewer.persona }, out);
     const tests = chooseTestCommand(target, local, options.check);
     const input = {
       task,

@@ -25,11 +25,12 @@ import type { Output } from "../../core/output/output.ts";
 export type AgentOptions = {
   readonly coder?: string;
   readonly reviewer?: string;
+  readonly fallback?: string | undefined;
   readonly permissions?: Persona["permissions"] | undefined;
 };
 type Job = "coder" | "reviewer";
 /** `project` is undefined if the manager is not local. */
-type Place = Pick<AgentOptions, "permissions"> & {
+type Place = Pick<AgentOptions, "fallback" | "permissions"> & {
   readonly agents: Agents;
   readonly target: Target;
   readonly project: string | undefined;
@@ -88,10 +89,12 @@ function readFilePersona(directories: readonly string[], name: string): Persona 
 
 /** Returns the persona that the workflow spawns for a job, given the name of a preset or persona. */
 export async function installAgent(
-  { agents, target, project, permissions }: Place,
+  place: Place,
   job: Job,
   name: string,
 ): Promise<{ persona: string; label: string; isScripted: boolean }> {
+  const { agents, target, project, permissions } = place;
+  const fallback = place.fallback === name ? undefined : place.fallback;
   const unknown = new UsageError(`--${job}: no preset or persona is named ${name}`, {
     next: `use ${PRESETS.join(", ")}, or a persona from cotal persona list`,
   });
@@ -108,6 +111,11 @@ export async function installAgent(
   if (base === undefined) {
     const [known] = (await agents.personas(name)).personas;
     if (known === undefined) throw unknown;
+    if (fallback !== undefined) {
+      throw new UsageError(`--fallback cannot change the persona ${name}, which is not a file on this machine`, {
+        next: "set fallback in that persona, or use a preset",
+      });
+    }
     if (permissions === undefined) return { persona: name, label: name, isScripted: known.agent === "scripted" };
     throw new UsageError(`--permissions cannot change the persona ${name}, which is not a file on this machine`, {
       next: "omit --permissions, or use a preset",
@@ -120,22 +128,68 @@ export async function installAgent(
     if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
     if (isScripted) persona.launchOptions = { [EDIT_OPTION]: "true" };
   }
+  const next = fallback ?? base.fallback;
+  if (next !== undefined) persona.fallback = await installFallback(place, directories, persona, [name, next]);
   const text = formatPersona(persona);
   // The name depends on the text, so that runs with different options never share a file.
   const stored = `do-${job}-${digestHex(digestOf(text)).slice(0, 8)}`;
   await storePersona(agents, target, stored, text);
   const program = preset === undefined && base.agent !== undefined ? `${name}, ${base.agent}` : name;
-  return { persona: stored, label: isScripted ? `${program} (an example agent without a model)` : program, isScripted };
+  const label = isScripted ? `${program} (an example agent without a model)` : program;
+  return {
+    persona: stored,
+    label: next === undefined ? label : `${label}, then ${next} if its quota ends`,
+    isScripted,
+  };
 }
 
-/** Throws if no manager can start one of the personas, and prints warnings such as a missing sign-in. */
-export async function checkAgents(agents: Agents, personas: Record<Job, string>, out: Output): Promise<void> {
+/**
+ * Stores a copy of the last persona in `chain`, and of its own fallbacks, so that the options of this run apply to them
+ * too. Returns the name to fall back to. Without a file to copy, the manager resolves the name.
+ */
+async function installFallback(
+  place: Place,
+  directories: readonly string[],
+  own: Persona,
+  chain: readonly string[],
+): Promise<string> {
+  const name = chain.at(-1) ?? "";
+  if (place.project === undefined || !ID_TOKEN.test(name) || chain.indexOf(name) < chain.length - 1) return name;
+  const file = readFilePersona(directories, name);
+  if (file === undefined && presetNamed(name) === undefined) return name;
+  const copy = file ?? parsePersona(`---\nagent: ${name}\n---`, name).persona;
+  const persona = {
+    ...copy,
+    ...(file === undefined || place.permissions !== undefined ? { permissions: own.permissions } : {}),
+  };
+  if (persona.agent === "scripted" && own.name === "coder") persona.launchOptions = { [EDIT_OPTION]: "true" };
+  if (copy.fallback !== undefined) {
+    persona.fallback = await installFallback(place, directories, own, [...chain, copy.fallback]);
+  }
+  const text = formatPersona(persona);
+  const stored = `do-fallback-${digestHex(digestOf(text)).slice(0, 8)}`;
+  await storePersona(place.agents, place.target, stored, text);
+  return stored;
+}
+
+/** Throws if no manager can start one of the personas or `--fallback`, and prints warnings such as a missing sign-in. */
+export async function checkAgents(
+  { agents, fallback }: Place,
+  personas: Record<Job, string>,
+  out: Output,
+): Promise<void> {
   const checked = Object.entries(personas).map(async ([job, name]) => {
     const checks = (await agents.personas(name)).personas.flatMap((persona) => persona.checks ?? []);
     const findings = checks.flatMap((check) => check.findings);
     const error = findings.find(({ level }) => level === "error");
     if (error !== undefined && checks.every(({ agent }) => agent === undefined)) {
       throw notExecuted(ErrorCode.FailedPrecondition, `cannot start the ${job}: ${error.message}`, error.next);
+    }
+    const unusable = findings.find(({ about }) => about === "fallback");
+    if (fallback !== undefined && unusable !== undefined) {
+      throw new UsageError(`--fallback: the ${job}: ${unusable.message}`, {
+        next: "choose another, or omit --fallback",
+      });
     }
     return [job, findings.filter(({ level }) => level === "warning")] as const;
   });

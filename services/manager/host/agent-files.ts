@@ -31,6 +31,26 @@ export type FinalState = z.infer<typeof FinalState>;
 const End = AgentEnd.extend({ state: FinalState, code: z.enum(ErrorCode).optional(), next: z.string().optional() });
 export type End = z.infer<typeof End>;
 
+const StoredPersona = z.custom<Persona>((value) => typeof value === "object" && value !== null);
+
+/** A `FallbackChain` as it was at the spawn, and the agent's position in it. Position 0 is its own persona. */
+const Fallback = z.object({
+  fallbacks: z.array(z.object({ name: z.string(), persona: StoredPersona })),
+  returnsTo: z.number().optional(),
+  problems: z.array(z.string()),
+  current: z.number(),
+  /** The position whose quota ended last. */
+  from: z.number().optional(),
+  switches: z.number(),
+  /** Set from a switch until the new program is ready. */
+  isUntried: z.boolean().optional(),
+  /** Why a fallback could not start. */
+  failure: z.string().optional(),
+  /** When the agent last left each position. */
+  leftAt: z.record(z.string(), z.number()),
+});
+export type Fallback = z.infer<typeof Fallback>;
+
 const AgentRecord = z.object({
   v: z.literal(1),
   agentId: z.string(),
@@ -39,7 +59,8 @@ const AgentRecord = z.object({
   goal: SpawnGoal,
   spawnedAt: z.number(),
   /** A copy with the spawn's overrides. Later changes to the persona do not affect the agent. */
-  persona: z.custom<Persona>((value) => typeof value === "object" && value !== null),
+  persona: StoredPersona,
+  fallback: Fallback.optional(),
   personaVersion: z.string(),
   cwd: z.string(),
   worktree: Worktree.optional(),

@@ -8,6 +8,7 @@ import type { RunnerStatus } from "../runner/control/protocol.ts";
 import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
+import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
 
 /** A runner, and what has been observed of it. `exit` is its last status, set once it has exited. */
 export type AgentProcess = { readonly runner: Runner; isReady: boolean; exit?: RunnerStatus };
@@ -75,7 +76,8 @@ export class Agent {
   }
 
   info(): AgentInfo {
-    const { name, owner, goal, persona, personaVersion, restarts, spawnedAt, uids, worktree, end } = this.record;
+    const { name, owner, goal, personaVersion, restarts, spawnedAt, uids, worktree, end } = this.record;
+    const persona = currentPersona(this.record);
     const runner = this.process?.exit === undefined ? this.process?.runner : undefined;
     const status = runner?.status() ?? readStatus(this.directory);
     return {
@@ -87,11 +89,14 @@ export class Agent {
         this.problem ??
         (this.record.standby === "on" ? "stopped until its pools have work" : undefined) ??
         (end === undefined
-          ? [status.reason ?? status.failure?.message, status.warning].filter(Boolean).join("; ") || undefined
+          ? [status.reason ?? status.failure?.message, status.warning, ...fallbackNotes(this.record)]
+              .filter(Boolean)
+              .join("; ") || undefined
           : undefined),
       // `goal` is the spawn action that created the agent.
       persona: goal.args.persona,
       personaVersion,
+      fallback: fallbackName(this.record),
       agent: persona.agent ?? "default",
       role: persona.role,
       model: persona.model,

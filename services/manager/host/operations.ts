@@ -12,6 +12,7 @@ import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
+import { withoutSwitches } from "./fallback.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
 
@@ -109,8 +110,9 @@ export async function readyRunner(agent: Agent): Promise<Runner> {
 async function control(agent: Agent, { action, by }: HostArgs<"control">): Promise<AgentInfo> {
   agent.context.log.info("Controlling an agent", { agent: agent.record.name, action, by });
   if (action === "restart" || action === "restart-fresh") {
-    const { restart, restarts } = agent.record;
-    agent.save({ restart: { fresh: action === "restart-fresh" || restart?.fresh === true }, restarts: restarts + 1 });
+    const { restart, restarts, fallback } = agent.record;
+    const fresh = action === "restart-fresh" || restart?.fresh === true;
+    agent.save({ restart: { fresh }, restarts: restarts + 1, fallback: fresh ? withoutSwitches(fallback) : fallback });
   } else {
     const reason = `paused by ${by.replace(`${agent.record.owner}.`, "")}`;
     await (await readyRunner(agent)).call(action, action === "pause" ? { reason } : {});

@@ -4,6 +4,8 @@ import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/
 import { writeAccess } from "../runner/files.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
+import { currentPersona, fallbackLaunch } from "./fallback.ts";
+import { switchWhenQuotaEnds } from "./fallback-switch.ts";
 import { installTranscript } from "../runner/resume.ts";
 
 /** Takes over the runner that an earlier manager process started, if it is still alive. */
@@ -17,14 +19,15 @@ export async function adoptProcess(agent: Agent): Promise<void> {
 }
 
 export async function startProcess(agent: Agent): Promise<void> {
-  const { persona, cwd, restart, launches, owner, goal } = agent.record;
+  const { cwd, restart, launches, owner, goal } = agent.record;
+  const [persona, fallback] = [currentPersona(agent.record), fallbackLaunch(agent.record)];
   const { transcripts, environment } = agent.context;
   if (launches === 0 && goal.args.resume !== undefined) {
     installTranscript(agent.directory, transcripts.read(owner, goal.args.resume));
   }
   agent.save({ launches: launches + 1 });
   const user = agent.context.users?.acquire(agent.directory);
-  const launch = { persona, cwd, user, environment, access: accessOf(agent), fresh: restart?.fresh };
+  const launch = { persona, fallback, cwd, user, environment, access: accessOf(agent), fresh: restart?.fresh };
   const runner = await startRunner(agent.directory, launch);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
@@ -84,4 +87,5 @@ function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
   });
   agent.process = process;
   relayPermissionRequests(agent, runner);
+  switchWhenQuotaEnds(agent, runner);
 }

@@ -8,6 +8,7 @@ import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { loadDefinition } from "../personas/catalog.ts";
 import { directoryInWorkspace, directoryInside } from "../personas/defined.ts";
+import { resolveFallbacks } from "../personas/fallback.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import { agentIdOf } from "./claims.ts";
@@ -38,6 +39,14 @@ export async function planSpawn(
       "commit a file in that directory, or spawn without cwd or without worktree",
     );
   }
+  const chain =
+    persona.fallback === undefined
+      ? undefined
+      : resolveFallbacks(
+          { name: args.persona, source: loaded.source, persona: { ...persona, agent: preset } },
+          await catalog.finder(owner),
+          (next) => checkLaunch(next, args.cwd === undefined ? own : requestedDirectory(next, own, args.cwd)).preset,
+        );
   return {
     v: 1,
     agentId: agentIdOf(goal),
@@ -46,6 +55,7 @@ export async function planSpawn(
     goal,
     spawnedAt: Date.now(),
     persona: { ...persona, agent: preset },
+    fallback: chain && { ...chain, current: 0, switches: 0, leftAt: {} },
     personaVersion: loaded.version,
     ...(planned ?? { cwd }),
     ...newAgentSecret(),

@@ -24,6 +24,8 @@ import type { AgentRecord, End } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 import { withdrawStaleApprovals } from "./approvals.ts";
 import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
+import { currentPersona } from "./fallback.ts";
+import { skipFailedFallback } from "./fallback-switch.ts";
 import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
 
@@ -68,6 +70,7 @@ export async function supervise(agent: Agent): Promise<void> {
  * has worked before and so has an inbox and a conversation to keep.
  */
 function failIfNew(agent: Agent, error: CotalError): void {
+  if (error.code === ErrorCode.FailedPrecondition && skipFailedFallback(agent, error.message)) return;
   if (agent.record.hasBeenReady || isUnreachable(error) || error.details.some(({ kind }) => kind === RETRY_AFTER))
     throw error;
   agent.end({ ...BY_MANAGER, state: "failed", reason: error.message, code: error.code, next: error.next });
@@ -138,9 +141,9 @@ async function resume({ context, record }: Agent): Promise<string | undefined> {
 }
 
 async function launch(agent: Agent): Promise<void> {
-  const { launches, worktree, persona, cwd } = agent.record;
+  const { launches, worktree, cwd } = agent.record;
   if (worktree !== undefined) await agent.context.worktrees.ensure(worktree, agent.record.goal);
-  checkLaunch(persona, cwd);
+  checkLaunch(currentPersona(agent.record), cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
   // That takes seconds, so it is skipped for a worker that was only stopped while idle.
   if (launches > 0 && agent.record.standby === undefined)
@@ -164,9 +167,12 @@ async function monitor(agent: Agent): Promise<void> {
   if (!isToldToStop()) handleExit(agent, process.exit.failure ?? UNEXPLAINED_EXIT, process.isReady);
 }
 
-function handleExit(agent: Agent, { code, message, next }: Failure, wasReady: boolean): void {
+function handleExit(agent: Agent, failure: Failure, wasReady: boolean): void {
+  const { code, message, next } = failure;
   const { context, record } = agent;
   if (!record.hasBeenReady) return agent.end({ ...BY_MANAGER, state: "failed", reason: message, code, next });
+  if (!wasReady && failure !== UNEXPLAINED_EXIT && code !== ErrorCode.Unavailable && skipFailedFallback(agent, message))
+    return;
   // A failed start counts as a crash only if the previous launch crashed. Otherwise the likely cause is the
   // environment, such as an API key missing after `cotal up`, so throw to make `supervise` retry with backoff.
   if (!wasReady && record.crashes.at(-1)?.launch !== record.launches - 1) throw new CotalError(code, message);

@@ -13,6 +13,7 @@ import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { HostState } from "../shared-state.ts";
 import { directoryInWorkspace, parseDefinedPersona } from "./defined.ts";
+import type { FindPersona } from "./fallback.ts";
 import { checkPersona } from "./launch-check.ts";
 
 export type LoadedPersona = Pick<PersonaInfo, "source" | "version" | "warnings"> & { readonly persona: Persona };
@@ -21,6 +22,8 @@ export type Catalog = {
   /** Throws `not-found`, or `bad-request` with the file, line and field. */
   readonly load: (owner: string, name: string) => Promise<LoadedPersona>;
   readonly list: (owner: string, name?: string) => Promise<PersonaInfo[]>;
+  /** Returns a function that loads any of the owner's personas. */
+  readonly finder: (owner: string) => Promise<FindPersona>;
   readonly countBrokenFiles: () => number;
 };
 
@@ -29,10 +32,12 @@ type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; rea
 /** The manager's settings that decide whether a persona can start. */
 export type CatalogHost = { readonly workspace: string; readonly homes?: string | undefined };
 
+type Checker = CatalogHost & { readonly find: FindPersona };
+
 /** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
 export const CANDIDATE_PREFIX = "_candidate_";
 /** The copies that `cotal do` stores for its runs. Listings leave these out too. */
-const DO_COPY = /^do-(?:coder|reviewer)-[0-9a-f]{8}$/;
+const DO_COPY = /^do-(?:coder|reviewer|fallback)-[0-9a-f]{8}$/;
 const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */
@@ -42,10 +47,7 @@ export function createCatalog(
   host: CatalogHost,
 ): Catalog {
   /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
-  const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
-    const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }) =>
-      definedEntry(name, text),
-    );
+  const entriesOf = (owner: string, defined: readonly Entry[], wanted?: string): Entry[] => {
     const entries = [...directories.flatMap(filesIn), ...defined].filter(
       (entry) =>
         (wanted === undefined
@@ -54,18 +56,33 @@ export function createCatalog(
     );
     return entries.filter((entry) => entry === entries.find(({ name }) => name === entry.name));
   };
+  const definedBy = async (owner: string): Promise<Entry[]> =>
+    ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }) => definedEntry(name, text));
+  const find = (owner: string, defined: readonly Entry[], name: string): LoadedPersona | undefined =>
+    entriesOf(owner, defined, name)
+      .map(load)
+      .find(({ persona }) => (persona.owner ?? owner) === owner);
   return {
     load: async (owner, name) => {
-      const [loaded] = (await entriesOf(owner, name)).map(load);
-      if (loaded !== undefined && (loaded.persona.owner ?? owner) === owner) return loaded;
+      const loaded = find(owner, await definedBy(owner), name);
+      if (loaded !== undefined) return loaded;
       throw notExecuted(
         ErrorCode.NotFound,
         `no persona is named ${name}`,
         `list them with cotal persona list, or create ${join(directories.at(-1) ?? "", `${name}.md`)}`,
       );
     },
-    list: async (owner, name) =>
-      (await entriesOf(owner, name)).flatMap((entry) => describe(entry, owner, name !== undefined, host) ?? []),
+    list: async (owner, name) => {
+      const defined = await definedBy(owner);
+      const checker = { ...host, find: (other: string) => find(owner, defined, other) };
+      return entriesOf(owner, defined, name).flatMap(
+        (entry) => describe(entry, owner, name !== undefined, checker) ?? [],
+      );
+    },
+    finder: async (owner) => {
+      const defined = await definedBy(owner);
+      return (name) => find(owner, defined, name);
+    },
     countBrokenFiles: () =>
       directories.flatMap(filesIn).filter((entry) => describe(entry, "", false)?.problem !== undefined).length,
   };
@@ -102,20 +119,20 @@ function load({ source, file, read }: Entry): LoadedPersona {
 }
 
 /** Returns `undefined` if the persona is reserved for another owner. With `host`, checks whether it can start. */
-function describe(entry: Entry, owner: string, withInstructions: boolean, host?: CatalogHost): PersonaInfo | undefined {
+function describe(entry: Entry, owner: string, withInstructions: boolean, host?: Checker): PersonaInfo | undefined {
   const { name, source } = entry;
   try {
     const { persona, ...loaded } = load(entry);
     if ((persona.owner ?? owner) !== owner) return undefined;
     const { agent, model, role, description, instructions } = persona;
-    const checks = host && [check(persona, source, host)];
+    const checks = host && [check(persona, entry, host)];
     return { name, ...loaded, agent, model, role, description, checks, ...(withInstructions ? { instructions } : {}) };
   } catch (thrown) {
     return { name, source, version: "", warnings: [], problem: toCotalError(thrown).message };
   }
 }
 
-function check(persona: Persona, source: Entry["source"], { workspace, homes }: CatalogHost): LaunchCheck {
+function check(persona: Persona, { name, source }: Entry, { workspace, homes, find }: Checker): LaunchCheck {
   const findCwd = (): string => (source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
-  return checkPersona(persona, findCwd, { env: process.env, hasOwnHome: homes !== undefined });
+  return checkPersona(persona, findCwd, { env: process.env, hasOwnHome: homes !== undefined }, { name, source, find });
 }

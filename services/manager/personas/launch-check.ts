@@ -7,6 +7,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { checkLaunch, isClaudeAlias } from "../runner/command.ts";
 import { agentEnvironment, readSettings } from "../runner/environment.ts";
 import { PROGRAMS, type Program, installCommand } from "../runner/programs.ts";
+import { type FindPersona, type FoundPersona, resolveFallbacks, withFallback } from "./fallback.ts";
 import { SIGN_IN_CHECKS, type SignIn } from "./sign-in.ts";
 
 export type LaunchFinding = LaunchCheck["findings"][number];
@@ -18,17 +19,25 @@ export type LaunchHost = {
   readonly platform?: NodeJS.Platform;
 };
 
-/** Messages do not name the persona, so that equal findings can be grouped. `findCwd` may throw. */
-export function checkPersona(persona: Persona, findCwd: () => string, host: LaunchHost): LaunchCheck {
+/** Where a persona is stored, and how to find the personas that it can fall back to. */
+export type Origin = Omit<FoundPersona, "persona"> & { readonly find: FindPersona };
+
+/**
+ * Messages do not name the persona, so that equal findings can be grouped. `findCwd` may throw. With `origin`, its
+ * fallbacks are checked too.
+ */
+export function checkPersona(persona: Persona, findCwd: () => string, host: LaunchHost, origin?: Origin): LaunchCheck {
   try {
     const cwd = findCwd();
     const { preset, file } = checkLaunch(persona, cwd, host.env);
     const program = PROGRAMS[preset];
-    if (program === undefined) return { agent: preset, findings: [] };
+    const ofFallbacks = origin === undefined ? [] : fallbackFindings({ ...persona, agent: preset }, cwd, host, origin);
+    if (program === undefined) return { agent: preset, findings: ofFallbacks };
     const findings = [
       ...(persona.command === undefined ? versionFindings(program, file) : []),
       ...modelFindings(persona, preset),
       ...signInFindings(program, findSignIn(persona, preset, cwd, host)),
+      ...ofFallbacks,
     ];
     return { agent: preset, findings };
   } catch (thrown) {
@@ -36,6 +45,23 @@ export function checkPersona(persona: Persona, findCwd: () => string, host: Laun
     const cause = message.replace(`cannot start ${persona.name}: `, "");
     return { findings: [{ level: "error", about: "launch", message: cause, next }] };
   }
+}
+
+function fallbackFindings(persona: Persona, cwd: string, host: LaunchHost, origin: Origin): LaunchFinding[] {
+  const presetOf = (next: Persona): PresetName => checkLaunch(next, cwd, host.env).preset;
+  const { fallbacks, problems } = resolveFallbacks({ ...origin, persona }, origin.find, presetOf);
+  const next = "correct or remove fallback; until then, the agent pauses when its quota ends";
+  return [
+    ...problems.map((message): LaunchFinding => ({ level: "warning", about: "fallback", message, next })),
+    ...fallbacks.flatMap(({ name, persona: fallback }) =>
+      checkPersona(withFallback(persona, fallback), () => cwd, host).findings.map((finding) => ({
+        level: finding.level,
+        about: `fallback ${finding.about}`,
+        message: `its fallback ${name}: ${finding.message}`,
+        next: finding.next,
+      })),
+    ),
+  ];
 }
 
 function versionFindings(program: Program, file: string): LaunchFinding[] {

@@ -134,6 +134,7 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     interrupt: () => scheduler.interrupt(),
     pause: ({ reason = "paused on request" }) => scheduler.pause(reason),
     resume: () => scheduler.resume(),
+    suspend: ({ reason, lift }) => (lift === true ? scheduler.lift(reason) : scheduler.suspend(reason)),
     decide: permissions.decide,
     turn: (turn) => {
       assertAccepted(context, turn.from);

@@ -98,6 +98,8 @@ export const AgentInfo = z.object({
   persona: id,
   /** The digest of the persona's text when the agent was spawned. */
   personaVersion: z.string(),
+  /** The persona that it continues with, because a quota ended. `agent` and `model` are then that persona's. */
+  fallback: unlisted(z.string()),
   /** The preset, such as `gemini`. */
   agent: z.string(),
   role: z.string().optional(),
@@ -222,7 +224,7 @@ export const LaunchCheck = z.object({
   findings: z.array(
     z.object({
       level: z.enum(["error", "warning", "note"]),
-      /** `launch`, `version`, `model` or `sign-in`. */
+      /** `launch`, `version`, `model`, `sign-in` or `fallback`. A fallback's own findings have the prefix `fallback `. */
       about: z.string(),
       message: z.string(),
       next: z.string(),

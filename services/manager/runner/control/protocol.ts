@@ -20,6 +20,17 @@ export type Launch = {
   readonly cwd: string;
   /** Starts a new conversation instead of reopening the last one. */
   readonly fresh?: boolean | undefined;
+  /** Set if the agent's own persona has a `fallback`. */
+  readonly fallback?:
+    | {
+        /** How often the agent has changed its persona. After each change, a new conversation gets the transcript. */
+        readonly switches: number;
+        /** The persona that this runner is for. */
+        readonly name: string;
+        /** From when another persona can take over, if there is one. */
+        readonly nextAt?: number | undefined;
+      }
+    | undefined;
   /** Runs the agent program as this user. The runner stays the manager's user, so the agent cannot control it. */
   readonly user?: OsUser | undefined;
   /** Identifies the environment in which the agent runs. Shown in the agent's presence. */
@@ -77,6 +88,8 @@ export type RunnerStatus = {
   /** Why the agent is paused. */
   readonly reason?: string | undefined;
   readonly warning?: string | undefined;
+  /** Asks the manager to switch the agent to its fallback, because its quota has ended. */
+  readonly needsFallback?: boolean | undefined;
   /** The agent program, which leads a process group. */
   readonly program?: ProcessIdentity | undefined;
   /** Totals across restarts. */
@@ -137,6 +150,8 @@ export type Commands = {
   /** Starts no more turns until `resume`, even after a restart. */
   pause(args: { readonly reason?: string }): void;
   resume(args: object): void;
+  /** Pauses the agent and cancels its running turn, which is repeated after the pause. `lift` ends only that pause. */
+  suspend(args: { readonly reason: string; readonly lift?: boolean | undefined }): void;
   /** Replies when the turn has ended. A repeated id waits for the same turn, or gets its stored result. */
   turn(args: WorkflowTurn): Promise<TurnResult>;
   cancelTurn(args: { readonly id: string }): void;

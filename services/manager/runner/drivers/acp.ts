@@ -14,7 +14,7 @@ import { pause } from "../../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import { PROGRAMS } from "../programs.ts";
-import { readHistory } from "../resume.ts";
+import { hasSwitched, readHistory, takeOver } from "../resume.ts";
 import { outputRecorder } from "../transcript.ts";
 import { baseInstructions, withoutMentions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
@@ -106,7 +106,11 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   };
 
   const { open, close } = (conversations = await initialize(context, agent).catch(cannotStart));
-  const first = await open(storedConversation(context, store)).catch(cannotStart);
+  const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
+    cannotStart,
+  );
+  // Only now, because if this program had not started, the agent would return to the last one and its conversation.
+  if (hasSwitched(launch, store)) takeOver(context, store);
   // `passes` lists what the preset already gives to the program outside ACP.
   const standing = preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch)}\n\n`;
   // An agent that continues another's work is also shown the end of that agent's transcript.

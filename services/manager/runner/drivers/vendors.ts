@@ -11,8 +11,16 @@ const AUTH_REQUIRED = -32000;
 /** Each row matches the HTTP status or error text that an agent passes on from its model API. The first match wins. */
 const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   ["auth", /^40[13]$/, /api[ _-]?key|unauthori[sz]ed|unauthenticated|authentication/i],
-  ["billing", /^402$/, /insufficient[ _](?:quota|balance|credits)|credit balance/i],
-  ["rate_limit", /^429$/, /rate[ _-]?limit|usage limit|quota|too many requests|resource[ _]exhausted/i],
+  [
+    "billing",
+    /^402$/,
+    /insufficient[ _](?:quota|balance|credits)|credit balance|billing_error|out of (?:extra )?usage/i,
+  ],
+  [
+    "rate_limit",
+    /^429$/,
+    /rate[ _-]?limit|usage limit|you.ve (?:hit|reached) your|quota|too many requests|resource[ _]exhausted/i,
+  ],
   ["overloaded", /^(?:503|529)$/, /overloaded|service (?:is |temporarily )?unavailable|high demand|at capacity/i],
   ["model", /^404$/, /model[ _]not[ _]found/i],
   [
@@ -21,6 +29,8 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
     /internal server error|bad gateway|gateway time-?out|fetch failed|connection (?:error|failed)|error sending request|(?:cannot|unable to) connect|ECONN|ENOTFOUND|EAI_AGAIN|ETIMEDOUT/i,
   ],
 ];
+const QUOTA_END = /quota|usage limit|you.ve (?:hit|reached) your/i;
+const PER_MINUTE = /per[ _-]?min/i;
 const HTTP_STATUS = /(?:status|code|error|http|details)\W{1,6}([45]\d\d)\b/i;
 
 const CONTEXT_FULL =
@@ -64,6 +74,10 @@ export function explainError(error: unknown): Explained {
   const row = OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(message));
   return { message, outage: row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined) };
 }
+
+/** Whether an error says that the provider will refuse requests for long, unlike a limit on their rate. */
+export const isQuotaEnd = ({ outage, message }: Explained): boolean =>
+  outage === "billing" || (outage === "rate_limit" && QUOTA_END.test(message) && !PER_MINUTE.test(message));
 
 /** Says how a turn with a response ended: normally, early, or with an error that the vendor reports in the response. */
 export function endingOf(

@@ -4,7 +4,7 @@ import type { StoredState, Usage } from "./store.ts";
 
 const HOUR_MS = 3_600_000;
 /** Stops agents that keep prompting each other. It does not apply to the preset `scripted`, which costs nothing. */
-const DEFAULT_TURNS_PER_HOUR = 300;
+export const DEFAULT_TURNS_PER_HOUR = 300;
 const BUCKETS_PER_WINDOW = 60;
 
 type Counters = Pick<StoredState, "turns" | "tokens">;

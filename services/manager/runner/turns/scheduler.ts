@@ -9,6 +9,7 @@ import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
 import { timerDelay } from "../../../../shared/core/async/wait.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { ConditionCode, Driver } from "../drivers/driver.ts";
+import { isQuotaEnd } from "../drivers/vendors.ts";
 import { reachedLimit } from "./limits.ts";
 import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 
@@ -16,6 +17,8 @@ import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 type Delay = { readonly reason: string; readonly until: number; readonly code?: ConditionCode };
 
 const MAX_RETRY_MS = 5 * 60_000;
+/** A rate limit that does not say that the quota has ended is taken to mean that after this many turns in a row. */
+const MAX_RATE_LIMITS = 3;
 
 export class Scheduler {
   readonly #context: TurnContext;
@@ -25,6 +28,7 @@ export class Scheduler {
   #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
   /** The latest turn that someone waited for. Text that the agent writes between turns is for that person. */
   #lastRequested: Turn | undefined;
+  #rateLimits = 0;
   #worksInBackground = false;
   #timer: NodeJS.Timeout | undefined;
   #fetchesRole = false;
@@ -71,6 +75,22 @@ export class Scheduler {
     store.state.paused = undefined;
     store.save();
     this.#retry = undefined;
+    this.#advance();
+  }
+
+  /** Pauses the agent, and cancels its running turn so that it is repeated afterwards. Safe to repeat. */
+  suspend(reason: string): void {
+    if (this.#context.store.state.paused === undefined) this.pause(reason);
+    if (this.#turn !== undefined) this.#turn.cancel("suspended");
+    else if (this.#worksInBackground) this.#driver.cancel();
+  }
+
+  /** Ends a pause only if it has this reason. */
+  lift(reason: string): void {
+    const { store } = this.#context;
+    if (store.state.paused !== reason) return;
+    store.state.paused = undefined;
+    store.save();
     this.#advance();
   }
 
@@ -126,12 +146,24 @@ export class Scheduler {
         reason: `${causeOf(error)}: ${error.message}`,
         until: Date.now() + backoffDelay({ baseMs: timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 }, count - 1),
       };
+      this.#rateLimits = error?.outage === "rate_limit" ? this.#rateLimits + 1 : 0;
+      if (error && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS)) this.#awaitFallback(error);
       this.#advance();
     }, fail);
     // An outage is not over until a turn has succeeded.
     const isOutage = this.#retry !== undefined && this.#retry.code !== "retrying";
-    status.set({ state: "working", reason: isOutage ? `retrying after ${this.#retry?.reason}` : undefined });
+    const reason = isOutage ? `retrying after ${this.#retry?.reason}` : undefined;
+    status.set({ state: "working", reason, needsFallback: undefined });
     this.#updateRole(false);
+  }
+
+  /** Asks the manager to replace this runner, if another persona can take over. The turn is retried if it does not. */
+  #awaitFallback({ message }: TurnError): void {
+    const { launch, status } = this.#context;
+    if (this.#retry === undefined || (launch.fallback?.nextAt ?? Infinity) > Date.now()) return;
+    const reason = `switching to a fallback, because its quota ended: ${message}`;
+    this.#retry = { ...this.#retry, code: "retrying", reason, until: Date.now() + MAX_RETRY_MS };
+    status.set({ needsFallback: true });
   }
 
   #updateRole(isIdle: boolean): void {

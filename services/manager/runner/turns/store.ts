@@ -1,5 +1,6 @@
 /** The state that a runner saves to disk, so that the agent can continue after a restart. Every list is bounded. */
 import { join } from "node:path";
+import type { Usage as ReportedUsage } from "../../../../shared/agents/contract/usage.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 
 /** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
@@ -37,6 +38,8 @@ export type StoredState = {
   conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
   /** A digest of the conversation's id and the instructions that it was given. */
   instructed?: string;
+  /** The value of `Launch.fallback.switches` for which `conversation` was opened. */
+  switches?: number;
   /** The commands that need no more approval. */
   always?: { readonly salt: string; readonly hashes: string[] };
   /** The reason, if someone paused the agent. */
@@ -54,6 +57,8 @@ export type StoredState = {
   delegations: Delegation[];
   /** The files of stored workflow results. */
   results: string[];
+  /** What each unfinished workflow turn has used, so that its result includes the attempts of earlier runners. */
+  used: [key: string, usage: ReportedUsage][];
   /** Recent usage, counted against the persona's `maxTurnsPerHour` and `maxTokensPerDay`. */
   turns: Usage;
   tokens: Usage;
@@ -76,6 +81,7 @@ export function openStore(dir: string): Store {
     failures: [],
     delegations: [],
     results: [],
+    used: [],
     turns: [],
     tokens: [],
   };

@@ -38,6 +38,7 @@ export type TurnContext = RunnerContext & {
 
 export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
 type TurnEnd = Exclude<PromptResult, TurnError>;
+type Cancellation = "interrupted" | "suspended" | "timed-out";
 
 const MAX_FAILURES = 3;
 const DEFAULT_TIMEOUT_MS = 30 * 60_000;
@@ -62,7 +63,7 @@ export class Turn {
   readonly #driver: Driver;
   /** The input's failure count if this turn is a retry. A retry always starts with a single input. */
   readonly #earlierFailures: number | undefined;
-  #phase: "prompting" | "interrupted" | "timed-out" | "settling" = "settling";
+  #phase: "prompting" | Cancellation | "settling" = "settling";
   #timer: NodeJS.Timeout | undefined;
 
   constructor(context: TurnContext, driver: Driver, inputs: Input[]) {
@@ -91,9 +92,12 @@ export class Turn {
     this.#phase = "settling";
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
     const ending = phase === "timed-out" ? timedOut : result;
-    this.#count(phase === "interrupted" ? "was interrupted" : describe(ending), result, costBefore);
+    const isFinished = result.ended === "normally" && (this.outcome !== undefined || result.stoppedEarly === undefined);
+    const isCutShort = phase === "interrupted" || (phase === "suspended" && !isFinished);
+    this.#count(isCutShort ? `was ${phase}` : describe(ending), result, costBefore);
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
+    if (isCutShort) return this.#postpone();
     if (ending.ended === "normally") return this.#complete(ending);
     // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
@@ -109,7 +113,8 @@ export class Turn {
     return this.setAside("failed", why);
   }
 
-  cancel(why: "interrupted" | "timed-out"): void {
+  cancel(why: Cancellation): void {
+    if (this.#phase === "suspended" && why === "interrupted") this.#phase = why;
     if (this.#phase !== "prompting") return;
     this.#phase = why;
     this.#driver.cancel();
@@ -122,6 +127,13 @@ export class Turn {
   excuse(): void {
     for (const input of this.inputs) {
       this.#context.queue.setFailures(input, input.key === this.key ? this.#earlierFailures : undefined);
+    }
+  }
+
+  /** Leaves the inputs queued without counting a failure. Their next prompt says that it is a retry. */
+  #postpone(): undefined {
+    for (const input of this.inputs) {
+      this.#context.queue.setFailures(input, input.key === this.key ? (this.#earlierFailures ?? 0) : 0);
     }
   }
 
@@ -161,6 +173,7 @@ export class Turn {
   /** Stops the runner, which is the only way to end a turn that the agent will not cancel. */
   async #abandon(): Promise<void> {
     if (this.#phase === "interrupted") await this.setAside("cancelled", "its turn was interrupted");
+    if (this.#phase === "suspended") this.#postpone();
     this.#context.fail(notExecuted(ErrorCode.DeadlineExceeded, "the agent did not end a cancelled turn"));
   }
 
@@ -170,10 +183,13 @@ export class Turn {
     const { tokens } = result;
     const cost =
       totalCost && totalCost.amount > costBefore ? { ...totalCost, amount: totalCost.amount - costBefore } : undefined;
-    // A provider outage with no reported token usage does not count against the agent's limits.
-    if (result.ended === "normally" || result.outage === undefined || tokens !== undefined) {
+    // A provider outage with no reported usage does not count against the agent's limits.
+    if (result.ended === "normally" || result.outage === undefined || (tokens ?? cost) !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
       workflows.count(this.key, { tokens, cost });
+    }
+    if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
+      status.warn("cost", "its cost leaves out turns for which its present program reported none");
     }
     transcript.add("turn", `Turn ${turns + 1} ${how}`, tokens);
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });

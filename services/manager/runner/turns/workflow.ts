@@ -30,7 +30,7 @@ export type WorkflowTurns = {
   readonly settle: (key: string, outcome: TurnOutcome) => void;
 };
 
-type OpenTurn = { turn: WorkflowTurn; attempts: number; used: Usage[] } & ReturnType<typeof deferred<TurnResult>>;
+type OpenTurn = { turn: WorkflowTurn; attempts: number } & ReturnType<typeof deferred<TurnResult>>;
 
 /** The key of a workflow turn's input, and the name of its result file. */
 export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
@@ -46,10 +46,14 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       heading: workflowHeading(turn),
       lines: [workflowLine(turn, problem)],
     });
+  const takeUsage = (key: string): Usage[] => {
+    const index = store.state.used.findIndex(([id]) => id === key);
+    return index === -1 ? [] : store.state.used.splice(index, 1).map(([, usage]) => usage);
+  };
   const settle: WorkflowTurns["settle"] = (key, outcome) => {
     const waiting = open.get(key);
     if (waiting === undefined) return;
-    const usage = totalUsage(waiting.used);
+    const [usage = {}] = takeUsage(key);
     const result = { ...outcome, at: Date.now(), ...(Object.keys(usage).length > 0 && { usage }) };
     mkdirSync(results, { recursive: true, mode: 0o700 });
     replaceFile(join(results, key), JSON.stringify(result));
@@ -64,7 +68,7 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       const key = workflowKey(turn.id);
       const known = open.get(key)?.promise ?? readJson<TurnResult>(results, key);
       if (known !== undefined) return known;
-      const waiting = { turn, attempts: 0, used: [], ...deferred<TurnResult>() };
+      const waiting = { turn, attempts: 0, ...deferred<TurnResult>() };
       open.set(key, waiting);
       enqueue(key, turn);
       return waiting.promise;
@@ -78,7 +82,12 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
       else enqueue(key, waiting.turn, outcome.note);
     },
-    count: (key, usage) => void open.get(key)?.used.push(usage),
+    count: (key, usage) => {
+      if (!open.has(key)) return;
+      const total = totalUsage([...takeUsage(key), usage]);
+      pushBounded(store.state.used, [key, total], MAX_STORED_RESULTS);
+      store.saveSoon();
+    },
     settle,
   };
 }

@@ -1,0 +1,98 @@
+/** An agent continues with its fallback when its provider's quota ends. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import type { Agents } from "../../shared/agents/client/index.ts";
+import { type ManagedSpace, collect, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { killManager } from "./support/manager-scenarios.ts";
+
+vi.setConfig({ testTimeout: 180_000 });
+const POLL = { timeout: 60_000, interval: 100 };
+
+let space: ManagedSpace;
+let agents: Agents;
+
+beforeAll(async () => {
+  space = await startManagedSpace();
+  ({ agents } = space);
+});
+afterAll(() => space.stop());
+
+const quotaFile = (name: string) => join(space.workspace, name);
+const endQuota = (name: string) => writeFileSync(quotaFile(name), "You've hit your usage limit");
+
+function writePersona(name: string, fallback: string, ...flags: string[]): void {
+  const command = [
+    process.execPath,
+    join(import.meta.dirname, "../support/quota-agent.mjs"),
+    quotaFile(name),
+    ...flags,
+  ];
+  space.writePersona(name, `command: ${JSON.stringify(command)}`, "permissions: allow", `fallback: ${fallback}`);
+}
+
+test("a turn and the inbox pass to the first fallback that starts, which outlasts the runner and the manager", async () => {
+  writePersona("first", "broken");
+  writePersona("broken", "second", "--broken");
+  writePersona("second", "first");
+  const agent = await agents.spawn({ persona: "first" });
+  await agents.turn({ agent, prompt: "Remember KIWI" });
+  endQuota("first");
+  const turn = agents.turn({ agent, prompt: "Finish the work" });
+  await space.session.dm("first", "Also this");
+
+  const { status, note, usage } = await turn;
+  expect([status, usage.cost.amount >= 0.25]).toEqual(["done", true]);
+  expect(note).toMatch(/^second read: [^]*"text":"Finish the work"}$/);
+  await space.untilReceived('"text":"Also this"');
+  const answers = [note, ...space.items.map(({ text }) => text)].join("\n");
+  expect(answers).toMatch(
+    /at most 64000 characters[^]*Remember KIWI[^]*\n{"kind":"text","text":"first has done half of \\u0040it"}/,
+  );
+  const switched = await untilAgent(agents, "first", {
+    state: "idle",
+    fallback: "second",
+    uid: agent.uid,
+    restarts: 0,
+  });
+  expect(switched.detail).toBe("it continues with its fallback second, because the quota of first ended");
+  expect((await collect(agents.logs("first", { limit: 100 }))).map(({ text }) => text)).toContain(
+    "Continuing with second, because the last program's quota ended",
+  );
+  expect(await space.metrics("manager")).toMatch(/agent_fallbacks_total{space="main"} 1/);
+
+  sigkill(switched.runnerPid);
+  await killManager(space);
+  expect((await agents.turn({ agent, prompt: "Again" })).note).toMatch(/^second read/);
+
+  // The cycle does not return to a persona whose quota has just ended.
+  endQuota("second");
+  const held = agents.turn({ agent, prompt: "Once more" });
+  await untilAgent(agents, "first", { state: "paused", fallback: "second" });
+  rmSync(quotaFile("first"));
+  await agents.control("first", "restart-fresh");
+  expect((await held).note).toMatch(/^first read/);
+  await untilAgent(agents, "first", { state: "idle", fallback: undefined, detail: undefined });
+  await agents.despawn(agent);
+});
+
+test("an agent whose only fallback cannot start pauses with its own program, and says why", async () => {
+  writePersona("alone", "unsigned");
+  writePersona("unsigned", "nobody", "--broken");
+  expect((await space.run("persona", "list")).err).toContain("alone: its fallback nobody cannot be used: no persona");
+  endQuota("alone");
+  const agent = await agents.spawn({ persona: "alone" });
+  expect(agent.detail).toContain("its fallback nobody cannot be used");
+  const turn = agents.turn({ agent, prompt: "Work" });
+  await expect
+    .poll(() => agents.get("alone"), POLL)
+    .toMatchObject({
+      state: "paused",
+      detail: expect.stringMatching(/provider error.*unsigned could not start.*Authentication/),
+    });
+  rmSync(quotaFile("alone"));
+  await agents.control("alone", "resume");
+  // Both attempts with an ended quota count, though they were made by different runners.
+  const { note, usage } = await turn;
+  expect([note.slice(0, 10), usage.cost.amount >= 0.75]).toEqual(["alone read", true]);
+});
