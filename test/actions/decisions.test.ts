@@ -98,7 +98,7 @@ test.each(
     size: ["resource-exhausted", { args: { text: "x".repeat(2 ** 20 - 700) } }, "bulk"],
   }),
 )(
-  "W134.09 W134.15 a submission with an invalid %s gets a rejection that its caller can read",
+  "W133.14 W134.09 W134.15 a submission with an invalid %s gets a rejection that its caller can read",
   async (id, [code, ...how]) => {
     await append(rawSubmission(ref(id), ...how));
     await expectSettled(store, jobs.endpoint);
@@ -171,6 +171,7 @@ test("PD.11 an accepted command whose target is gone is recorded as cancelled, a
     .poll(() => readEffect({ store, space: "main" }, ref("orphan")), { timeout: 25_000 })
     .toMatchObject({ outcome: "cancelled", cancelled: { target: target.lifecycleUid } });
   expect(runs).not.toContain("orphan");
+  expect(await readEffect({ store, space: "main" }, ref("template"))).toMatchObject({ outcome: "ran" });
 });
 
 test("W134.11 work runs from its acceptance, without the submission", async () => {
@@ -192,7 +193,7 @@ test("W136A.01 losing the capability rejects new goals, and stops only those tha
   ]);
 });
 
-test("W136A.07 retiring a target rejects its undecided and new work, and expires its goals", async () => {
+test("PD.02 W136A.07 retiring a target rejects its undecided and new work, and expires its goals", async () => {
   const { principal, uid } = (await space.mint({ actor: "target" })).view;
   const target = { ...principal, lifecycleUid: uid };
   const submit = (id: string) =>

@@ -92,7 +92,7 @@ describe.concurrent("an action", () => {
     expect(await goal.outcome()).toMatchObject({ state: "uncertain", error: { code: "deadline-exceeded" } });
   });
 
-  test("W134.13 is invisible to other callers", async ({ expect }) => {
+  test("W136A.03 W134.13 is invisible to other callers", async ({ expect }) => {
     await submit("private", (_, { signal }) => aborted(signal));
     const bob = await jobs.caller("bob");
     const goal = bob.goals.open(jobs.endpoint, "private");

@@ -1,4 +1,5 @@
 /** The checkpoint store and timer writer on a real broker, run step by step without their background loops. */
+import { hash } from "node:crypto";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { reconcile } from "../../services/provisioner/checkpoints/reconciler.ts";
@@ -208,7 +209,7 @@ test("W136A.11 a schedule outlives the stream's max_age, and is restored after a
   expect((await current(far)).state).toBe("expired");
 });
 
-test("the loser of two simultaneous answers gets a conflict, even before the winner's can be read", async () => {
+test("W136A.11 the loser of two simultaneous answers gets a conflict, even before the winner's can be read", async () => {
   const spec = specOf("contested");
   await createCheckpoint(context, spec);
   // In a cluster, the leader rejects a write that conflicts with one that it has not applied yet.
@@ -222,4 +223,13 @@ test("the loser of two simultaneous answers gets a conflict, even before the win
     message: "the checkpoint was answered or cancelled at the same time",
   });
   await expect(resumeCheckpoint(at(spec.deadline), spec, holder, {})).rejects.toMatchObject({ code: "expired" });
+});
+
+test("F1.06 an answer is stored under the digest of its content", async () => {
+  const spec = specOf("digested");
+  await createCheckpoint(context, spec);
+  await resumeCheckpoint(context, spec, holder, { value: 7 });
+  const id = hash("sha256", `{"artifact":null,"by":"${holder.id}","token":"digested","value":7}`, "base64url");
+  const key = `$KV.cotal_records_main.answer.com_example_jobs.digested.${id}`;
+  expect(await leaderLast(context.store, "KV_cotal_records_main", key)).toBeDefined();
 });

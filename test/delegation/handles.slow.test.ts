@@ -118,7 +118,7 @@ const isConnected = ({ nc, closed }: Connection): Promise<boolean> =>
     closed.then(() => false),
   ]);
 
-test("W136H.03 a holder calls, submits and watches what was lent, and nothing else", async () => {
+test("W136H.01 W136H.03 a holder calls, submits and watches what was lent, and nothing else", async () => {
   const target = { mode: "handle", ...carol.me.principal, lifecycleUid: carol.me.uid } as const;
   const stop = {
     name: "stop",

@@ -271,7 +271,7 @@ describe("failure outcomes", () => {
     }
   });
 
-  test("W133.09: a timeout has outcome unknown", async () => {
+  test("W135.01 W133.09: a timeout has outcome unknown", async () => {
     await testCaller.client.resolve(ENDPOINT, "put");
     behaviour = { put: () => NOTHING };
     expect(await failure(testCaller.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 200 }))).toMatchObject({

@@ -213,7 +213,7 @@ describe("status reports", () => {
 });
 
 describe("invalid input", () => {
-  test("PA.09 skips invalid reports and counts them by kind", async () => {
+  test("W133.14 PA.09 skips invalid reports and counts them by kind", async () => {
     const at = await place();
     const id = await at.register(1);
     const own = statusSubject(at.space, { endpoint: ENDPOINT, instanceId: id, epoch: 1 });

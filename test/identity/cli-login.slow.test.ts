@@ -38,7 +38,7 @@ const face = (): { readonly url: string; readonly capability: string } =>
   };
 
 describe("signing in", () => {
-  test("A.12: up starts the auth service, status and doctor cover it, and the development issuer causes a warning", async () => {
+  test("A.12 W9.01: up starts the auth service, status and doctor cover it, and the development issuer causes a warning", async () => {
     const [status] = await done("status");
     expect(status).toMatchObject({ running: true, auth: "user" });
     expect(((status?.["parts"] ?? []) as Item[]).map(({ name, health }) => [name, health])).toEqual([

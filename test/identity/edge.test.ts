@@ -172,7 +172,7 @@ describe("accepted connections", () => {
     await vi.waitFor(() => expect(refused).toMatchObject([violation, violation]), 10_000);
   });
 
-  test("stores evidence and the read list before accepting", async () => {
+  test("W131L.11 stores evidence and the read list before accepting", async () => {
     const space = await serve("main");
     const { bearer, principal, uid } = await bearerOf(space, "alice");
     const name = nameOf(uid);
@@ -292,7 +292,7 @@ describe("denials give a reason and write nothing", () => {
     await expectDenied(space, bearer, nameOf(uid), DenialReason.TooLarge);
   });
 
-  test("a user key that has evidence already", async () => {
+  test("W131L.11 a user key that has evidence already", async () => {
     const space = await serve("main", {
       around: (store) => ({
         ...store,
@@ -306,7 +306,7 @@ describe("denials give a reason and write nothing", () => {
     await expectDenied(space, bearer, nameOf(uid), DenialReason.Replayed);
   });
 
-  test("a credential revoked while the response is being signed", async () => {
+  test("W131L.11 a credential revoked while the response is being signed", async () => {
     const rigged = authHolder();
     const space = await serve("main", {}, rigged.over);
     rigged.space = space;

@@ -15,7 +15,7 @@ describe("an open space", () => {
   });
   afterAll(() => space.stop());
 
-  test("W5.01 W4.02: posts, direct messages and role requests return storage receipts", async () => {
+  test("A.09 W5.01 W4.02: posts, direct messages and role requests return storage receipts", async () => {
     const alice = await sessions.open("alice");
     const bob = await sessions.open("bob", { role: "reviewer" });
     await bob.listen();
@@ -45,7 +45,7 @@ describe("an open space", () => {
     expect(JSON.parse(entry?.data ?? "")).toMatchObject({ id: said.id, from: { id: "local.alice" } });
   });
 
-  test("a handler gets the same items, and stops when it is told to", async () => {
+  test("A.09 a handler gets the same items, and stops when it is told to", async () => {
     const alice = await sessions.open("h_alice");
     const bob = await sessions.open("h_bob");
     const got: string[] = [];

@@ -3,6 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { InboxItem } from "../../shared/sdk/index.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { createProber } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSession, take, texts } from "../support/sessions.ts";
 import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
@@ -54,7 +55,7 @@ describe("W4.04 a durable channel", () => {
     await second.close();
   }, 30_000);
 
-  test("W4.09 one message on three paths is shown once, and its copy is acknowledged after it was handled", async () => {
+  test("W8.10 W4.09 one message on three paths is shown once, and its copy is acknowledged after it was handled", async () => {
     const from = await speaker();
     const to = await space.sessions.minted({ actor: "thrice", ...all });
     await to.join("d2");
@@ -301,20 +302,32 @@ test("W4.11 W5.10 terminates invalid copies and delivers later ones", async () =
   await second.close();
 }, 60_000);
 
-test("W8.10 only a member can read its copies, and no front client can write them", async () => {
+test("W8.10 only a member can read and acknowledge its copies, and no client can write them", async () => {
   const victim = await space.mint({ actor: "victim", ...all });
-  const thief = await space.connect(await space.mint({ actor: "thief", ...all }));
+  const away = await again(victim);
+  await away.join("private");
+  await away.close();
+  await passed((await (await speaker()).send("private", "stored")).seq);
   const { principal, uid } = victim.view;
-  const subject = spaceSubjects("main").dlv(principal, uid);
-  const denied = thief.closed();
-  thief.publish(subject, "forged");
-  thief.publish(spaceSubjects("main").dlvMarker(0), "forged");
-  await thief.flush();
-  expect(await copiesOf(store, victim.view)).toEqual([]);
+  const durable = `DLV_main.${dlvDurable(principal, uid)}`;
+  const reads = [`$JS.API.CONSUMER.MSG.NEXT.${durable}`, `$JS.ACK.${durable}.1.1.1.1.0`];
+  const writes = [spaceSubjects("main").dlv(principal, uid), spaceSubjects("main").dlvMarker(0)];
+  const refusedFor = async (credential: typeof victim, subjects: string[]) => {
+    const prober = createProber(await space.connect(credential));
+    const refused = await prober.refused(subjects.map((subject) => ({ op: "pub", subject })));
+    return refused.map(({ subject }) => subject);
+  };
+  const thief = await space.mint({ actor: "thief", ...all });
+  expect(await refusedFor(thief, [...reads, ...writes])).toEqual([...reads, ...writes]);
+  expect(await refusedFor(victim, writes)).toEqual(writes);
+  expect(await copiesOf(store, victim.view)).toMatchObject([{ text: "stored" }]);
   expect(await markerOf(store)).toMatchObject({ v: 1 });
-  await thief.close();
-  await denied;
-});
+  const back = await again(victim);
+  await back.join("private", { replay: false });
+  expect(texts(await take(back, 1))).toEqual(["stored"]);
+  await settled(back);
+  await back.close();
+}, 30_000);
 
 test("listing skips a malformed membership row", async () => {
   const member = await space.sessions.minted({ actor: "damaged", ...all });

@@ -64,7 +64,7 @@ describe("in an open space", () => {
     watch.stop();
   }, 40_000);
 
-  test("W6.13 W11.02: a watch survives invalid records and shows peers of other versions", async () => {
+  test("W6.03 W6.13 W11.02: a watch survives invalid records and shows peers of other versions", async () => {
     const raw = await space.store();
     const alice = await sessions.open("v_alice");
     const watch = alice.watchRoster(() => undefined);

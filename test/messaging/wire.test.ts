@@ -50,6 +50,8 @@ test("W10.02 W6.16: the first subscription is in the own inbox, and an idle agen
   expect(foreign).toEqual([]);
   expect(subscriptions.filter((subject) => subject.includes("presence"))).toEqual([]);
   expect(lines.join("\n")).not.toContain("CONSUMER.CREATE");
+  // Its heartbeats must not reach the lines of later tests.
+  await session.close();
 });
 
 test("W3.08 W3.06: nothing that is refused locally leaves a trace on the wire", async () => {
@@ -77,4 +79,18 @@ test("W3.08 W3.06: nothing that is refused locally leaves a trace on the wire", 
     .poll(() => [...of("PUB"), ...of("HPUB")].filter((line) => !line.includes("cotal.main.chat.")))
     .toEqual([expect.stringContaining("PUB cotal.main.ep.one.delivery.recipients.")]);
   expect(of("HPUB")).toHaveLength(1);
+});
+
+test("W6.16: reading the roster subscribes to no heartbeats, and watching it does", async () => {
+  const { text } = await space.mint({ actor: "dora" });
+  const session = await connect({ servers: [`127.0.0.1:${port()}`], credentials: { kind: "static", text } });
+  sessions.push(session);
+  const watches = () => of("SUB").filter((line) => line.includes("$KV.cotal_presence_main."));
+  await until("it is listed", async () => (await session.roster()).some(({ id }) => id === session.me.id));
+  // A subscription made during the read would reach the proxy before this second request.
+  await session.roster();
+  expect(watches()).toEqual([]);
+  const watch = session.watchRoster(() => undefined);
+  await expect.poll(watches).toHaveLength(1);
+  watch.stop();
 });

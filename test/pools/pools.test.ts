@@ -117,7 +117,7 @@ test("W135.04 W135.05 W135.06 only the holder of the exact lease commits, and re
   await expectDepth("manual", 0);
 });
 
-test("W135.04 an expired lease cannot commit, before or after reassignment, and attempts are limited", async () => {
+test("W135.04 W135.05 an expired lease cannot commit, before or after reassignment, and attempts are limited", async () => {
   const goal = await submit("short", "text");
   const first = await takeOne(ann, "short");
   await expect.poll(goal.status, POLL).toMatchObject({ state: "accepted", attempt: 1 });

@@ -137,7 +137,7 @@ function isAllowed(probe: Probe, rows: readonly Row[]): boolean {
 }
 
 describe("W2.07 W3.07 W9.05 W9.07 W9.08 W9.09 W9.11 W9.12 W9.14 W9.15 PF.01 rows of the matrix at a live broker", () => {
-  test.each(BUILT_PROFILES)("%s: accepts every row and denies every near miss", async (profile) => {
+  test.each(BUILT_PROFILES)("PD.05 %s: accepts every row and denies every near miss", async (profile) => {
     for (const one of await mintProfileCredentials(space, profile)) {
       const prober = createProber(await space.connect(one.credential));
       expect(await prober.refused(one.rows.map(sample))).toEqual([]);

@@ -124,7 +124,7 @@ test("S.01 S.02 S.03 only the administrator changes a binding, conditionally, an
   expect(await caller.history(1)).toEqual([]);
 });
 
-test("S.07 S.31 S.32 limits refuse new work with evidence, and the client can try again later", async () => {
+test("S.03 S.07 S.31 S.32 limits refuse new work with evidence, and the client can try again later", async () => {
   const service = await createService(space, "limits");
   const { caller } = service;
   const small = await service.addCaller("small", { activeLimit: 1 });
@@ -202,7 +202,7 @@ test("one caller cannot use up a service's storage", async () => {
   expect(await quiet.offer(quiet.sign(2, "a"), url)).toMatchObject(full);
 });
 
-test("S.22 S.23 S.24 S.25 S.33 S.34 S.35 each way of ending has its own outcome, which late replies do not change", async () => {
+test("S.22 S.23 S.24 S.25 S.28 S.33 S.34 S.35 each way of ending has its own outcome, which late replies do not change", async () => {
   const service = await createService(space, "outcomes");
   const { caller, application } = service;
   const { client } = caller;
@@ -258,7 +258,7 @@ async function expectTimeout({ caller }: TestService, id: number): Promise<void>
   }
 }
 
-test("S.19 S.20 S.24 malformed, unauthorised, stray and late inputs leave evidence and change nothing", async () => {
+test("S.01 S.19 S.20 S.24 malformed, unauthorised, stray and late inputs leave evidence and change nothing", async () => {
   const service = await createService(space, "stray");
   const { caller, configuration } = service;
   const { store } = space.parts;

@@ -69,7 +69,7 @@ test("F2.16 the review example loops until the review passes, on a virtual clock
   });
 });
 
-test("F2.16 a step without an answer is L6001, and a misspelt entry is pointed out", async () => {
+test("F2.03 F2.16 a step without an answer is L6001, and a misspelt entry is pointed out", async () => {
   const { code, out, err } = await run("simulate", example("review.js"), "--script", '{"implemnt":{}}');
   expect(code).toBe(1);
   expect(out).toMatch(/review.js:\d+:\d+: error L6001.*--script '\{"implement"/s);

@@ -91,7 +91,7 @@ test("a run that stays loaded makes room for a queued one", async () => {
   await space.untilState(resident, "cancelled");
 });
 
-test("F1.05 the journal rejects a stalled driver after a takeover", async () => {
+test("F1.04 F1.05 the journal rejects a stalled driver after a takeover", async () => {
   const [stalled, resumed, lateAppend] = [deferred<void>(), deferred<void>(), deferred<unknown>()];
   const stall = async (append: () => Promise<number>): Promise<number> => {
     stalled.resolve();

@@ -153,7 +153,7 @@ test("a host keeps open runs in memory, and lists finished ones from the bucket"
 });
 
 describe("retention", () => {
-  test("removes results and checkpoints once it is on, and no retry runs them again, even after a restore", async () => {
+  test("W136A.05 removes results and checkpoints once it is on, and no retry runs them again, even after a restore", async () => {
     const { checkpoints } = space.served;
     const question = { token: "question", deadline: Date.now() + 3_600_000 };
     await checkpoints.create(question);

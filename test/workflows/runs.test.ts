@@ -1,9 +1,11 @@
 /** Runs on a real space: effects, permissions, and the commands that control runs. */
+import { hash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test, vi, onTestFinished } from "vitest";
 import { z } from "zod";
 import { setSchedule } from "../../services/workflow/commands/schedules.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import { canonicalJson } from "../../shared/core/contract/canonical.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { RUN_TOOL } from "../../shared/mcp/run-tool.ts";
 import type { ToolContext } from "../../shared/mcp/tool.ts";
@@ -289,7 +291,10 @@ describe("changing a run", () => {
     await space.runs.answer(runId);
     expect((await space.runs.result(runId)).output).toBe("new");
     expect(space.callsWith("migrated")).toHaveLength(1);
-    expect(await first.host.store.records.list(`migration.workflow.${runId}.>`, z.unknown())).toHaveLength(2);
+    const rows = await first.host.store.records.list(`migration.workflow.${runId}.>`, z.looseObject({}));
+    const { at: _, ...spec } = rows.find(({ key }) => key.endsWith(".spec"))?.value ?? {};
+    const key = `migration.workflow.${runId}.${hash("sha256", canonicalJson(spec), "base64url")}`;
+    expect(rows.map((row) => row.key).toSorted()).toEqual([`${key}.spec`, `${key}.status`]);
   });
 
   test("F1.08 F2.14 a fork has its own admission, and reuses the steps before its cut and the parent's random numbers", async () => {

@@ -106,7 +106,7 @@ describe("W2.02 owner tokens", () => {
 describe("generated tokens", () => {
   const counting = (count: number) => Uint8Array.from({ length: count }, (_, index) => index * 37);
 
-  test("UIDs and nonces have 26 characters and lose no entropy", () => {
+  test("W131.01 UIDs and nonces have 26 characters and lose no entropy", () => {
     expect(isLifecycleUid(generateLifecycleUid(counting))).toBe(true);
     expect(generateNonce(counting)).toHaveLength(26);
     const first = generateLifecycleUid(() => new Uint8Array(17));

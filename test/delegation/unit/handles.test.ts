@@ -102,7 +102,7 @@ test.for<[string, Partial<Handle>]>([
   ["widened", { grants: grantsOf({ ...stop, authz: "child" }) }],
   ["widened", { grants: grantsOf({ ...stop, targetOwner: OTHER_OWNER }) }],
   ["expired", { grants: grantsOf({ ...stop, targetActor: "bob", targetLifecycleUid: INSTANCES[0] }) }],
-])("W136H.01 a correctly signed handle is %s with %j", async ([reason, change]) => {
+])("W136H.01 W136H.04 a correctly signed handle is %s with %j", async ([reason, change]) => {
   const { use, sign, alice, bob } = await setUp();
   expect(await use(bob, [await sign(alice, change)])).toBe(reason);
 });

@@ -108,7 +108,7 @@ test.for<[string, string, (delegation: Setup) => unknown]>([
   ],
   ["its holder is revoked", "retired", ({ authority, bob }) => authority.revoke(bob.principal)],
 ])(
-  "W136H.09 when %s, a session is %s, and is marked revoked only once it is disconnected",
+  "W136H.09 W136H.12 when %s, a session is %s, and is marked revoked only once it is disconnected",
   async ([, state, change]) => {
     const delegation = await setUp();
     await delegation.open();

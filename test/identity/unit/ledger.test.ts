@@ -52,7 +52,7 @@ const ROWS = {
   },
 };
 
-describe("strict row schemas", () => {
+describe("PB.08 strict row schemas", () => {
   test.each(Object.entries(ROWS))("%s", (_name, { schema, row }) => {
     expect(schema.safeParse(row).success).toBe(true);
     expect(schema.safeParse({ ...row, extra: 1 }).success).toBe(false);
@@ -94,7 +94,7 @@ describe("strict row schemas", () => {
 
 describe("keys", () => {
   const p = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
-  test("match the expected strings", () => {
+  test("PB.08 match the expected strings", () => {
     expect(ledgerKey.uid(UID)).toBe(`uid.${UID}`);
     expect(ledgerKey.gate(UID)).toBe(`gate.${UID}`);
     expect(ledgerKey.stage("op1")).toBe("stage.op1.activation");

@@ -76,7 +76,7 @@ describe("W8.11 copies of a durable channel", () => {
     expect(await copies(bob)).toEqual([]);
   });
 
-  test("W7.14 a family and its channel yield one copy, and the family excludes its prefix", async () => {
+  test("W7.10 W7.14 a family and its channel yield one copy, and the family excludes its prefix", async () => {
     const [carol, dan] = [await minted("carol", ["fam.>", "fam"]), await minted("dan", ["fam.>", "fam"])];
     await join(carol, "fam.>");
     await join(carol, "fam.x");

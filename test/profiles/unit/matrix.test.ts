@@ -837,3 +837,17 @@ describe("commands", () => {
     ]);
   });
 });
+
+test("W9.10 a transfer reader can only read and purge one manager's bucket", () => {
+  const stream = "OBJ_cotal_xfer_main_laptoplaptoplaptoplaptopla";
+  const published = rowsOf("transfer-reader").filter(({ op }) => op === "pub");
+  expect(published.map(({ subject }) => subject).toSorted()).toEqual(
+    ["INFO", "MSG.GET", "PURGE"].map((verb) => `$JS.API.STREAM.${verb}.${stream}`),
+  );
+});
+
+test("W7.10 no client can write a membership row", () => {
+  const writers = everyRow.filter(({ row }) => row.op === "pub" && row.subject.startsWith("$KV.cotal_members_main."));
+  expect(writers.map(({ name }) => name)).toContain("delivery");
+  expect(writers.filter(({ name }) => UNTRUSTED.includes(name))).toEqual([]);
+});

@@ -30,7 +30,7 @@ test.each(VECTORS)(
   },
 );
 
-test("S.28 S.30 S.33 payloads have at most 64 bytes, operations 170 and rejections 194", () => {
+test("S.28 S.30 S.33 payloads and results have at most 64 bytes, operations 170 and rejections 194", () => {
   const longest = (name: string): number => Math.max(...bytesOf(name).map(({ length }) => length));
   expect([Operation.maxBytes, longest("Operation"), Rejection.maxBytes, longest("Rejection")]).toEqual([
     170, 170, 194, 194,
@@ -40,6 +40,12 @@ test("S.28 S.30 S.33 payloads have at most 64 bytes, operations 170 and rejectio
   const oversized = Buffer.concat([withByte(submit("00".repeat(64)), 22, 65), Buffer.of(0)]);
   expect(() => decode(Submit, oversized)).toThrow("inline_too_long");
   for (const payload of ["AB", "a", "zz"]) expect(() => submit(payload)).toThrow("invalid_value");
+  const wait = { kind: "reply", principal: 1, operation: 1, correlation: 1 } as const;
+  const reply = (bytes: number): Buffer =>
+    encode(records.Command, { ...wait, replyBytes: bytes, result: "ab".repeat(bytes) });
+  expect(decode(records.Command, reply(64))).toMatchObject({ result: "ab".repeat(64) });
+  expect(() => reply(65)).toThrow(/inline_too_long|invalid_value/);
+  expect(decode(Submit, submit("00".repeat(64))).payload).toHaveLength(128);
 });
 
 test("S.27 keys have big-endian IDs, and integers stay in the safe range", () => {

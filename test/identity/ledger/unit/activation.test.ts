@@ -175,7 +175,7 @@ describe("a crash at any write converges under the same operation", () => {
 });
 
 describe("an alias in use", () => {
-  test("a second activation is refused; its own gate is retired and its UID stays burned", async () => {
+  test("W131.05 a second activation is refused; its own gate is retired and its UID stays burned", async () => {
     const ledger = memoryLedger();
     const winner = await issue(ledger.store(), "op1");
     await expect(issue(ledger.store(), "op2")).rejects.toMatchObject({
@@ -205,7 +205,7 @@ describe("an alias in use", () => {
     },
   );
 
-  test("another principal's UID cannot be used", async () => {
+  test("W131.01 another principal's UID cannot be used", async () => {
     const ledger = memoryLedger();
     const uid = await issue(ledger.store(), "op1");
     const bob = { owner: alice.owner, actor: "bob" };

@@ -86,7 +86,7 @@ test.each([
   ["replace('a', 'a', () => 'b')", "L4016", "L4018"],
   ["(() => { let text = '1'; text++; return text; })()", 2, "L4018"],
   ["`${[1]}`", "1", "L4018"],
-])("the standard language has its own result: %s", async (expression, expected, standard) => {
+])("F2.05 the standard language has its own result: %s", async (expression, expected, standard) => {
   expect(await valueOf(expression)).toEqual(expected);
   expect(await valueOf(expression, STANDARD)).toEqual(standard);
 });

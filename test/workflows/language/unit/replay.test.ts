@@ -92,7 +92,7 @@ test("a cancelled fanOut starts no waiting item, although its running item ends 
   expect(items).toEqual(["1"]);
 });
 
-test("F2.10 keys, hashes, request ids and draws follow the specification", async () => {
+test("F2.10 keys, hashes, request ids and draws have fixed values", async () => {
   const host = new TestHost();
   const result = await host.finish(`cotal.output(await parallel({ x: async () => {
     for (const n of [0, 1]) { await cotal.call("e", "c", { z: n, a: ["é"] }, { name: "go" }); }

@@ -260,7 +260,7 @@ const ROWS: Row[] = [
   same("another step inside once", `return once(() => work(a, "1h"), { name: "o" });`, "L4028 runtime"),
 ];
 
-test.each(ROWS)("%s", async (title, body, ordinary, standard, script) => {
+test.each(ROWS)("F2.04 F2.06 F2.07 F2.08 F2.09 %s", async (title, body, ordinary, standard, script) => {
   for (const [language, expected] of [
     ["1", ordinary],
     ["2", standard],

@@ -1,5 +1,6 @@
 /** Pure code: its meaning, the library, run-time errors and limits. */
 import { expect, test } from "vitest";
+import { compile } from "../../../../shared/workflows/language/index.ts";
 import { nextMacrotask } from "../../../../shared/workflows/language/runtime/eventual.ts";
 import { assertPatternsMatchNode } from "../../support/regexp-differential.ts";
 import { TEST_SEED, runs } from "../../../support/seeded.ts";
@@ -80,13 +81,23 @@ test.each([
   ["L2031", "const reply = await cotal.call('e', 'c', {}, { name: 'c' }); reply.x = 1;"],
   ["L4014", "[].sort();"],
   ["L4018", "[] + 1;"],
-])("F2.03 an old run and the standard language throw %s: %s", async (code, source) => {
+])("F2.03 F2.04 F2.05 an old run and the standard language throw %s: %s", async (code, source) => {
   const program = `try { ${source} } catch (error) { cotal.output([error.code]); }`;
   expect(await evaluate(program, {}, { revision: 0 })).toEqual([code]);
   expect(await evaluate(program, {}, { languageVersion: "2" })).toEqual([code]);
 });
 
-test("F2.04 no value of an old run has a member of the host", async () => {
+test("F2.04 a replayed result is frozen at every depth", async () => {
+  const host = new TestHost({ c: { result: { list: [] } } }, { languageVersion: "2" });
+  const source = `const reply = await cotal.call("e", "c", {}, { name: "c" });
+    try { reply.list.push(1); } catch (error) { cotal.output([error.code]); }`;
+  const program = compile(source, "x.js", "2");
+  expect(outcomeOf(await host.finish(program))).toEqual(["L2031"]);
+  expect(outcomeOf(await host.finish(program))).toEqual(["L2031"]);
+  expect(host.performed).toHaveLength(1);
+});
+
+test("F2.04 no value of an old run or of the standard language has a member of the host", async () => {
   const source = `
     const found = [];
     let caught;
@@ -98,7 +109,9 @@ test("F2.04 no value of an old run has a member of the host", async () => {
       }
     }
     cotal.output(sort(unique(found)));`;
-  expect(await evaluate(source, {}, { revision: 0 })).toEqual(["L4011", "L4014", "undefined"]);
+  for (const pins of [{ revision: 0 }, { languageVersion: "2" }]) {
+    expect(await evaluate(source, {}, pins)).toEqual(["L4011", "L4014", "undefined"]);
+  }
 });
 
 test("F2.04 __proto__ in JSON is an ordinary field, and cannot be assigned", async () => {
