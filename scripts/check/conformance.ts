@@ -4,11 +4,12 @@
  *
  * Invariants
  * 1. Every required rule has a row, and no rule has two.
- * 2. Each rule's id appears in a test title, in one of the row's test files if it names any. Otherwise the Tests cell
+ * 2. Each rule's id appears in a test title, and in each test file that the row names. Otherwise the Tests cell
  *    says `not tested: <reason>`, or `—` with the reason in the last column.
  * 3. Every file that a row names exists.
  * 4. A row has one of the four statuses. A rule that conforms has a test, and any other has a reason in its notes.
  * 5. The totals are those of the rows.
+ * 6. If only `.long` tests have a rule's id, its Coverage cell says so, because CI does not run them.
  */
 import { RULE_ID, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -82,11 +83,13 @@ function checkRow(
   const named = testsCell.match(FILE_NAME) ?? [];
   const problems = named.filter((file) => !files.has(file)).map((file) => `names ${file}, which does not exist`);
   const filesWithId = titled.get(row.id) ?? new Set<string>();
-  const tests = named.filter((file) => file.endsWith(".test.ts"));
+  const withoutId = named.filter((file) => file.endsWith(".test.ts") && !filesWithId.has(file));
   if (filesWithId.size === 0) problems.push("is in no test title; write the test or say `not tested: <reason>`");
-  else if (tests.length > 0 && !tests.some((file) => filesWithId.has(file))) {
-    problems.push(`is in no title of ${tests.join(", ")}, but in ${[...filesWithId].join(", ")}`);
+  else if (withoutId.length > 0) {
+    problems.push(`is in no title of ${withoutId.join(", ")}, but in ${[...filesWithId].join(", ")}`);
   }
+  const isLongOnly = filesWithId.size > 0 && [...filesWithId].every((file) => file.endsWith(".long.test.ts"));
+  if (isLongOnly && !row.cells[3]?.includes(".long")) problems.push("has only `.long` tests; say so under Coverage");
   return { untested: false, problems };
 }
 

@@ -21,6 +21,7 @@ function check(rows: string, tests: string, owed: readonly string[] = [], totals
       "docs/appendix/required-rules.json": JSON.stringify(owed),
       [TEST]: tests,
       "test/unit/b.test.ts": "",
+      "test/c.long.test.ts": `test("W99.09 holds", () => {});`,
     }),
   );
 }
@@ -81,8 +82,8 @@ describe("conformance", () => {
       expect.stringContaining("test/unit/gone.test.ts, which does not exist"),
       expect.stringContaining(`but in ${TEST}`),
     ]);
-    expect(check("| W99.01 | conforms | asks | all | test/unit/b.test.ts | — |", tests).problems).toEqual([
-      expect.stringContaining(`but in ${TEST}`),
+    expect(check(`| W99.01 | conforms | asks | all | ${TEST}, test/unit/b.test.ts | — |`, tests).problems).toEqual([
+      expect.stringContaining(`no title of test/unit/b.test.ts, but in ${TEST}`),
     ]);
   });
 
@@ -114,6 +115,13 @@ describe("conformance", () => {
     expect(check("| W99.01 | conforms | asks | all | not tested: later | — |", "").problems).toEqual([
       expect.stringContaining('its status cannot be "conforms"'),
     ]);
+  });
+
+  test("requires a row to say that only long tests cover it", () => {
+    const row = (coverage: string) => `| W99.09 | conforms | asks | ${coverage} | test/c.long.test.ts | — |`;
+    expect(check(row("all"), "").problems).toEqual([expect.stringContaining("has only `.long` tests")]);
+    expect(check(row("all, in a `.long` test only"), "").problems).toEqual([]);
+    expect(check(row("all"), `test("W99.09 holds", () => {});`).problems).toEqual([]);
   });
 
   test("refuses totals that are wrong or missing", () => {
