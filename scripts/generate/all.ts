@@ -4,6 +4,7 @@ import type { Generator } from "./generated.ts";
 import { generateProfiles } from "./profiles.ts";
 import { generateCli } from "./cli.ts";
 import { generateErrors } from "./errors.ts";
+import { generateExchange } from "./exchange.ts";
 import { generateMetrics } from "./metrics.ts";
 import { generateProtocol } from "./protocol.ts";
 import { generateSdk } from "./sdk.ts";
@@ -17,6 +18,7 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   configuration: { make: generateConfiguration },
   cli: { make: generateCli },
   errors: { make: generateErrors },
+  exchange: { make: generateExchange },
   metrics: { make: generateMetrics },
   protocol: { make: generateProtocol },
   serving: { make: generateServing },

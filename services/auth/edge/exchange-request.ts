@@ -47,14 +47,14 @@ const common = {
   managerInstanceId: ManagerCallerClaim.shape.managerInstanceId.optional(),
 };
 
-const PersonBody = z.strictObject({
+export const PersonBody = z.strictObject({
   ...common,
   idToken: z.string().min(1),
   sessionGrant: PresentedGrant.optional(),
   transferWriter: TransferWriterClaim.shape.transferWriter.optional(),
 });
 
-const AgentBody = z.strictObject({
+export const AgentBody = z.strictObject({
   ...common,
   owner: z.string().regex(DERIVED_OWNER_TOKEN),
   secret: z.string().min(1).max(512),
