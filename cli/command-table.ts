@@ -49,6 +49,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   "Connect AI agents": [
     command("mcp", "Serve MCP tools, or print a client's configuration", () => import("./mcp/commands/mcp.ts")),
+    command("hook", "Tell an agent that you started of waiting messages", () => import("./mcp/commands/hook.ts")),
   ],
   "Send and read messages": [
     command("send", "Post to a channel", () => import("./messaging/commands/send.ts")),

@@ -36,7 +36,9 @@ export async function run(args: readonly string[]): Promise<Exit> {
     const error =
       thrown instanceof CommanderError ? toUsageError(thrown, findCommand(program, args)) : toDisplayError(thrown);
     createOutput(json).error(error);
-    return exitCodeForError(error);
+    const code = exitCodeForError(error);
+    // An agent program takes a hook's exit code 2 as an order to discard the prompt or to start another turn.
+    return code === Exit.Usage && findCommand(program, args).name() === "hook" ? Exit.Refused : code;
   }
 }
 

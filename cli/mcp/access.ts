@@ -11,10 +11,9 @@ import { memberCredentials } from "../identity/identity.ts";
 import { EVERY_CHANNEL } from "../identity/minting.ts";
 import { exchangeOnce, isUserSpace } from "../identity/sign-in.ts";
 import { notRunningError } from "../core/connection/connect.ts";
-import { type CommonOptions, type Target, resolveTarget } from "../core/connection/target.ts";
+import { type Target, resolveTarget } from "../core/connection/target.ts";
 import type { Output } from "../core/output/output.ts";
-
-export type McpOptions = CommonOptions & { readonly role?: string };
+import type { McpOptions } from "./options.ts";
 
 export type Access = {
   readonly target: Target;

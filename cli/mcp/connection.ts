@@ -3,6 +3,7 @@ import type { SessionEvent } from "../../shared/messaging/client/events.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { createBatchInbox } from "../../shared/mcp/inbox.ts";
 import type { Agent } from "../../shared/mcp/tool.ts";
+import { type Freshness, type UnreadReport, unreadLister } from "../../shared/mcp/unread.ts";
 import { containedIn } from "../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
@@ -18,6 +19,7 @@ import type { DeliveryCommand } from "../../shared/endpoints/client/builtin-dige
 
 export type AgentConnection = Agent & {
   readonly access: Access;
+  readonly listUnread: (freshness: Freshness) => Promise<UnreadReport>;
   readonly state: () => "online" | "reconnecting" | "closed";
   /** Returns unread messages to the broker and disconnects. Resolves with the channels that were joined. */
   readonly close: () => Promise<readonly string[]>;
@@ -65,6 +67,7 @@ export async function connectAgent(access: Access, out: Output, rejoin?: readonl
     inbox,
     permissions,
     resolveRecipient: async (who) => dotForm(await findRecipient(target, session, who)),
+    listUnread: unreadLister(session, inbox.held),
     state: () => state,
     close: async () => {
       saveChannels();

@@ -14,8 +14,11 @@ import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/error
 import type { Output } from "../core/output/output.ts";
 import { toDisplayError } from "../core/output/system-errors.ts";
 import { oneLine } from "../core/output/text.ts";
-import { type Access, type McpOptions, lookUpAccess } from "./access.ts";
+import { type Access, lookUpAccess } from "./access.ts";
 import { type AgentConnection, connectAgent } from "./connection.ts";
+import { hookDirectory } from "./hook/files.ts";
+import { serveUnread } from "./hook/socket.ts";
+import type { McpOptions } from "./options.ts";
 import { containerAdvice } from "../../shared/core/keys/deployment.ts";
 
 /** How long the MCP handshake waits for the first connection. Codex allows 10 s for the whole start-up. */
@@ -37,7 +40,22 @@ export function superviseAgent(
   let permissions: AgentPermissions | undefined;
   let listener: ((permissions: AgentPermissions) => void) | undefined;
   let refreshing: Promise<AgentConnection> | undefined;
+  let stopServingHooks: (() => void) | undefined;
 
+  /** The tools work even if this fails. Hooks then count only what the space stores. */
+  const serveHooks = (access: Access): void => {
+    const warn = (thrown: unknown): void => out.note(`Cannot serve hooks: ${oneLine(toDisplayError(thrown).message)}`);
+    stopServingHooks?.();
+    try {
+      stopServingHooks = serveUnread(
+        hookDirectory(access.target, options),
+        (freshness) => online()?.listUnread(freshness) ?? Promise.reject(disconnected(access)),
+        warn,
+      );
+    } catch (thrown) {
+      warn(thrown);
+    }
+  };
   const connectIfNeeded = async (): Promise<AgentConnection> => {
     const access = await lookUpAccess(options, out);
     ({ permissions } = access);
@@ -47,6 +65,7 @@ export function superviseAgent(
     const channels = await current?.close();
     stopped.signal.throwIfAborted();
     current = await connectAgent(access, out, channels);
+    if (permissions?.observer !== true) serveHooks(access);
     out.note(`Connected to space ${access.target.space} as ${current.session.me.id}.`);
     return current;
   };
@@ -96,6 +115,7 @@ export function superviseAgent(
     close: async () => {
       stopped.abort();
       listener = undefined;
+      stopServingHooks?.();
       await current?.close();
     },
   };

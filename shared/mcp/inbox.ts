@@ -10,7 +10,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import pLimit from "p-limit";
 import type { InboxItem } from "../messaging/client/inbox/item.ts";
-import type { Session } from "../sdk/session/types.ts";
+import type { Session, Waiting } from "../sdk/session/types.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../core/contract/errors.ts";
 import { isMentioned } from "../core/contract/agent-names.ts";
 import { countFitting, messageLines } from "./format.ts";
@@ -35,6 +35,11 @@ export type BatchInbox = {
   readonly release: () => void;
 };
 
+export type SessionInbox = BatchInbox & {
+  /** The unread messages held in this process. None while an inbox call is waiting, because that call returns them. */
+  readonly held: () => readonly Waiting[];
+};
+
 /** One line of a message. `last` marks the message's final line. */
 type Entry = { readonly item: InboxItem; readonly line: string; readonly last: boolean };
 
@@ -44,7 +49,7 @@ const TICK_MS = 50;
 /** Extra time for the broker to confirm that the inbox is empty. */
 const CONFIRM_MS = 4000;
 
-export function createBatchInbox(session: Session, isOnline: () => boolean): BatchInbox {
+export function createBatchInbox(session: Session, isOnline: () => boolean): SessionInbox {
   const exclusive = pLimit(1);
   let queue: Entry[] = [];
   /** Role requests that this agent has taken, and has neither acknowledged nor returned. */
@@ -102,6 +107,7 @@ export function createBatchInbox(session: Session, isOnline: () => boolean): Bat
     if (failure !== undefined && queue.length === 0) throw failure;
   };
 
+  const held = (): Waiting[] => [...queue.filter(({ last }) => last).map(({ item }) => item), ...session.waiting()];
   const acknowledge = (entries: readonly Entry[]): void => {
     for (const { item } of entries.filter(({ last }) => last)) {
       item.ack();
@@ -144,7 +150,8 @@ export function createBatchInbox(session: Session, isOnline: () => boolean): Bat
         pauseRoleIfIdle();
       }
     },
-    buffered: () => queue.filter(({ last }) => last).length + session.waiting().length,
+    buffered: () => held().length,
+    held: () => (activeCalls > 0 ? [] : held()),
     release: () => {
       for (const { item } of queue.splice(0)) item.nak(0);
     },

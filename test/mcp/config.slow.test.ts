@@ -1,5 +1,6 @@
 /** `cotal mcp config`, and usage errors of `cotal mcp`. No space is needed. */
 import { isAbsolute, resolve } from "node:path";
+import { execa } from "execa";
 import { expect, test } from "vitest";
 import { cli, matching } from "../support/cli.ts";
 
@@ -25,7 +26,16 @@ test("prints TOML for Codex and carries the options over", async () => {
   expect(JSON.parse(args)).toEqual([...argsOf("scout"), "--space", "lab"]);
 });
 
+test("prints hooks whose command a shell splits into the same arguments", async () => {
+  const { out, err } = await mcp("config", "gemini", "--hooks", "--accept-from", "owner,*");
+  const [hook] = JSON.parse(out).hooks.AfterAgent[0].hooks;
+  const words = (await execa("sh", ["-c", `printf '%s\\n' ${hook.command}`])).stdout.split("\n");
+  expect(words).toEqual([command, ...argsOf("gemini").toSpliced(1, 1, "hook", "gemini"), "--accept-from", "owner,*"]);
+  expect(err).toContain(".gemini/settings.json");
+});
+
 test.each([
+  ["hooks for a client without them", ["config", "cursor", "--hooks"], "no hooks for cursor"],
   ["a missing identity", [], "--as NAME"],
   ["the user's own actor", ["--as", "cli"], "another name"],
   ["an unknown client", ["config", "emacs"], "claude, codex, gemini, cursor, opencode"],

@@ -4,16 +4,16 @@ import { resolve } from "node:path";
 import { Argument, type Command } from "commander";
 import { projectSpaces } from "../../../launcher/project-spaces.ts";
 import { stopSignals } from "../../../launcher/stop-signals.ts";
-import { roleDurable } from "../../../shared/core/contract/names.ts";
-import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
-import { OWN_ACTOR } from "../../identity/sign-in.ts";
 import { DEFAULT_SPACE, type Target } from "../../core/connection/target.ts";
-import { UsageError, argument } from "../../core/exit.ts";
-import type { McpOptions } from "../access.ts";
+import { UsageError } from "../../core/exit.ts";
+import { HOOK_CLIENTS, renderHooks } from "../hook/clients.ts";
+import { type McpOptions, acceptFromOption, validateOptions } from "../options.ts";
 import { MCP_CLIENTS, type ServerCommand } from "../clients.ts";
-import { outputFailureSignal } from "../../core/output/output.ts";
+import { type Output, outputFailureSignal } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
+
+type ConfigOptions = McpOptions & { readonly hooks?: boolean; readonly acceptFrom?: readonly string[] };
 
 const CLIENT_NAMES = [...MCP_CLIENTS.keys()];
 
@@ -26,8 +26,10 @@ export function registerMcp(program: Command): void {
   const config = mcp
     .command("config")
     .addArgument(new Argument("<client>", "MCP client").choices(CLIENT_NAMES))
-    .description("Print the configuration for an MCP client. --as defaults to the client's name.");
-  handle<McpOptions>(config, printConfig);
+    .description("Print the configuration for an MCP client. --as defaults to the client's name.")
+    .option("--hooks", "print the hooks that tell the agent of waiting messages (claude, codex and gemini)")
+    .addOption(acceptFromOption());
+  handle<ConfigOptions>(config, printConfig);
 }
 
 async function serve({ options, out, target }: Invocation<McpOptions>): Promise<void> {
@@ -53,38 +55,35 @@ async function serve({ options, out, target }: Invocation<McpOptions>): Promise<
   if (process.stdout.writableLength > 0) process.exit();
 }
 
-async function printConfig({ options, out, target }: Invocation<McpOptions>, name = ""): Promise<void> {
+async function printConfig({ options, out, target }: Invocation<ConfigOptions>, name = ""): Promise<void> {
   const client = MCP_CLIENTS.get(name);
   if (client === undefined) throw new UsageError(`unknown MCP client ${JSON.stringify(name)}`);
   const named = options.creds === undefined ? { as: name, ...options } : options;
   validateOptions(named, target());
-  const server = serverCommand(named, target());
+  if (options.hooks === true) return printHooks(out, name, named, target());
+  if (options.acceptFrom !== undefined) throw new UsageError("--accept-from applies to hooks", { next: "add --hooks" });
+  const server = cotalCommand(["mcp"], named, target());
   const config = client.render(server);
   out.note(`Add this to ${client.file}, then restart the client:`);
   out.item({ kind: "mcp-config", client: name, file: client.file, ...server, config }, config);
+  if (HOOK_CLIENTS.has(name)) out.note("To tell the agent when messages wait, repeat this command with --hooks.");
 }
 
-function validateOptions({ as, creds, role }: McpOptions, { auth }: Target): void {
-  if ((as === undefined) === (creds === undefined)) {
-    throw new UsageError("the agent needs exactly one identity", { next: "pass either --as NAME or --creds FILE" });
+function printHooks(out: Output, name: string, options: ConfigOptions, target: Target): void {
+  const client = HOOK_CLIENTS.get(name);
+  if (client === undefined) {
+    throw new UsageError(`there are no hooks for ${name}`, { next: "tell the agent to call cotal_inbox instead" });
   }
-  if (as !== undefined && argument(() => principal(OPEN_OWNER, as)).actor === OWN_ACTOR) {
-    throw new UsageError(`an agent cannot act as ${OWN_ACTOR}: it would have your inbox and permissions`, {
-      next: "choose another name with --as",
-    });
-  }
-  if (role === undefined) return;
-  argument(() => roleDurable(role));
-  if (auth !== undefined && auth !== "open") {
-    throw new UsageError("--role applies only to open spaces", {
-      next: "set the role with cotal actor grant or cotal mint",
-    });
-  }
+  const hook = cotalCommand(["hook", name], options, target);
+  const config = renderHooks(client, [hook.command, ...hook.args]);
+  out.note(`Add these hooks to ${client.file}, then ${client.nextStep}:`);
+  out.item({ kind: "hook-config", client: name, file: client.file, ...hook, config }, config);
 }
 
 /** Builds the command that an MCP client runs. Paths are absolute, as the client's directory and PATH are unknown. */
-function serverCommand(
-  { as, creds, role, server, space }: Invocation<McpOptions>["options"],
+function cotalCommand(
+  subcommand: readonly string[],
+  { as, creds, role, server, space, acceptFrom }: ConfigOptions,
   target: Target,
 ): ServerCommand {
   if (target.secret !== undefined) {
@@ -97,11 +96,12 @@ function serverCommand(
   const flags = {
     as,
     creds: creds === undefined ? undefined : resolve(creds),
-    role,
+    role: subcommand[0] === "mcp" ? role : undefined,
     state: resolve(target.state),
     space: target.space === DEFAULT_SPACE && space === undefined && !hasOtherProjects ? undefined : target.space,
     server: target.hasExplicitServer ? (server ?? target.server) : undefined,
+    "accept-from": acceptFrom?.join(","),
   };
   const args = Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]));
-  return { command: process.execPath, args: [realpathSync(process.argv[1] ?? ""), "mcp", ...args] };
+  return { command: process.execPath, args: [realpathSync(process.argv[1] ?? ""), ...subcommand, ...args] };
 }

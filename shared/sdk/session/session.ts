@@ -355,7 +355,8 @@ function buildSession(deps: SessionDeps): {
 
 function waitingOf(item: InboxItem): Waiting {
   const { kind, id, from, ts } = item;
-  const destination = kind === "chat" ? { channel: item.channel } : kind === "ask" ? { role: item.role } : {};
+  const destination =
+    kind === "chat" ? { channel: item.channel, mentions: item.mentions } : kind === "ask" ? { role: item.role } : {};
   return { kind, id, from, ts, ...destination };
 }
 

@@ -69,6 +69,8 @@ export type Proofs = {
 export type Waiting = Pick<InboxItem, "kind" | "id" | "from" | "ts"> & {
   readonly channel?: string;
   readonly role?: string;
+  /** Set for a channel post. */
+  readonly mentions?: readonly string[];
 };
 
 /** Selects which stored messages to receive. */

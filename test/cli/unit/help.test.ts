@@ -33,7 +33,7 @@ const GROUPS: Readonly<Record<string, string>> = {
 };
 const OTHERS =
   "attach console despawn logs ps spawn " +
-  "approvals approve deny watch " +
+  "approvals approve deny hook watch " +
   "ask backup call cast channels completion deprovision describe dm do doctor down endpoints help history init join leave " +
   "login logout mint pending pool restore scatter send status submit tail trace up who whoami";
 

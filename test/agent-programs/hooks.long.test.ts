@@ -1,0 +1,57 @@
+/** `cotal hook` in Gemini CLI, and in Claude Code on a terminal. Needs Linux. */
+import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { startTerminal } from "../support/terminal.ts";
+import { type HookMachine, answerAfter, expectAnswerInOneRun, noticesIn, startHookMachine } from "./hook-clients.ts";
+import { writeFiles } from "./offline-machine.ts";
+import { PATIENCE } from "./real-agents.ts";
+
+let machine: HookMachine;
+
+beforeAll(async () => {
+  machine = await startHookMachine();
+  return machine.stop;
+}, 600_000);
+
+test("Gemini CLI answers a direct message through its hook", async () => {
+  const privacy = { usageStatisticsEnabled: false };
+  writeFiles(machine.home, {
+    ".gemini/settings.json": { privacy, security: { auth: { selectedType: "gemini-api-key" } } },
+  });
+  await expectAnswerInOneRun(machine, "gemini", ["gemini", "--yolo", "--prompt"]);
+}, 300_000);
+
+test("Claude Code on a terminal is woken before its first prompt and after it, and leaves no process", async () => {
+  const agent = await machine.setUp("claude", "idle");
+  writeFiles(machine.home, {
+    ".claude/settings.json": { enableAllProjectMcpServers: true },
+    ".claude.json": {
+      hasCompletedOnboarding: true,
+      customApiKeyResponses: { approved: [machine.env.ANTHROPIC_API_KEY.slice(-20)] },
+      projects: { [agent.cwd]: { hasTrustDialogAccepted: true } },
+    },
+  });
+  const command = [...machine.enter, "claude", "--allowedTools=mcp__cotal", "--permission-mode=default"];
+  const terminal = startTerminal(command, { cwd: agent.cwd, env: machine.env });
+  onTestFinished(terminal.kill);
+  await expect.poll(() => agent.waiters().length > 0 || terminal.screen(), PATIENCE).toBe(true);
+  const earlier = machine.model.requests.length;
+  const sent = await agent.send();
+  // Without a script, the model ignores the notice.
+  await terminal.next("Result:");
+  expect(machine.model.requests.slice(earlier).some(({ body }) => body.includes("1 direct message"))).toBe(true);
+
+  terminal.type(machine.model.script(...answerAfter(1)));
+  await terminal.next("SCRIPT");
+  terminal.type("\r");
+  await agent.expectAnswer(sent);
+  await terminal.next("Answered.");
+  const notices = () => Math.max(...machine.model.requests.slice(earlier).map(({ body }) => noticesIn(body)));
+  const before = notices();
+  await agent.send();
+  await expect.poll(notices, PATIENCE).toBeGreaterThan(before);
+  terminal.type("/exit");
+  await terminal.next("exit");
+  terminal.type("\r");
+  expect(await terminal.exitCode()).toBe(0);
+  await agent.expectNoProcess();
+}, 300_000);
