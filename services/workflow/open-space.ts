@@ -15,6 +15,7 @@ import { joinWithoutKeys, summarise } from "../../shared/daemon/join.ts";
 import { runIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { waitFor } from "../../shared/daemon/wait.ts";
+import { createBudgetMonitor } from "./budget/monitor.ts";
 import { workflowHandlers } from "./commands/handlers.ts";
 import { pruneRuns } from "./commands/prune.ts";
 import { createTicker } from "./commands/schedules.ts";
@@ -54,6 +55,7 @@ export async function openSpace(scope: SpaceScope, settings: HostSettings, telem
 
   repeat(host, "read the state of runs", async () => ({ watches: [await host.table.catchUp()] }));
   repeat(host, "fire schedules", createTicker(host));
+  repeat(host, "check budgets", createBudgetMonitor(host));
   repeat(host, "check unfinished runs", async () => {
     telemetry.counted(countRuns(host.table.open()), scheduler.counts());
     await host.table.recheck();

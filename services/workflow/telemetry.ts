@@ -15,6 +15,9 @@ export type Telemetry = {
   readonly tookOver: (runId: string) => void;
   readonly pruned: (runs: number) => void;
   readonly stepEnded: (result: string) => void;
+  /** `reason` is the measure whose limit was reached, or `uncounted`. */
+  readonly budgetAsked: (runId: string, reason: string) => void;
+  readonly budgetAnswered: (runId: string, result: "approved" | "denied") => void;
   /** `action` completes the sentence "Could not …". */
   readonly fault: (action: string, error: unknown, runId?: string) => void;
   /** Reports the numbers of runs by state, in the whole space and on this host. */
@@ -50,6 +53,16 @@ export function workflowTelemetry({
     help: "Runs taken over from a host that stopped answering.",
     labels: ["space"],
   });
+  const budgetQuestions = metrics.counter({
+    name: `${metrics.prefix}budget_questions_total`,
+    help: "Times that a run asked to go on, because of its limit in `tokens`, `cost` or `timeMs`, or an `uncounted` persona.",
+    labels: ["space", "reason"],
+  });
+  const budgetAnswers = metrics.counter({
+    name: `${metrics.prefix}budget_answers_total`,
+    help: "Questions about a run's budget that were `approved` or `denied`.",
+    labels: ["space", "result"],
+  });
   const faults = metrics.counter({
     name: `${metrics.prefix}faults_total`,
     help: "Errors that delayed or paused a run, or interrupted a background task.",
@@ -83,6 +96,14 @@ export function workflowTelemetry({
     },
     pruned: (runs) => pruned.inc({ space }, runs),
     stepEnded: (result) => steps.inc({ space, result }),
+    budgetAsked: (runId, reason) => {
+      budgetQuestions.inc({ space, reason });
+      log.info("A run is waiting for more budget", { space, runId, reason });
+    },
+    budgetAnswered: (runId, result) => {
+      budgetAnswers.inc({ space, result });
+      log.info("A run's budget question was answered", { space, runId, result });
+    },
     fault: (action, err, runId) => {
       faults.inc({ space, code: toCotalError(err).code });
       limited((fields) => log.warn(`Could not ${action}`, { space, runId, err, ...fields }));

@@ -74,6 +74,19 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
   expect((await cotal("run", "diff", runId)).out.trimEnd()).toBe(git(cwd, "diff", before, "HEAD"));
 });
 
+test("do asks on the terminal each time that its budget is used up, and a no cancels the run", async () => {
+  const before = head();
+  const terminal = inTerminal("do", "Add a farewell", "--budget", "0.1s");
+  expect(await terminal.answer("y")).toMatch(/reached its budget[^]*Approve to allow another 0.1s/);
+  expect(await terminal.answer("n")).toContain("reached its budget");
+  await terminal.next("Note");
+  terminal.type("\r");
+  expect([await terminal.exitCode(), head()]).toEqual([1, before]);
+  expect(terminal.screen()).toContain("its budget was not extended");
+  const agents = async () => (await cotal("ps", "--json")).items().filter((agent) => agent["ended"] === undefined);
+  await expect.poll(agents, { timeout: 60_000, interval: 500 }).toEqual([]);
+});
+
 test("a tool request is denied with a reason, and a declined change does not land", async () => {
   const before = head();
   const terminal = inTerminal("do", "run npm test");

@@ -6,6 +6,7 @@ import { z } from "zod";
 import { assetPath } from "../../../launcher/program-path.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { LandResult } from "../../../shared/agents/contract/workspace.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
 import { isLocal } from "../../agents/team-personas.ts";
 import { choosesSpace } from "../../core/connection/target.ts";
@@ -18,11 +19,13 @@ import { type AgentOptions, checkAgents, chooseAgents, installAgent } from "../d
 import { requireBranch, warnOfCheckout } from "../do/checkout.ts";
 import { startSpace } from "../do/start-space.ts";
 import { chooseTestCommand } from "../do/test-command.ts";
+import { budgetOption } from "../run/budget.ts";
 import { withProjectRuns } from "../run/connect.ts";
 import { loadProgram } from "../run/program-file.ts";
 import { followRun, printRun, runItem } from "../run/progress.ts";
 
-type DoOptions = AgentOptions & { readonly check?: string; readonly pr?: boolean; readonly detach?: boolean };
+type DoOptions = AgentOptions &
+  BudgetOption & { readonly check?: string; readonly pr?: boolean; readonly detach?: boolean };
 
 const WORKFLOW = "do.js";
 /** The task must fit in a commit message, and in the reviewer's prompt. */
@@ -44,6 +47,7 @@ export function registerDo(program: Command): void {
         "what happens when an agent wants to use a tool (default: its persona's, or ask)",
       ).choices(["ask", "allow", "deny"]),
     )
+    .addOption(budgetOption())
     .option("--pr", "open a pull request with gh instead of landing")
     .option("-d, --detach", "print the run's id and return at once")
     .addHelpText(
@@ -98,7 +102,7 @@ async function doTask(invocation: Invocation<DoOptions>, text = ""): Promise<Exi
       pr: options.pr === true,
     };
     if (local !== undefined) warnOfCheckout(out, local, input.pr);
-    const started = await runs.start({ source: workflow.source, name: WORKFLOW, input });
+    const started = await runs.start({ source: workflow.source, name: WORKFLOW, input, budget: options.budget });
     const plan = [
       ["coder", coder.label],
       ["reviewer", reviewer.label],

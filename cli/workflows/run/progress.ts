@@ -11,6 +11,7 @@ import type { Item, Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { formatAge, isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
 import { shellQuote } from "../../core/own-command.ts";
+import { budgetLines, budgetQuestionLines } from "./budget.ts";
 import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
 import { type RunContext, questionAsker, takesKey } from "./questions.ts";
 
@@ -121,6 +122,7 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
     ...(error === undefined ? [] : [`  ${RETRY_LABELS[state] ?? ""}${error.code}: ${error.message}`]),
     ...(error?.frame?.split("\n") ?? []).map((line) => `  ${line}`),
     ...(error?.next === undefined ? [] : [`  next: ${error.next}`]),
+    ...budgetLines(run.budget).map((line) => `  ${line}`),
     ...(state === "completed" ? [`Output: ${JSON.stringify(output)}`] : []),
   ];
   out.item({ ...runItem(run), ...extra }, ...lines.map(oneLine));
@@ -140,23 +142,30 @@ export async function followRun(
   const { runs, session, out } = context;
   const pending = new Map<string, RunStep>();
   const ended = new AbortController();
-  const askQuestions = await questionAsker(context, runId, ended.signal, () => [...pending.values()].some(takesKey));
+  const hasPending = (wanted: (step: RunStep) => boolean): boolean => [...pending.values()].some(wanted);
+  let budgetApproval: string | undefined;
+  const askQuestions = await questionAsker(context, runId, {
+    ended: ended.signal,
+    isAnnounced: () => hasPending(takesKey),
+    budgetApproval: () => budgetApproval,
+  });
   const printHeld = heldAgentsPrinter(session, runId, out, { ended: ended.signal, withRequests: !askQuestions });
-  const watch = async (
-    pollMs: number,
-    wanted: (step: RunStep) => boolean,
-    act?: () => Promise<void>,
-  ): Promise<void> => {
+  const watch = async (pollMs: number, isDue: () => boolean, act?: () => Promise<void>): Promise<void> => {
     while (act !== undefined && !ended.signal.aborted) {
-      if ([...pending.values()].some(wanted)) await act();
+      if (isDue()) await act();
       await pause(pollMs, ended.signal);
     }
   };
-  void watch(AGENT_POLL_MS, waitsForAgent, printHeld);
-  const asking = watch(QUESTION_POLL_MS, (step) => waitsForAgent(step) || takesKey(step), askQuestions);
+  void watch(AGENT_POLL_MS, () => hasPending(waitsForAgent), printHeld);
+  const mayAsk = (): boolean => budgetApproval !== undefined || hasPending(waitsForAgent) || hasPending(takesKey);
+  const asking = watch(QUESTION_POLL_MS, mayAsk, askQuestions);
   try {
     for await (const event of runs.follow(runId)) {
-      if (event.kind === "log") {
+      if (event.kind === "log" && event.approval !== undefined) {
+        budgetApproval = event.approval;
+        if (askQuestions === undefined)
+          out.item(event, ...budgetQuestionLines({ id: event.approval, prompt: event.text }));
+      } else if (event.kind === "log") {
         out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
         if (event.continuedAs === undefined) continue;
         // Questions and agents belong to one run.

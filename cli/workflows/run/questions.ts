@@ -33,6 +33,13 @@ export type RunContext = {
 type Context = RunContext & { readonly runId: string; readonly approvals: Approvals };
 type Question = { readonly lines: readonly string[]; readonly noteLabel: string; readonly mayRemember: boolean };
 
+type AskerOptions = {
+  readonly ended?: AbortSignal;
+  readonly isAnnounced?: () => boolean;
+  /** The id of the question of the run's budget, which can name another run that shares the budget. */
+  readonly budgetApproval: () => string | undefined;
+};
+
 const POLL_MS = 1000;
 const MAX_DIFF_LINES = 1000;
 
@@ -48,8 +55,7 @@ export const takesKey = ({ kind, input }: RunStep): boolean =>
 export async function questionAsker(
   { session, ...rest }: RunContext,
   runId: string,
-  ended: AbortSignal = new AbortController().signal,
-  isAnnounced = (): boolean => true,
+  { ended = new AbortController().signal, isAnnounced = () => true, budgetApproval }: AskerOptions,
 ): Promise<(() => Promise<void>) | undefined> {
   const { out } = rest;
   if (session === undefined || out.json || !hasKeyboard()) return undefined;
@@ -66,8 +72,9 @@ export async function questionAsker(
       .list({ run: runId })
       .catch(() => ({ agents: [] }));
     const agentOf = (approval: Approval): AgentInfo | undefined => agents.find((each) => isRequestOf(each, approval));
-    const isCheckpoint = ({ endpoint, approval }: Approval): boolean =>
-      endpoint === EndpointName.Workflow && approval.source === `run ${runId}` && isAnnounced();
+    const isCheckpoint = ({ id, endpoint, approval }: Approval): boolean =>
+      id === budgetApproval() ||
+      (endpoint === EndpointName.Workflow && approval.source === `run ${runId}` && isAnnounced());
     const approval = open.find((each) => isCheckpoint(each) || agentOf(each) !== undefined);
     if (approval === undefined) return false;
     const agent = agentOf(approval);
@@ -134,7 +141,11 @@ async function diffLines(context: Context, change: Change): Promise<string[]> {
 function describeCost(agents: readonly AgentInfo[]): string {
   const { tokens } = totalUsage(agents);
   const isPriced = agents.some(({ cost }) => cost !== undefined);
-  const costs = agents.map(({ agent, cost }) => `${formatCost(cost)} (${oneLine(agent)})`);
+  const costs = agents.map(({ agent, cost, fallback }) =>
+    fallback === undefined || cost === undefined
+      ? `${formatCost(cost)} (${oneLine(agent)})`
+      : `unknown (${oneLine(agent)} as a fallback; ${formatCost(cost)} reported in all)`,
+  );
   return `Cost: ${isPriced ? costs.join(" + ") : "unknown"}${tokens === undefined ? "" : `, for ${tokens} tokens`}`;
 }
 

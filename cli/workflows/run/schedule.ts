@@ -2,6 +2,7 @@
 import { basename, parse } from "node:path";
 import type { Command } from "commander";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
 import type { Schedule } from "../../../shared/workflows/contract/shapes.ts";
 import { enterProject } from "../../core/connection/project-space.ts";
@@ -13,17 +14,19 @@ import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
 import { ME, signedInOwner } from "../../identity/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { budgetOption, formatBudget } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, inProject, withProjectRuns, withRuns } from "./connect.ts";
 import { languageOption, loadProgram } from "./program-file.ts";
 import { INPUT_OPTION } from "./start.ts";
 
-type SetOptions = LanguageOption & {
-  cron: string;
-  name?: string;
-  timeZone?: string;
-  input?: string;
-  overlap?: boolean;
-};
+type SetOptions = LanguageOption &
+  BudgetOption & {
+    cron: string;
+    name?: string;
+    timeZone?: string;
+    input?: string;
+    overlap?: boolean;
+  };
 
 export function registerSchedule(run: Command): void {
   const schedule = run.command("schedule").description("Start runs on a cron schedule.");
@@ -35,6 +38,7 @@ export function registerSchedule(run: Command): void {
     .option("--time-zone <zone>", "an IANA time zone, such as Europe/Berlin (default: this machine's)")
     .option(...INPUT_OPTION)
     .option("--overlap", "start a run even while the previous one is unfinished")
+    .addOption(budgetOption("each run"))
     .addOption(languageOption())
     .addHelpText("after", examples('run schedule set report.js --cron "0 9 * * mon-fri"'));
   handle(setCommand, set);
@@ -66,7 +70,7 @@ async function set(invocation: Invocation<SetOptions>, file = ""): Promise<Exit>
   await enterProject(options, out);
   const [saved, project] = await withProjectRuns(
     invocation,
-    async (runs, workspace) => [await runs.setSchedule(args), workspace] as const,
+    async (runs, workspace) => [await runs.setSchedule({ ...args, budget: options.budget }), workspace] as const,
   );
   out.item(
     { ...itemOf(saved), project },
@@ -82,10 +86,16 @@ async function list(invocation: Invocation<OperatorFlag>): Promise<void> {
   const rows = schedules.map((each) => {
     // `skipped` is the reason why no run started when one was last due.
     const last = each.skipped === undefined ? (each.lastRunId ?? "-") : `skipped: ${each.skipped}`;
-    return [each.schedule, each.name, each.cron, each.timeZone, nextOf(each), last, each.createdBy].map(oneLine);
+    const budget = each.budget === undefined ? "-" : formatBudget(each.budget);
+    return [each.schedule, each.name, each.cron, each.timeZone, nextOf(each), last, each.createdBy, budget].map(
+      oneLine,
+    );
   });
   out.lines(
-    ...tableWithHeader(["schedule", "program", "cron", "time zone", "next run", "last run", "created by"], rows),
+    ...tableWithHeader(
+      ["schedule", "program", "cron", "time zone", "next run", "last run", "created by", "budget"],
+      rows,
+    ),
   );
   if (rows.length === 0) out.note("No schedules. Create one with: cotal run schedule set FILE --cron EXPRESSION");
 }

@@ -8,6 +8,7 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
 import {
@@ -93,8 +94,12 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
     printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });
     out.lines(...innermost.flatMap((step) => waitingLines(runId, step)));
-    const hasQuestions = innermost.some((step) => waitsForAgent(step) || takesKey(step));
-    const askQuestions = hasQuestions ? await questionAsker(context, runId) : undefined;
+    const { question } = run.budget ?? {};
+    if (question !== undefined) out.lines(...budgetQuestionLines(question));
+    const hasQuestions = question !== undefined || innermost.some((step) => waitsForAgent(step) || takesKey(step));
+    const askQuestions = hasQuestions
+      ? await questionAsker(context, runId, { budgetApproval: () => question?.id })
+      : undefined;
     if (innermost.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
     await askQuestions?.();
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");

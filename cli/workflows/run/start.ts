@@ -3,6 +3,7 @@ import { basename } from "node:path";
 import type { Command } from "commander";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
 import type { Started } from "../../../shared/workflows/contract/shapes.ts";
 import { enterProject } from "../../core/connection/project-space.ts";
@@ -10,6 +11,7 @@ import { Exit } from "../../core/exit.ts";
 import { jsonArgument } from "../../core/json-argument.ts";
 import { examples } from "../../core/output/help.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { budgetOption } from "./budget.ts";
 import { inProject, withProjectRuns } from "./connect.ts";
 import { languageOption, loadProgram, loadReplacement } from "./program-file.ts";
 import { followRun, runItem } from "./progress.ts";
@@ -27,6 +29,7 @@ export function registerStart(run: Command): void {
     .description("Start a run and show its progress until it ends.")
     .option(...INPUT_OPTION)
     .option("--seed <text>", "seed for random(), randomInt() and pick()")
+    .addOption(budgetOption())
     .addOption(languageOption())
     .addHelpText(
       "after",
@@ -46,15 +49,15 @@ export function registerStart(run: Command): void {
 }
 
 async function start(
-  invocation: Invocation<Options & LanguageOption & { input?: string; seed?: string }>,
+  invocation: Invocation<Options & LanguageOption & BudgetOption & { input?: string; seed?: string }>,
   file = "",
 ): Promise<Exit> {
   const { options, out } = invocation;
   const input = await jsonArgument("--input", options.input);
-  const { key, seed, language } = options;
+  const { key, seed, language, budget } = options;
   const program = loadProgram(file, out, language);
   if (program === undefined) return Exit.Refused;
-  const args = { source: program.source, name: basename(file), input, key, seed, language };
+  const args = { source: program.source, name: basename(file), input, key, seed, language, budget };
   await enterProject(options, out);
   // `participant()` needs the starter to be online.
   const staysOnline = options.detach !== true && /\bparticipant\b/.test(program.source);

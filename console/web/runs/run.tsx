@@ -1,6 +1,7 @@
 /** One run: its state, open checkpoints, timeline, source and output. */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
@@ -55,6 +56,8 @@ function Summary({ run, me }: { run: Run; me: Me }): VNode {
     Duration: duration((endedAt ?? now) - createdAt),
     Tokens: run.usage && (run.usage.tokens?.toLocaleString() ?? "unknown"),
     Cost: run.usage && money(run.usage.cost),
+    Budget:
+      run.budget && [`${run.budget.limits.map(describeSpent).join(", ")}.`, ...budgetWarnings(run.budget)].join(" "),
     ID: runId,
     "Forked from": forkedFrom && (
       <a href={`${pathOf("runs", forkedFrom.run)}?step=${encodeURIComponent(forkedFrom.step)}`}>{forkedFrom.run}</a>

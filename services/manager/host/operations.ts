@@ -46,6 +46,11 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     logs: (args) => readLog(agents, args),
     control: (args) => control(running(agents, args.agentId), args),
     membership: (args) => changeMembership(running(agents, args.agentId), args),
+    suspend: async ({ agentId, reason, lift }) => {
+      const agent = running(agents, agentId);
+      await (await readyRunner(agent)).call("suspend", { reason, lift });
+      return agent.info();
+    },
     despawn: async ({ agentId, by, reason }) => {
       const agent = agents.get(agentId);
       agent?.end({ state: "stopped", by, reason });

@@ -2,17 +2,20 @@
  * Passes the manager's `turn` and `ask` commands to an agent's runner, which stores the result under the turn's id.
  * Also enforces the spawn's `permits`, which limit the number of these turns and the time since the spawn.
  */
+import { pause } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { AGENT_USAGE } from "../../../shared/agents/contract/usage.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnResult } from "../runner/control/protocol.ts";
+import { readStatus } from "../runner/files.ts";
 import { notAcceptedError, senderFilter } from "../runner/turns/accept.ts";
 import type { Agent } from "./agent.ts";
 
 /** Even after a deadline, a runner gets this long to return a result that it already has. */
 const MIN_WAIT_MS = 250;
+const STATUS_WAIT = { attempts: 400, pauseMs: 5 };
 
 /** Returns `null` if the turn has not ended after `args.waitMs`. Call again with the same `turnId` to keep waiting. */
 export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<HostResult<"turn">> {
@@ -27,10 +30,17 @@ export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<Hos
     Math.max(MIN_WAIT_MS, Math.min(args.waitMs, permitEndsAt - Date.now())),
   );
   if (agent.record.end !== undefined) throw agentDownError(name, agent.record.end.reason);
-  if (outcome !== undefined) return resultOf(name, outcome);
+  if (outcome !== undefined) return untilCounted(agent).then(() => resultOf(name, outcome));
   if (Date.now() < permitEndsAt) return null;
   await cancelTurn(agent, args.turnId);
   throw permitError(name, "time");
+}
+
+/** A runner reports its status after a turn's result. Whoever has the result must find the turn in the agent's totals. */
+async function untilCounted(agent: Agent): Promise<void> {
+  const { turns } = readStatus(agent.directory);
+  for (let n = 0; n < STATUS_WAIT.attempts && agent.info().turns < turns; n += 1)
+    await pause(STATUS_WAIT.pauseMs, agent.context.closing);
 }
 
 export async function cancelTurn(agent: Agent | undefined, id: string): Promise<null> {

@@ -5,6 +5,7 @@ import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../sh
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { AnswerArgs, Answered, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { BUDGET_STEP, openQuestion } from "../budget/question.ts";
 import type { HostContext } from "../context.ts";
 import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
 import { ignoreRejection } from "../effects/failures.ts";
@@ -30,6 +31,15 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
     ([key, entry]) => takesAnswer(entry) && [undefined, key, entry.name].includes(step),
   );
   const open = asked.filter(([, { state }]) => state === "pending");
+  const budget = step === undefined || step === BUDGET_STEP ? await openQuestion(host, row) : undefined;
+  if (budget !== undefined && open.length === 0) {
+    await host.checkpoints.resume(budget, { by: caller, value });
+    return { runId, step: BUDGET_STEP, by: dotForm(caller.principal) };
+  }
+  if (budget !== undefined) {
+    const next = `name the checkpoint by its key, such as ${open[0]?.[0]}, or answer the budget with cotal approve`;
+    throw badRequest("both a checkpoint and the question of the run's budget are open", next);
+  }
   if (open.length > 1) {
     throw badRequest(`${open.length} checkpoints are open`, `name one by its key, such as ${open[0]?.[0]}`);
   }

@@ -5,6 +5,7 @@ import { type StepView, describeSteps, timelineOf } from "../../../shared/workfl
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type * as shape from "../../../shared/workflows/contract/shapes.ts";
+import { budgetStatus } from "../budget/question.ts";
 import type { HostContext } from "../context.ts";
 import { participantOfTurn } from "../effects/participant.ts";
 import { latestRun, summariseChain } from "../store/chains.ts";
@@ -62,13 +63,14 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
   if (timeoutMs !== undefined) await waitForRow(table, latest.runId, hasStopped, { timeoutMs, signal: stopping });
   const row = table.cached(runId) ?? first;
   latest = await follow(latest.runId === runId ? row : (table.cached(latest.runId) ?? latest));
-  const [output, log, program, usage] = await Promise.all([
+  const [output, log, program, usage, budget] = await Promise.all([
     latest.end?.state === "completed"
       ? store.workflow.read(workflowKey.output(latest.runId, latest.programHash), OutputRow)
       : undefined,
     store.workflow.read(workflowKey.log(runId), LogRow),
     args.program === true ? readProgram(store, row) : undefined,
     readRunUsage(store, runId),
+    budgetStatus(host, latest),
   ]);
   // A prune that is under way has removed the program together with any output.
   if (latest.cleanedUp === true && output === undefined) await requireProgram(store, latest);
@@ -79,6 +81,7 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
     log: log?.value.lines ?? [],
     program,
     usage,
+    budget,
   };
 }
 

@@ -62,7 +62,8 @@ export async function pruneRuns(
 async function findOldRuns({ table }: HostContext, cutoff: number, limit: number): Promise<FinishedRun[]> {
   await table.catchUp();
   // The first run of a chain holds its idempotency key, and the run at the top of a tree counts its descendants.
-  const needed = new Set(table.open().flatMap((row) => [chainOf(row.runId), row.tree?.root]));
+  // A budget is stored with the run that was started with it.
+  const needed = new Set(table.open().flatMap((row) => [chainOf(row.runId), row.tree?.root, row.budget?.id]));
   const old: FinishedRun[] = [];
   for await (const run of table.finished()) {
     if (run.endedAt > cutoff || needed.has(run.runId)) continue;

@@ -12,14 +12,13 @@ import { watchRows } from "../store/store.ts";
 import { isConflict, retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
-import { splitLanguage } from "../../../shared/workflows/contract/language.ts";
 import { ScheduleRow, type Wake, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { accessOf } from "./access.ts";
-import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
+import { DEFAULT_NAME, checkInput, splitSource, startRun } from "./start.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const MAX_PER_OWNER = 100;
@@ -44,8 +43,8 @@ export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">
 /** `args.schedule` is the schedule's name, and `args.name` is the name of the program that it runs. */
 export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetArgs): Promise<Schedule> {
   const { schedule, source, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
-  // The stored source keeps its language mark, which `startRun` reads.
-  const unmarked = splitLanguage(source);
+  // The stored source keeps its marks, which `startRun` reads.
+  const unmarked = splitSource(source);
   host.compile(unmarked.source, name, unmarked.language);
   checkInput(input);
   const nextAt = nextTick({ cron, timeZone }, host.now());
@@ -60,6 +59,7 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
     timeZone,
     overlap,
     nextAt,
+    budget: unmarked.budget,
     starterUid: caller.uid,
     program: { source, input },
   };

@@ -20,12 +20,14 @@ import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/core/contract
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, encodeToken, type Caller } from "../../../shared/core/contract/principals.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
+import { type Budget, splitBudget } from "../../../shared/workflows/contract/budget.ts";
 import { splitLanguage } from "../../../shared/workflows/contract/language.ts";
 import type { RunSpec } from "../../../shared/workflows/rows/records.ts";
 import {
   type PostsRow,
   type RunRow,
   StartRow,
+  budgetFields,
   summariseRun,
   workflowKey,
 } from "../../../shared/workflows/rows/runs.ts";
@@ -47,17 +49,24 @@ export type NewRun = StartArgs & {
   readonly fork?: {
     readonly from: NonNullable<RunSpec["forkedFrom"]>;
     readonly pins: Pins;
+    readonly budget: Budget | undefined;
     readonly posts: PostsRow;
     readonly postsAfter: number | undefined;
     readonly journal: (runId: string) => Promise<readonly JournalEntry[]>;
   };
 };
 
+/** Separates a program from the options that the SDK sends in its first lines. */
+export function splitSource(text: string): { source: string; language: string; budget: Budget | undefined } {
+  const { source, budget } = splitBudget(text);
+  return { ...splitLanguage(source), budget };
+}
+
 export async function startRun(host: HostContext, request: NewRun): Promise<Started> {
   const { name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
-  const { source, language } = fork
-    ? { source: request.source, language: fork.pins.languageVersion }
-    : splitLanguage(request.source);
+  const { source, language, budget } = fork
+    ? { source: request.source, language: fork.pins.languageVersion, budget: fork.budget }
+    : splitSource(request.source);
   const programHash = host.compile(source, name, language).hash;
   checkInput(input);
   const startedBy = dotForm(starter);
@@ -71,6 +80,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
       seed ?? null,
       fork?.from ?? null,
       ...(language === LANGUAGE_VERSION ? [] : [language]),
+      ...(budget === undefined ? [] : [budget]),
     ];
     runId = await bindKey(host, startId, runId, derivedId(content));
     const existing = await host.table.read(runId);
@@ -90,7 +100,8 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     postsAfter: fork?.postsAfter,
     trace: beginRunSpan(request.traceparent),
   };
-  const row: RunRow = { v: 1, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
+  const limits = budgetFields(budget && { id: runId, amounts: budget });
+  const row: RunRow = { ...limits, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
   try {
     await host.withinQuota(starter.owner, () => createFirstRun(host, row, { ...request, source }, language));
     return { ...summariseRun(row), created: true };
@@ -138,12 +149,12 @@ async function bindKey({ store }: HostContext, startId: string, runId: string, f
   if (bound.fingerprint === fingerprint) return bound.runId;
   throw notExecuted(
     ErrorCode.Conflict,
-    `the key belongs to run ${bound.runId}, which has a different program or input`,
+    `the key belongs to run ${bound.runId}, which has a different program, input or budget`,
     "use a new key",
   );
 }
 
-/** The fork is admitted for its own caller, not for the parent's starter. */
+/** The fork is admitted for its own caller, not for the parent's starter. It has spent none of its budget. */
 export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs): Promise<Started> {
   const row = await requireRun(host, caller, args.runId);
   const parent = await readRunState(host.store, row);
@@ -165,6 +176,13 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
     name: row.name,
     input: parent.input,
     starter: { ...caller.principal, uid: caller.uid },
-    fork: { from: { run: row.runId, step }, pins: parent.pins, journal, posts, postsAfter: row.postsAfter },
+    fork: {
+      from: { run: row.runId, step },
+      pins: parent.pins,
+      budget: row.budget?.amounts,
+      journal,
+      posts,
+      postsAfter: row.postsAfter,
+    },
   });
 }

@@ -7,6 +7,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
 import { z } from "zod";
+import { leaveBudget } from "../budget/question.ts";
 import { despawnAgents } from "../effects/agents.ts";
 import { reportToParent } from "../effects/children.ts";
 import { stopStep } from "../effects/dispatcher.ts";
@@ -69,6 +70,7 @@ export async function cleanUp(run: LoadedRun, ended: RunRow, end: RunEnd): Promi
   const journal = await openJournal(run);
   await cancelPending(run, journal, () => true);
   if (end.state !== "failed") await despawnAgents({ ...run, entries: journal.stored.entries });
+  await leaveBudget(run.host, ended);
   const failedCleanUps = failedCleanUpsOf(ended, journal.stored.entries);
   await reportToParent(run.host, { ...ended, failedCleanUps });
   await run.writeStatus(end.state === "completed" ? "completed" : "failed");

@@ -13,7 +13,13 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { encodeToken } from "../../../shared/core/contract/principals.ts";
 import type { LifecycleRef, RunCeiling } from "../../../shared/identity/rows/runs.ts";
 import { type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
-import { type PostsRow, type ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import {
+  type PostsRow,
+  type ProgramRow,
+  type RunRow,
+  budgetFields,
+  workflowKey,
+} from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { lastPost } from "../effects/post-cursors.ts";
 import { readJournal } from "../store/journal-reader.ts";
@@ -67,7 +73,7 @@ export async function createRun(host: HostContext, row: RunRow, contents: Conten
   host.telemetry.started(runId);
 }
 
-/** Creates a child or a continuation, with the starter, ceiling and language of the run `from`. */
+/** Creates a child or a continuation, with the starter, ceiling, language and budget of the run `from`. */
 export async function createLinkedRun(
   { host, row: from, admission, spec }: LoadedRun,
   fields: Pick<RunRow, "runId" | "name"> & Partial<RunRow>,
@@ -78,7 +84,9 @@ export async function createLinkedRun(
   const programHash = host.compile(program.source, name, spec.pins.languageVersion).hash;
   await checkAdmission(host.store, admission);
   const [createdAt, trace] = [host.now(), beginRunSpan(from.trace?.traceparent)];
-  const row: RunRow = { v: 1, startedBy, starterUid, createdAt, programHash, trace, fencingToken: 0, ...fields };
+  // The clean-ups of a cancelled run are outside its budget, which may have been denied.
+  const budget = budgetFields((host.table.cached(from.runId) ?? from).end === undefined ? from.budget : undefined);
+  const row: RunRow = { ...budget, startedBy, starterUid, createdAt, programHash, trace, fencingToken: 0, ...fields };
   const seed = derivedRunId(spec.pins.seed, fields.continuedFrom === undefined ? (fields.parent?.step ?? "") : "");
   const pins = resolvePins(runId, createdAt, { seed, languageVersion: spec.pins.languageVersion });
   try {

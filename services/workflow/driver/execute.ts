@@ -17,6 +17,7 @@ import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunEnd, RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { RunError } from "../../../shared/workflows/contract/shapes.ts";
+import { trackWork } from "../budget/work.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
 import { runErrorOf } from "../effects/failures.ts";
 import { pinsOf, readProgram } from "../store/programs.ts";
@@ -55,6 +56,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   const { host, row } = run;
   const [journal, { source, input }] = await Promise.all([run.journal(), readProgram(host.store, row)]);
   const dispatcher = createDispatcher({ ...run, entries: journal.stored.entries });
+  const countTime = await trackWork(run, journal.stored.entries);
   const log = createRunLog(host, row.runId);
   const stopped = deferred<void>();
   const sliceEndsAt = host.now() + TIME_SLICE_MS;
@@ -65,7 +67,10 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   const append = (entry: JournalEntry): Promise<void> =>
     (drainUntil !== undefined || host.stopping.aborted) && entry.kind === "call" && entry.state === "pending"
       ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))
-      : journal.append(entry).then(() => recordStepSpan(row, entry));
+      : journal.append(entry).then(() => {
+          recordStepSpan(row, entry);
+          return countTime?.(entry);
+        });
   const execution = execute(
     host.compile(source, row.name, run.spec.pins.languageVersion),
     { runId: row.runId, pins: pinsOf(run.spec, row), input, journal: [...journal.stored.entries] },

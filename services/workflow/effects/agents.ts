@@ -24,6 +24,7 @@ import { canonicalDigest, digestHex, digestOf } from "../../../shared/core/contr
 import { concreteChannel, containedIn } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, badRequest, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { chargeAgent, inspectAgent, trackSpawned } from "../budget/agents.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";
 import { checkpoint } from "./checkpoint.ts";
@@ -87,6 +88,7 @@ export const spawn: Effect<"spawn"> = {
     const goal = await advanceGoal(run, { ...request, endpoint }, command, args.data);
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
+    await trackSpawned(run, Spawned.parse(request.external).name);
     if (goal.state === "uncertain") return followSlowStart(run, goal, handle);
     // `already-exists` counts as success, because only this step uses the name. After a restore, its agent can exist
     // although the goal does not.
@@ -186,7 +188,10 @@ async function callAgent(
   reason?: string,
 ): Promise<AgentInfo> {
   const agent = AgentInfo.parse((await (await run.client()).call(endpoint, command, { agent: { name }, reason })).data);
-  if (agent.turns > 0 || command === "inspect") await saveAgentUsage(run.host.store, run.row.runId, name, agent);
+  // After a fallback, the cost may be that of only one of the agent's programs.
+  const used = agent.fallback === undefined ? agent : { tokens: agent.tokens };
+  if (agent.turns > 0 || command === "inspect") await saveAgentUsage(run.host.store, run.row.runId, name, used);
+  if (command === "despawn") await chargeAgent(run, agent);
   return agent;
 }
 
@@ -257,6 +262,9 @@ async function replyOf(
 ): Promise<Progress> {
   if (goal.status === "waiting") return goal;
   await saveUsage(run, request, goal);
+  // With a budget, the step does wait for the manager, because the next one may not start until this is counted.
+  const agent = run.row.budget && (await inspectAgent(run, request.input.agent).catch(ignoreRejection));
+  if (agent !== undefined) await chargeAgent(run, agent, goal.state === "succeeded" || reasonOf(goal) === "no-answer");
   const { state, data, at } = goal;
   if (state === "succeeded")
     return succeeded(request.kind === "ask" ? AskResult.parse(data).value : { ...TurnStep.parse(data), at }, at);

@@ -11,6 +11,8 @@ import {
 } from "../../../shared/checkpoints/contract/shapes.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
+import type { Watch } from "../../../shared/workflows/rows/runs.ts";
+import type { HostContext } from "../context.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 
 export const checkpoint: Effect<"checkpoint"> = {
@@ -22,16 +24,18 @@ export const checkpoint: Effect<"checkpoint"> = {
     const existing = await run.host.checkpoints.get(request.requestId);
     return existing === undefined || existing.state === "cancelled" ? undefined : progressOf(run, request, existing);
   },
-  stop: async ({ host: { checkpoints } }, { requestId: token }) => {
-    try {
-      // If the question has not been asked yet, this uses up its token so that a delayed request cannot ask it.
-      await checkpoints.create({ token, deadline: LATEST_DEADLINE });
-    } catch (error) {
-      if (!isConflict(error)) throw error;
-    }
-    await checkpoints.cancel(token);
-  },
+  stop: ({ host }, { requestId }) => withdrawCheckpoint(host, requestId),
 };
+
+export async function withdrawCheckpoint({ checkpoints }: HostContext, token: string): Promise<void> {
+  try {
+    // If the question has not been asked yet, this uses up its token so that a delayed request cannot ask it.
+    await checkpoints.create({ token, deadline: LATEST_DEADLINE });
+  } catch (error) {
+    if (!isConflict(error)) throw error;
+  }
+  await checkpoints.cancel(token);
+}
 
 const CUT_NOTICE = "\n[Shortened. Read the full question with cotal run show.]";
 
@@ -78,10 +82,12 @@ export function jsonSchemaOf(schema: AnswerSchema): object {
 }
 
 /** A waiting checkpoint wakes the run when its settlement appears in the fact stream (`epf`). */
-export function untilSettled({ host }: EffectContext, stored: Checkpoint): Progress {
-  const { space } = host.store;
-  return waiting({ watches: [{ stream: spaceNames(space).epf, filter: settlementSubject(space, stored), after: 0 }] });
+export function settlementWatch({ store: { space } }: HostContext, stored: Checkpoint): Watch {
+  return { stream: spaceNames(space).epf, filter: settlementSubject(space, stored), after: 0 };
 }
+
+export const untilSettled = ({ host }: EffectContext, stored: Checkpoint): Progress =>
+  waiting({ watches: [settlementWatch(host, stored)] });
 
 function progressOf(run: EffectContext, { input }: EffectRequest<"checkpoint">, stored: Checkpoint): Progress {
   const { state, answer, deadline, settledAt = deadline } = stored;

@@ -19,6 +19,7 @@ import type {
 } from "../../../shared/workflows/language/types.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
+import { admitStep } from "../budget/gate.ts";
 import { RunRevoked } from "../driver/admission.ts";
 import { ask, conclave, despawn, monitor, spawn, turn } from "./agents.ts";
 import { call } from "./call.ts";
@@ -69,7 +70,7 @@ type OpenEffect = {
 };
 
 export type Dispatcher = {
-  readonly effects: Pick<Host, "prepare" | "perform" | "cancel">;
+  readonly effects: Pick<Host, "admit" | "prepare" | "perform" | "cancel">;
   /** If all these effects are waiting, returns the condition that wakes any of them, and any fault being retried. */
   readonly idleState: (
     requests: readonly EffectRequest[] | undefined,
@@ -84,16 +85,15 @@ export function createDispatcher(run: EffectContext): Dispatcher {
   const { watcher, now, telemetry } = run.host;
   const open = new Map<string, OpenEffect>();
 
-  const perform = async (request: EffectRequest): Promise<EffectOutcome> => {
+  const untilOutcome = async (request: EffectRequest, advance: Advance): Promise<EffectOutcome> => {
     const effect: OpenEffect = { kind: request.kind, retry: request.resumed ? run.row.retry : undefined };
     open.set(request.requestId, effect);
     for (let attempt = request; ; attempt = { ...request, resumed: true }) {
-      const inFlight = advance(run, attempt, effect);
+      const inFlight = retryFaults(run, attempt, effect, advance);
       effect.inFlight = inFlight;
       const progress = await inFlight;
       if (progress.status !== "waiting") {
         open.delete(request.requestId);
-        telemetry.stepEnded(progress.status);
         return progress;
       }
       // For a cancelled or unloaded effect this never resolves, which is safe because the engine no longer awaits it.
@@ -103,6 +103,16 @@ export function createDispatcher(run: EffectContext): Dispatcher {
       });
       effect.wait = undefined;
     }
+  };
+  const perform = async (request: EffectRequest): Promise<EffectOutcome> => {
+    const outcome = await untilOutcome(request, advanceEffect);
+    telemetry.stepEnded(outcome.status);
+    return outcome;
+  };
+  const { budget } = run.row;
+  const gate = budget && {
+    admit: (request: EffectRequest) =>
+      untilOutcome({ ...request, resumed: true }, () => admitStep(run, budget, request)),
   };
   const detach = async (requestId: string): Promise<void> => {
     const effect = open.get(requestId);
@@ -119,7 +129,7 @@ export function createDispatcher(run: EffectContext): Dispatcher {
   };
 
   return {
-    effects: { prepare: (request) => effectFor(request).prepare?.(run, request), perform, cancel },
+    effects: { ...gate, prepare: (request) => effectFor(request).prepare?.(run, request), perform, cancel },
     idleState: (requests = []) => {
       // Loading the run again would interrupt an `ask` inside `once`, so the run stays in memory.
       if (requests.some(({ kind, key }) => kind === "ask" && isInside("once", key))) return undefined;
@@ -138,16 +148,33 @@ export function createDispatcher(run: EffectContext): Dispatcher {
   };
 }
 
-/** A rejected request fails the step. After any other error, such as an outage, the effect waits and tries again. */
-async function advance(run: EffectContext, request: EffectRequest, effect: OpenEffect): Promise<Progress> {
+type Advance = (run: EffectContext, request: EffectRequest) => Promise<Progress>;
+
+/** A rejected request fails the step. */
+const advanceEffect: Advance = async (run, request) => {
   try {
-    const progress = await effectFor(request).advance(run, request);
+    return await effectFor(request).advance(run, request);
+  } catch (thrown) {
+    const error = toCotalError(thrown);
+    if (thrown instanceof RunRevoked || !isRejection(error)) throw thrown;
+    return failedStep(error);
+  }
+};
+
+/** After an error, such as an outage, the effect waits and tries again. */
+async function retryFaults(
+  run: EffectContext,
+  request: EffectRequest,
+  effect: OpenEffect,
+  advance: Advance,
+): Promise<Progress> {
+  try {
+    const progress = await advance(run, request);
     effect.retry = progress.status === "waiting" ? progress.retry : undefined;
     return progress;
   } catch (thrown) {
     if (thrown instanceof RunRevoked) throw thrown;
     const error = toCotalError(thrown);
-    if (isRejection(error)) return failedStep(error);
     const failures = effect.retry?.failures ?? 0;
     effect.retry = { failures: failures + 1, error: runErrorOf(error) };
     run.host.telemetry.fault(`perform a ${request.kind} step`, error, run.row.runId);

@@ -155,6 +155,9 @@ export const ControlAction = z.enum(["interrupt", "pause", "resume", "restart", 
 export type ControlAction = z.infer<typeof ControlAction>;
 export const ControlArgs = z.strictObject({ agent: AgentRef, action: ControlAction });
 
+/** Pauses an agent and cancels its turn, which is repeated after the pause. `lift` ends a pause with that `reason`. */
+export const SuspendArgs = z.strictObject({ agent: AgentRef, reason: line, lift: z.boolean().optional() });
+
 export const MembershipArgs = z.strictObject({ agent: AgentRef, action: z.enum(["join", "leave"]), channel });
 
 /** Reads the entries that follow the sequence `after`, or without it the last ones. */

@@ -24,7 +24,7 @@ const onAgent = true;
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     {
       name: "spawn",
@@ -41,6 +41,7 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     read("logs", shape.LogsArgs, shape.LogsAnswer, { callers: ["cap:approve"], onAgent }),
     write("control", shape.ControlArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
     write("membership", shape.MembershipArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
+    write("suspend", shape.SuspendArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
     write("despawn", shape.DespawnArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
     read("personas", shape.PersonasArgs, shape.PersonasAnswer, { callers: ["cap:spawn"] }),
     write("persona-set", shape.PersonaSetArgs, shape.PersonaSetAnswer, { callers: ["cap:spawn"] }),

@@ -10,6 +10,7 @@
 export { readWorkflow } from "./read-workflow.ts";
 export { runsOf } from "./runs.ts";
 export type { FollowOptions, RunEvent, Runs } from "./types.ts";
+export type { Budget, BudgetOption, BudgetStatus } from "../contract/budget.ts";
 export type { LanguageOption } from "../contract/language.ts";
 export type {
   ListArgs,

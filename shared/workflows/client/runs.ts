@@ -5,6 +5,8 @@ import { CotalError, ErrorCode, malformedReply } from "../../core/contract/error
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { withBudget } from "../contract/budget.ts";
+import { budgetWarnings } from "../contract/budget-text.ts";
 import { WORKFLOW_CLUSTER } from "../contract/commands.ts";
 import { withLanguage } from "../contract/language.ts";
 import * as shape from "../contract/shapes.ts";
@@ -36,7 +38,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     throw malformedReply(`the reply to ${command} is malformed`);
   };
   const runs: Runs = {
-    start: async (args) => call("run-start", withLanguage(args), shape.Started),
+    start: async (args) => call("run-start", withBudget(withLanguage(args)), shape.Started),
     list: (filter = {}) => call("run-list", filter, shape.RunPage),
     get: (runId, options) => call("run-show", { ...options, runId }, shape.Run, (options?.waitMs ?? 0) + 5000),
     steps: (runId, options) => call("run-steps", { ...options, runId }, shape.StepPage),
@@ -59,7 +61,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
         if (remaining === 0) return total;
       }
     },
-    setSchedule: async (args) => call("schedule-set", withLanguage(args), shape.Schedule),
+    setSchedule: async (args) => call("schedule-set", withBudget(withLanguage(args)), shape.Schedule),
     schedules: async () => (await call("schedule-list", {}, shape.ScheduleList)).schedules,
     deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
   };
@@ -87,6 +89,7 @@ export async function readAllSteps(
 async function* follow(runs: Runs, runId: string, options: FollowOptions): AsyncGenerator<RunEvent> {
   let changedAfter = 0;
   let logged = new Set<string>();
+  let budget: shape.Run["budget"];
   for (;;) {
     const run = await retryOutages(() => runs.get(runId, { waitMs: FOLLOW_MS }), options);
     const filter = { changedAfter };
@@ -107,10 +110,21 @@ async function* follow(runs: Runs, runId: string, options: FollowOptions): Async
       [runId, changedAfter, logged] = [continuedAs, 0, new Set()];
       continue;
     }
+    yield* budgetEvents(budget, run.budget);
+    ({ budget } = run);
     if (shape.isActive(run.state)) continue;
     yield { kind: "end", run };
     return;
   }
+}
+
+function* budgetEvents(before: shape.Run["budget"], now: shape.Run["budget"]): Generator<RunEvent> {
+  if (now === undefined) return;
+  const { id, prompt = "" } = now.question ?? {};
+  const known = before === undefined ? [] : budgetWarnings(before);
+  for (const text of budgetWarnings(now))
+    if (!known.includes(text) && !prompt.includes(text)) yield { kind: "log", text };
+  if (id !== undefined && id !== before?.question?.id) yield { kind: "log", text: prompt, approval: id };
 }
 
 function retryOutages<T>(read: () => Promise<T>, { signal, outageMs = 300_000 }: FollowOptions): Promise<T> {

@@ -1,4 +1,5 @@
 /** The API for workflow runs. */
+import type { BudgetOption } from "../contract/budget.ts";
 import type { LanguageOption } from "../contract/language.ts";
 import type * as shape from "../contract/shapes.ts";
 
@@ -12,17 +13,17 @@ export type FollowOptions = {
 
 /**
  * A step started or ended, the program logged a line, or the run ended or paused. After a line with `continuedAs`, the
- * events are those of that run.
+ * events are those of that run. A line with `approval` is the question of the run's budget, which has that id.
  */
 export type RunEvent =
   | { readonly kind: "step"; readonly step: shape.RunStep }
-  | { readonly kind: "log"; readonly text: string; readonly continuedAs?: string }
+  | { readonly kind: "log"; readonly text: string; readonly continuedAs?: string; readonly approval?: string }
   | { readonly kind: "end"; readonly run: shape.Run };
 
 /** Starts and controls your workflow runs. Requires the capability `run`. */
 export type Runs = {
   /** Validates a program and starts a run. Resolves once the run is stored. With a `key`, it is safe to repeat. */
-  readonly start: (args: shape.StartArgs & LanguageOption) => Promise<shape.Started>;
+  readonly start: (args: shape.StartArgs & LanguageOption & BudgetOption) => Promise<shape.Started>;
   /** Lists one page of runs, newest first. */
   readonly list: (filter?: shape.ListArgs) => Promise<shape.RunPage>;
   /** Reads a run's state, output and log. */
@@ -36,7 +37,7 @@ export type Runs = {
   readonly result: (runId: string, options?: FollowOptions) => Promise<shape.Run>;
   /** Iterates over the run's progress from its start. The last event is `end`. */
   readonly follow: (runId: string, options?: FollowOptions) => AsyncIterable<RunEvent>;
-  /** Answers an open checkpoint. Requires the capability `approve`. */
+  /** Answers an open checkpoint, or with the step `budget` the budget's question. Requires the capability `approve`. */
   readonly answer: (runId: string, answer?: Omit<shape.AnswerArgs, "runId">) => Promise<shape.Answered>;
   /** Ends a run, stops its steps and despawns its agents. Throws `failed-precondition` if it has already ended. */
   readonly cancel: (runId: string, reason?: string) => Promise<shape.RunSummary>;
@@ -49,7 +50,7 @@ export type Runs = {
   /** Deletes runs that ended more than this long ago, and returns their number. Only the operator may call it. */
   readonly prune: (olderThanMs: number) => Promise<number>;
   /** Creates or replaces a schedule. */
-  readonly setSchedule: (args: shape.ScheduleSetArgs & LanguageOption) => Promise<shape.Schedule>;
+  readonly setSchedule: (args: shape.ScheduleSetArgs & LanguageOption & BudgetOption) => Promise<shape.Schedule>;
   /** Lists your schedules. */
   readonly schedules: () => Promise<shape.Schedule[]>;
   /** Deletes a schedule. Runs that it has started continue. An admin may name another `owner`. */

@@ -12,7 +12,10 @@ export type LanguageOption = {
 
 const MARK = "@language 2 (upgrade the workflow host)\n";
 
-export function withLanguage<T extends { source: string }>({ language = "1", ...args }: T & LanguageOption): object {
+export function withLanguage<T extends { source: string }>({
+  language = "1",
+  ...args
+}: T & LanguageOption): Omit<T & LanguageOption, "language"> {
   if (language === "1") return args;
   if (language === "2") return { ...args, source: MARK + args.source };
   throw badRequest(`the language ${JSON.stringify(language)} is unknown`, 'use "1" or "2"');

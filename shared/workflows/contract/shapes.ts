@@ -3,6 +3,7 @@ import { z } from "zod";
 import { Usage } from "../../agents/contract/usage.ts";
 import { ID_TOKEN, OWNER_TOKEN } from "../../core/contract/grammar.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { Budget, BudgetStatus } from "./budget.ts";
 
 const count = z.int().nonnegative();
 const runId = z.string().regex(ID_TOKEN);
@@ -75,6 +76,8 @@ export const Run = RunSummary.extend({
   program: z.object({ source: z.string(), input: z.unknown() }).optional(),
   /** Updated when a turn or an agent ends. Absent until then. */
   usage: unlisted(RunUsage),
+  /** Present if the run has a budget. */
+  budget: unlisted(BudgetStatus),
 });
 export type Run = z.infer<typeof Run>;
 
@@ -251,6 +254,8 @@ export const Schedule = z.object({
   lastRunId: runId.optional(),
   /** Why the latest tick started no run. */
   skipped: z.string().optional(),
+  /** The budget of each run. */
+  budget: unlisted(Budget),
 });
 export type Schedule = z.infer<typeof Schedule>;
 

@@ -254,6 +254,11 @@ export type Host = {
    * A rejection stops the run with L5010.
    */
   append(entry: JournalEntry): Promise<void>;
+  /**
+   * Delays a new attempt until the promise resolves. Nothing has been recorded by then, and the attempt's time limit
+   * has not started. The run counts as waiting for the request, and its branch can be cancelled.
+   */
+  admit?(request: EffectRequest): Promise<unknown>;
   /** Returns data to record with the pending entry, such as a wait's start position, or undefined if there is none. */
   prepare?(request: EffectRequest): Promise<Json> | undefined;
   /** Called once the pending entry is durable. A rejection records nothing and stops the run with L5012. */

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { digestHex } from "../../core/contract/canonical.ts";
+import { BudgetRef } from "./budget.ts";
 import { idToken } from "./records.ts";
 import { RunError, RunLogLine, RunSummary, Schedule } from "../contract/shapes.ts";
 
@@ -60,7 +61,9 @@ export type RunEnd = z.infer<typeof RunEnd>;
 /** Decides who drives a run and how it ended. Every change is a compare-and-set. */
 export const RunRow = z.looseObject({
   ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true, continuedAs: true }).shape,
-  v: z.literal(1),
+  /** 2 if the run has a budget. A host of an earlier release would ignore that, but leaves such a row alone. */
+  v: z.literal([1, 2]),
+  budget: BudgetRef.optional(),
   /** Distinguishes the starter from a later actor of the same name. */
   starterUid: z.string(),
   /** The run's `revision` pin. The specification's record of the other pins allows no more fields. Absent means 0. */
@@ -95,6 +98,9 @@ export const RunRow = z.looseObject({
   cleanedUp: z.boolean().optional(),
 });
 export type RunRow = z.infer<typeof RunRow>;
+
+export const budgetFields = (budget: BudgetRef | undefined): Pick<RunRow, "v" | "budget"> =>
+  budget === undefined ? { v: 1 } : { v: 2, budget };
 
 /** Earlier versions replaced the row of a pruned run with this. */
 export const PrunedRow = z.object({ pruned: z.string() });

@@ -50,6 +50,10 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
   const { walk } = branch;
   let request = requestFor(step, attempt);
   if (!request.resumed) {
+    if (walk.host.admit !== undefined && !branch.cancelled) {
+      await awaitHost(step, request, () => Promise.resolve(walk.host.admit?.(request)));
+      request = requestFor(step, attempt);
+    }
     const preparing = branch.cancelled ? undefined : prepare(step, request);
     if (preparing) request = { ...request, external: await preparing };
     if (branch.cancelled) throw recordCancelled(step);
@@ -106,18 +110,29 @@ async function awaitTurn(step: Step, request: EffectRequest): Promise<EffectOutc
 }
 
 /** Returns undefined if the branch is cancelled first, or `unless` resolves first. */
-export async function perform(
-  { branch, key }: Step,
+export function perform(
+  step: Step,
   request: EffectRequest,
   unless?: Promise<void>,
 ): Promise<EffectOutcome | undefined> {
+  return awaitHost(step, request, () => {
+    const performing = step.branch.walk.host.perform(request);
+    return unless ? Promise.race([performing, unless.then(() => undefined)]) : performing;
+  });
+}
+
+/** The run counts as waiting for `request` until `call` resolves or the branch is cancelled. */
+async function awaitHost<T>(
+  { branch, key }: Step,
+  request: EffectRequest,
+  call: () => Promise<T>,
+): Promise<T | undefined> {
   const { walk } = branch;
   walk.assertRunning();
   if (branch.cancelled) return undefined;
   walk.performing.add(request);
   try {
-    const performing = walk.host.perform(request);
-    return await branch.untilCancelled(unless ? Promise.race([performing, unless.then(() => undefined)]) : performing);
+    return await branch.untilCancelled(call());
   } catch (cause) {
     throw hostFailure(key, cause);
   } finally {

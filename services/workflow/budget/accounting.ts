@@ -1,0 +1,138 @@
+/**
+ * The arithmetic of a budget, without I/O. Functions that return nothing change the row that they are given.
+ *
+ * Invariant: only the growth of an agent's total since it was last read is added, so reading it again, or late, or on
+ * another host, counts nothing twice.
+ */
+import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import {
+  type Budget,
+  type BudgetStatus,
+  type Measure,
+  amountOf,
+  measuresOf,
+} from "../../../shared/workflows/contract/budget.ts";
+import { describeSpent, describeUncounted, formatAmount } from "../../../shared/workflows/contract/budget-text.ts";
+import type { BudgetRow, TrackedAgent } from "../../../shared/workflows/rows/budget.ts";
+
+/** An interrupted prompt may report nothing. After this many in a row, the agent's use counts as unknown. */
+const MAX_SILENT_PROMPTS = 3;
+/** Knowing these lets the run ask before their first turn, instead of after it. */
+const PRESETS_WITHOUT_COST: ReadonlySet<string> = new Set(["codex", "gemini", "qwen"]);
+/** Sums of money have rounding errors. */
+const TOLERANCE = 1e-9;
+
+export const emptyRow = (): BudgetRow => ({
+  spent: { tokens: 0, cost: 0, timeMs: 0 },
+  raised: {},
+  work: {},
+  agents: {},
+  uncounted: [],
+  asked: 0,
+});
+
+export function newAgent(run: string): TrackedAgent {
+  const nothing = { total: 0, hasGrown: false, silentPrompts: 0 };
+  return { run, prompts: 0, tokens: { ...nothing }, cost: { ...nothing }, awaitsApproval: false };
+}
+
+const totalsOf = ({ tokens = 0, cost }: AgentInfo, budget: Budget): Record<"tokens" | "cost", number> => ({
+  tokens,
+  cost: cost !== undefined && cost.currency === budget.cost?.currency ? cost.amount : 0,
+});
+
+/** Tracks an agent from now on. What it has used so far belongs to another run, or has been counted. */
+export function adoptAgent(row: BudgetRow, budget: Budget, run: string, info: AgentInfo): void {
+  const agent = { ...newAgent(run), prompts: info.turns, ...(info.uid !== undefined && { uid: info.uid }) };
+  ({ tokens: agent.tokens.total, cost: agent.cost.total } = totalsOf(info, budget));
+  row.agents[info.name] = agent;
+}
+
+/** Adds what a tracked agent has used. `hasAnswered` says that it has just completed a turn of the run. */
+export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasAnswered = false): void {
+  const agent = row.agents[info.name];
+  if (agent === undefined) return;
+  // After a restore, the agent is a new lifecycle whose totals can start again.
+  if (agent.uid !== undefined && info.uid !== undefined && info.uid !== agent.uid)
+    return adoptAgent(row, budget, agent.run, info);
+  const prompts = Math.max(0, info.turns - agent.prompts);
+  const isOutage = info.detail?.includes("provider error") === true;
+  for (const measure of measuresOf(budget).filter((each) => each !== "timeMs")) {
+    const reported = agent[measure];
+    const growth = Math.max(0, totalsOf(info, budget)[measure] - reported.total);
+    row.spent[measure] += growth;
+    reported.total += growth;
+    reported.hasGrown ||= growth > TOLERANCE;
+    if (prompts > 0) {
+      reported.silentPrompts = reported.hasGrown ? 0 : reported.silentPrompts + (isOutage ? 0 : prompts);
+      reported.hasGrown = false;
+    }
+    const isSilent = reported.silentPrompts >= (hasAnswered ? 1 : MAX_SILENT_PROMPTS);
+    const isKnown = measure === "cost" && PRESETS_WITHOUT_COST.has(info.agent);
+    // The preset `scripted` uses no model.
+    if ((isSilent || isKnown) && info.agent !== "scripted") markUncounted(row, info.fallback ?? info.persona, measure);
+  }
+  Object.assign(agent, { prompts: agent.prompts + prompts, awaitsApproval: info.state === "waiting" });
+  if (info.uid !== undefined) agent.uid = info.uid;
+  if (info.ended !== undefined && info.state !== "stopping") delete row.agents[info.name];
+}
+
+const isUncounted = ({ uncounted }: Pick<BudgetRow, "uncounted">, persona: string, measure: Measure): boolean =>
+  uncounted.some((each) => each.persona === persona && each.measure === measure);
+
+function markUncounted(row: BudgetRow, persona: string, measure: Measure): void {
+  if (!isUncounted(row, persona, measure)) row.uncounted.push({ persona, measure, isAccepted: false });
+}
+
+const spentOf = ({ spent, countedTo }: BudgetRow, measure: Measure, now: number): number =>
+  spent[measure] + (measure === "timeMs" && countedTo !== undefined ? Math.max(0, now - countedTo) : 0);
+
+/** Starts or stops counting time, to match the rest of the row. */
+export function updateClock(row: BudgetRow, now: number): void {
+  const isWorking = Object.values(row.work).some((open) => open.some((name) => !row.agents[name]?.awaitsApproval));
+  if (isWorking && row.question === undefined && row.isClosed !== true) row.countedTo ??= now;
+  else {
+    row.spent.timeMs = spentOf(row, "timeMs", now);
+    delete row.countedTo;
+  }
+}
+
+export const limitsOf = (row: BudgetRow, budget: Budget, now: number): BudgetStatus["limits"] =>
+  measuresOf(budget).map((measure) => ({
+    measure,
+    spent: spentOf(row, measure, now),
+    limit: row.raised[measure] ?? amountOf(budget, measure) ?? 0,
+    currency: measure === "cost" ? budget.cost?.currency : undefined,
+  }));
+
+type Question = Omit<NonNullable<BudgetRow["question"]>, "approval"> & { readonly prompt: string };
+
+/** Returns what to ask, if a limit has been reached or no limit can stop one of the run's personas. */
+export function questionFor(row: BudgetRow, budget: Budget, now: number): Question | undefined {
+  const reached = limitsOf(row, budget, now).filter(({ spent, limit }) => spent >= limit - TOLERANCE);
+  const uncounted = row.uncounted
+    .filter(({ persona, isAccepted }) => !isAccepted && measuresOf(budget).every((m) => isUncounted(row, persona, m)))
+    .map(({ persona, measure }) => ({ persona, measure }));
+  if (reached.length + uncounted.length === 0) return undefined;
+  const unit = budget.cost?.currency;
+  const more = reached.map(({ measure }) => formatAmount(measure, amountOf(budget, measure) ?? 0, unit));
+  const effects = [
+    ...(reached.length > 0 ? [`allow another ${more.join(" and ")}`] : []),
+    ...(uncounted.length > 0 ? ["go on with no limit on what is not reported"] : []),
+  ];
+  const lines = [
+    ...(reached.length > 0 ? [`The run has reached its budget: ${reached.map(describeSpent).join(", ")}.`] : []),
+    ...uncounted.map((each) => describeUncounted(each, unit)),
+    `Go on? Approve to ${effects.join(", and to ")}. Deny to cancel the run.`,
+  ];
+  return { prompt: lines.join("\n"), reached: reached.map(({ measure }) => measure), uncounted };
+}
+
+/** Each limit that the question named starts again from what has been spent, so an overshoot does not use it up. */
+export function applyApproval(row: BudgetRow, budget: Budget): void {
+  const { reached = [], uncounted = [] } = row.question ?? {};
+  for (const measure of reached) row.raised[measure] = row.spent[measure] + (amountOf(budget, measure) ?? 0);
+  for (const each of row.uncounted)
+    each.isAccepted ||= uncounted.some(({ persona, measure }) => persona === each.persona && measure === each.measure);
+  delete row.question;
+}
