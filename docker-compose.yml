@@ -11,6 +11,8 @@
 #   console         the web console, which has no keys and acts as each signed-in user
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
+#   notifier        with the profile notify: sends notifications to the webhook of `cotal notify set`
+#   triggers        with the profile triggers: starts runs for the webhooks of `cotal run trigger`
 name: cotal
 
 x-image: &image
@@ -348,17 +350,47 @@ services:
     profiles: [cli]
     entrypoint: [cotal]
     command: [--help]
-    environment:
+    environment: &cli-environment
       COTAL_DEPLOYMENT: compose
       COTAL_SERVER: nats://broker:4222
       COTAL_STATUS_URL: http://proxy:7480/status
       COTAL_CONSOLE_ADDRESS: http://console:7680
+      COTAL_CONSOLE_URL: ${COTAL_CONSOLE_URL:-http://127.0.0.1:${COTAL_CONSOLE_PORT:-7680}}
+      HTTPS_PROXY: ${HTTPS_PROXY:-${https_proxy:-}}
+      NO_PROXY: ${NO_PROXY:-${no_proxy:-}}
       COTAL_MAX_CREDENTIAL_SECONDS: *lifetime
       NODE_EXTRA_CA_CERTS: *extra-ca
       NODE_OPTIONS: --import=/app/launcher/container/local-exchanges.ts
     healthcheck: { disable: true }
     networks: [plane, outside]
     volumes: [desk:/desk]
+
+  notifier:
+    <<: [*image, *tight]
+    profiles: [notify]
+    command: [cotal, notify, serve, --json, --space, "${COTAL_WEBHOOK_SPACE:-main}"]
+    restart: unless-stopped
+    environment: *cli-environment
+    networks: [plane, outside]
+    volumes: ["desk:/desk:nocopy"]
+    depends_on:
+      spaces: { condition: service_completed_successfully }
+    deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
+
+  triggers:
+    <<: [*image, *tight]
+    profiles: [triggers]
+    command: [cotal, run, trigger, serve, --json, --host, 0.0.0.0, --space, "${COTAL_WEBHOOK_SPACE:-main}"]
+    restart: unless-stopped
+    stop_grace_period: 15s
+    environment: *cli-environment
+    networks: [plane, outside]
+    # Plain HTTP, so it must stay on 127.0.0.1.
+    ports: ["127.0.0.1:${COTAL_TRIGGERS_PORT:-7780}:7780"]
+    volumes: ["desk:/desk:nocopy"]
+    depends_on:
+      spaces: { condition: service_completed_successfully }
+    deploy: { resources: { limits: { cpus: "1", memory: 512m } } }
 
 configs:
   extra-ca: { file: "${NODE_EXTRA_CA_CERTS:-/dev/null}" }

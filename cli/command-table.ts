@@ -88,6 +88,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("approvals", "List requests that need an answer", () => import("./checkpoints/commands/approvals.ts")),
     command("approve", "Approve a request", () => import("./checkpoints/commands/approvals.ts")),
     command("deny", "Deny a request", () => import("./checkpoints/commands/approvals.ts")),
+    command(
+      "notify",
+      "Be told of requests, finished runs and paused agents",
+      () => import("./webhooks/commands/notify.ts"),
+    ),
   ],
   "Manage access": [
     command("login", "Sign in", () => import("./identity/commands/login.ts")),

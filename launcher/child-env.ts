@@ -13,14 +13,18 @@ export function compileCache(): string {
   return process.env["NODE_COMPILE_CACHE"] ?? CACHE;
 }
 
+/** With the value `off`, desktop notifications are shown only for spaces that have turned them on. */
+export const DESKTOP_VARIABLE = "COTAL_NOTIFY_DESKTOP";
+
 const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
 /**
- * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, and the
- * settings for clients that send too many requests.
+ * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, the
+ * choice of desktop notifications, and the settings for clients that send too many requests.
  */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
+  name === DESKTOP_VARIABLE ||
   FLOOD_SETTING.test(name) ||
   (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
 

@@ -34,6 +34,7 @@ import { TrustCommand, runTrust } from "./trust-program.ts";
 import { programPath } from "./program-path.ts";
 import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
 import { managerStart } from "./manager-start.ts";
+import { superviseNotifier } from "./notifier.ts";
 import { assignProjects, spaceOfDirectory } from "./project-spaces.ts";
 import { waitForRegistration } from "./registration.ts";
 import { renewUntilStopped, updateOtherSpaces } from "./renewal.ts";
@@ -192,6 +193,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   await waitForRegistration(daemons, { space, healthPort: recorder.healthPort, report, signal });
   signal.throwIfAborted();
   recorder.phase("ready");
+  if (!isOpen) superviseNotifier(options, children, recorder);
   if (!isOpen) void updateOtherSpaces(options, server, space);
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }

@@ -115,6 +115,9 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
     "That client's secret, if its provider requires one.",
   ],
   ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
+  ["COTAL_NOTIFY_DESKTOP", "unset", "With `off`, only `cotal notify desktop on` turns on desktop notifications."],
+  ["COTAL_CONSOLE_URL", "unset", "The console that notifications link to. Overridden by `cotal notify set --console`."],
+  ["COTAL_HEALTH_PORT", "unset", "The port of `/metrics` for `cotal notify serve` and `cotal run trigger serve`."],
   ["COTAL_CONSOLE_ADDRESS", "unset", "A running console that `cotal console` signs in to. Overridden by `--url`."],
   ["COTAL_DEPLOYMENT", "unset", "`compose` or `kubernetes`, so that hints name its commands. Both set it."],
   ["COTAL_HELM_RELEASE", "unset", "`NAMESPACE/RELEASE`, for the `kubectl` commands in hints. The Helm chart sets it."],
@@ -203,6 +206,11 @@ function stateRows(): string[][] {
     [
       `${trust.agents(space)}/pending`,
       "Keys of credentials that are still being minted, kept so that an interrupted mint can be repeated",
+      "command line",
+    ],
+    [
+      `${trust.space(space)}/webhooks`,
+      "Settings and secrets of notifications and triggers, and unsent notifications",
       "command line",
     ],
     [trust.lock, "Lock held while keys or accounts change", "trust program"],

@@ -27,6 +27,12 @@ export function generateMetrics(): Generated[] {
     "## Every daemon",
     metricsTable("shared", "<daemon>"),
     ...DAEMON_NAMES.flatMap((name) => [`## ${code(name)}`, metricsTable(`services/${name}`, name)]),
+    "## `notifier`",
+    "[`cotal notify serve`](../guides/notifications.md) has only these metrics.",
+    metricsTable("cli/webhooks/notify", "notifier"),
+    "## `triggers`",
+    "[`cotal run trigger serve`](../guides/triggers.md) has only these metrics.",
+    metricsTable("cli/webhooks/triggers", "triggers"),
   );
   return [{ file: "docs/reference/metrics.md", text }];
 }

@@ -121,7 +121,7 @@ function cleanEnv(): Record<string, string> {
     (entry): entry is [string, string] =>
       entry[1] !== undefined && !/^(?:COTAL_|FORCE_COLOR$|NO_COLOR$|NODE_OPTIONS$|VITEST)/.test(entry[0]),
   );
-  return { ...Object.fromEntries(kept), COTAL_WITHOUT: OPTIONAL_DAEMONS.join(",") };
+  return { ...Object.fromEntries(kept), COTAL_WITHOUT: OPTIONAL_DAEMONS.join(","), COTAL_NOTIFY_DESKTOP: "off" };
 }
 
 /** The argument that makes `up` or `startLocalSpace` start these optional daemons. */

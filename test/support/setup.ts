@@ -4,6 +4,9 @@ import { TEST_SEED } from "./seeded.ts";
 
 fc.configureGlobal({ seed: TEST_SEED });
 
+// Without a display, no space that a test starts shows desktop notifications.
+for (const name of ["DISPLAY", "WAYLAND_DISPLAY"]) Reflect.deleteProperty(process.env, name);
+
 // The developer's own settings must not redirect a test to another broker or change its output.
 for (const name of Object.keys(process.env)) {
   if (/^(?:COTAL_(?!TEST_|UNSAFE_TEST_|\w+_IMAGE$)|FORCE_COLOR$)/.test(name)) Reflect.deleteProperty(process.env, name);

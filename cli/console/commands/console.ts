@@ -20,6 +20,7 @@ import { openInBrowser } from "../../identity/oidc/open-browser.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { isWaiting, readAsOperator } from "../../messaging/commands/pending.ts";
+import { recordConsole } from "../../webhooks/notify/console-link.ts";
 
 type Options = { readonly port?: number; readonly url?: string; readonly browser: boolean };
 
@@ -54,6 +55,7 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
     (options.as ?? options.creds) === undefined && existsSync(trustPaths(target.state).operatorCreds(target.space));
   const server = url === undefined ? await startServerProcess(target, options.port ?? 0) : { url, stop: undefined };
   try {
+    if (server.stop !== undefined) recordConsole(target, server.url);
     const login = await logIn(server.url, target, credentials, isOperator ? () => operatorReport(target) : undefined);
     if (options.browser && process.stdout.isTTY) openPrivately(await login.newLink());
     await serveUntilStopped(login, out);

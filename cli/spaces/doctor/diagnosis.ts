@@ -42,6 +42,7 @@ import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
 import type { Output } from "../../core/output/output.ts";
 import { workflowFindings } from "../../workflows/doctor.ts";
+import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 
@@ -112,6 +113,12 @@ export async function diagnose(
     { name: "agents", needs: ["sign-in", "operator"], ...viaDaemon("manager", managers) },
     { name: "agents", needs: ["sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
     { name: "space", needs: [], run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) },
+    {
+      name: "notifications",
+      needs: ["sign-in"],
+      run: async (at) => (everyService ? notificationFindings(at) : undefined),
+    },
+    { name: "triggers", needs: ["sign-in"], run: async (at) => (everyService ? triggerFindings(at) : undefined) },
     { name: "serving", needs: ["auth", "operator"], ...viaDaemon("serving", servingFindings) },
   ];
   const checks = all.filter(({ needs }) => needs.every((need) => has[need]));

@@ -54,10 +54,15 @@ export function registerDo(program: Command): void {
       "after",
       examples('do "Make the login test pass"', 'do "Add a --verbose flag" --coder claude --check "make test" --pr'),
     );
-  handle<DoOptions>(command, doTask);
+  handle<DoOptions>(command, (invocation, task) => doTask(invocation, task));
 }
 
-async function doTask(invocation: Invocation<DoOptions>, text = ""): Promise<Exit> {
+/** With `store`, it prepares the run and passes it on instead of starting it. */
+export async function doTask(
+  invocation: Invocation<DoOptions>,
+  text = "",
+  store?: (args: object, plan: string[][]) => Promise<Exit>,
+): Promise<Exit> {
   const { options, out } = invocation;
   const task = text.trim();
   if (task === "" || task.length > MAX_TASK_LENGTH) {
@@ -102,13 +107,15 @@ async function doTask(invocation: Invocation<DoOptions>, text = ""): Promise<Exi
       pr: options.pr === true,
     };
     if (local !== undefined) warnOfCheckout(out, local, input.pr);
-    const started = await runs.start({ source: workflow.source, name: WORKFLOW, input, budget: options.budget });
+    const args = { source: workflow.source, name: WORKFLOW, input, budget: options.budget };
     const plan = [
       ["coder", coder.label],
       ["reviewer", reviewer.label],
       ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
       ...(file === own ? [["workflow", own]] : []),
     ];
+    if (store !== undefined) return store(args, plan);
+    const started = await runs.start(args);
     out.item(
       { ...runItem(started), output: null, project },
       `Started run ${started.runId}.`,

@@ -1,5 +1,6 @@
 /** `cotal run`: the commands for workflows. */
 import type { Command } from "commander";
+import { registerTrigger } from "../../webhooks/commands/trigger.ts";
 import { registerCheck } from "../run/check.ts";
 import { registerDiff } from "../run/diff.ts";
 import { registerSimulate } from "../run/simulate.ts";
@@ -18,5 +19,6 @@ export function registerRun(program: Command): void {
   registerDiff(run);
   registerControl(run);
   registerSchedule(run);
+  registerTrigger(run);
   registerWorktree(run);
 }

@@ -14,6 +14,8 @@ import { readProgram, readRunState } from "../store/programs.ts";
 import { runNotFound, waitForRow } from "../store/run-table.ts";
 import { readRunUsage, readStepUsage } from "../store/usage.ts";
 import { accessOf, requireRun } from "./access.ts";
+import { listChanges } from "./changes.ts";
+import { isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const DEFAULT_PAGE = 50;
@@ -37,6 +39,7 @@ export async function listRuns(host: HostContext, caller: Caller, args: shape.Li
     (schedule === undefined || row.schedule === schedule) &&
     (args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES) &&
     (states?.includes(summariseRun(row).state) ?? true);
+  if (isChangesCursor(cursor)) return listChanges(host, cursor, limit, isMatch);
   const newestOf = (rows: readonly RunRow[]): RunRow[] =>
     rows.toSorted((a, b) => b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1)).slice(0, limit + 1);
   const isOpenOnly = args.stuck === true || states?.every((state) => OPEN_STATES.has(state)) === true;

@@ -21,7 +21,7 @@ export type HealthServerOptions = {
   readonly port: number;
   readonly health: Health;
   readonly metrics: Metrics;
-  readonly log: Log;
+  readonly log: Pick<Log, "error">;
 };
 
 export type HealthServer = {

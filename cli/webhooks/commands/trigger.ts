@@ -1,0 +1,203 @@
+/** `cotal run trigger`: starts runs when signed webhooks arrive. */
+import { existsSync, rmSync } from "node:fs";
+import { basename, parse } from "node:path";
+import { Command, Option } from "commander";
+import { webhookPaths } from "../../../launcher/notifier.ts";
+import { whenAborted } from "../../../shared/core/async/wait.ts";
+import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
+import { enterProject } from "../../core/connection/project-space.ts";
+import { Exit, UsageError, argument, collectList, wholeNumber } from "../../core/exit.ts";
+import { jsonArgument } from "../../core/json-argument.ts";
+import { examples } from "../../core/output/help.ts";
+import type { Item } from "../../core/output/output.ts";
+import { oneLine, table, tableWithHeader } from "../../core/output/text.ts";
+import { OWN_ACTOR } from "../../identity/sign-in.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { doTask, registerDo } from "../../workflows/commands/do.ts";
+import type { AgentOptions } from "../../workflows/do/agents.ts";
+import { budgetOption } from "../../workflows/run/budget.ts";
+import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
+import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
+import { startClientProcess } from "../process.ts";
+import type { Scheme } from "../signatures.ts";
+import { assertMayStart, ensureActor } from "../triggers/actor.ts";
+import { EVENT_TYPE } from "../triggers/delivery.ts";
+import { listen } from "../triggers/listener.ts";
+import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
+
+type TriggerOptions = {
+  readonly name?: string;
+  readonly scheme: Scheme;
+  readonly event: string[];
+  readonly sender?: string[];
+  readonly secretFile?: string;
+  readonly actor: string;
+  readonly rate: number;
+};
+type Terms = Omit<Trigger, "start" | "isTask">;
+
+const DEFAULT_PORT = 7780;
+const DEFAULT_RUNS_PER_HOUR = 20;
+const MAX_INPUT_BYTES = 32 * 1024;
+const LOGIN = /^[\w-]{1,64}(?:\[bot\])?$/;
+
+export function registerTrigger(run: Command): void {
+  const trigger = run.command("trigger").description("Start runs when signed webhooks, such as GitHub's, arrive.");
+  const setCommand = withTerms(trigger.command("set <file>"), "the file's name without its extension")
+    .description("Create or replace a trigger. It stores a copy of the program.")
+    .option("--input <json>", "an object with further fields for cotal.input: JSON, @FILE, or - for standard input")
+    .addOption(budgetOption("each run"))
+    .addOption(languageOption())
+    .addHelpText("after", examples("run trigger set triage.js --event issues.opened --sender alice,bob"));
+  handle(setCommand, set);
+
+  const doCommand = withTerms(trigger.command("do <task>"), "do")
+    .description("Create or replace a trigger that works like cotal do. The event's text is added to the task.")
+    .addHelpText("after", examples('run trigger do "Fix this issue" --event issues.opened --sender alice --pr'));
+  const original = new Command();
+  registerDo(original);
+  for (const option of original.commands[0]?.options ?? []) if (option.long !== "--detach") doCommand.addOption(option);
+  handle(doCommand, setTask);
+
+  handle(trigger.command("list").description("List the triggers in this state directory."), list);
+  handle(trigger.command("delete <name>").description("Delete a trigger and its secret. Its runs continue."), remove);
+  const serveCommand = trigger
+    .command("serve")
+    .description("Receive the triggers' webhooks at /NAME, over plain HTTP, until you press Ctrl-C.")
+    .option("--host <address>", "the address to listen on", "127.0.0.1")
+    .option("--port <n>", "the port, or 0 for any free one", wholeNumber("--port", 0, 65_535), DEFAULT_PORT);
+  handle(serveCommand, serve);
+}
+
+function withTerms(command: Command, defaultName: string): Command {
+  return command
+    .requiredOption("--event <types>", "the events to accept, comma-separated, such as issues.opened", collectList)
+    .option("--sender <logins>", "the GitHub users whose events to accept, comma-separated", collectList)
+    .option("--name <name>", `name of the trigger, and its path (default: ${defaultName})`)
+    .addOption(
+      new Option("--scheme <scheme>", "how deliveries are signed: by GitHub, or as in Standard Webhooks")
+        .choices(Trigger.shape.scheme.options)
+        .default("github"),
+    )
+    .option("--secret-file <file>", "a file with the secret, or - for standard input (default: keep or generate one)")
+    .option("--actor <actor>", "the actor of yours that starts the runs", "trigger")
+    .option("--rate <n>", "maximum runs per hour", wholeNumber("--rate", 1, 1000), DEFAULT_RUNS_PER_HOUR);
+}
+
+function termsOf(options: TriggerOptions, defaultName: string): Terms {
+  const { name = defaultName, scheme, event: events, sender: senders = [], actor, rate: runsPerHour } = options;
+  if (!ID_TOKEN.test(name)) throw new UsageError("--name must be 1 to 64 letters, digits, underscores or hyphens");
+  if (events.length === 0 || !events.every((event) => EVENT_TYPE.test(event))) {
+    throw new UsageError("--event takes the types of events", { next: "write it like issues.opened, or issues" });
+  }
+  if (scheme === "github" && (senders.length === 0 || !senders.every((login) => LOGIN.test(login)))) {
+    throw new UsageError("--sender must list the GitHub users who may start runs", { next: "write it like alice,bob" });
+  }
+  if (scheme === "standard" && senders.length > 0) {
+    throw new UsageError("--sender is only for GitHub", { next: "give each sender its own trigger and secret" });
+  }
+  if (argument(() => principal(OPEN_OWNER, actor)).actor === OWN_ACTOR) {
+    throw new UsageError("a trigger needs an actor of its own", { next: "omit --actor" });
+  }
+  return { name, scheme, events, senders, actor, runsPerHour };
+}
+
+async function set(
+  invocation: Invocation<TriggerOptions & LanguageOption & { input?: string; budget?: string }>,
+  file = "",
+): Promise<Exit> {
+  const { options, out } = invocation;
+  const { language, budget } = options;
+  const terms = termsOf(options, sanitizeToken(parse(file).name));
+  if (options.input === "-" && options.secretFile === "-")
+    throw new UsageError("only one option can read standard input");
+  const input = options.input === undefined ? {} : await jsonArgument("--input", options.input);
+  if (!isObject(input) || "event" in input || Buffer.byteLength(JSON.stringify(input)) > MAX_INPUT_BYTES) {
+    throw new UsageError(`--input must be an object of at most ${MAX_INPUT_BYTES / 1024} KiB, without the field event`);
+  }
+  const program = loadProgram(file, out, language);
+  if (program === undefined) return Exit.Refused;
+  await enterProject(options, out);
+  const start = { source: program.source, name: basename(file), input, language, budget };
+  return save(invocation, { ...terms, isTask: false, start });
+}
+
+function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, task = ""): Promise<Exit> {
+  const terms = termsOf(invocation.options, "do");
+  return doTask(invocation, task, (start, plan) =>
+    save(invocation, Trigger.parse({ ...terms, isTask: true, start }), plan),
+  );
+}
+
+function itemOf({ start, name, scheme, events, senders, actor, runsPerHour }: Trigger): Item {
+  return { kind: "trigger", name, scheme, events, senders, actor, runsPerHour, workflow: start.name };
+}
+
+async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, plan: string[][] = []): Promise<Exit> {
+  const { options, out } = invocation;
+  const { name, scheme, actor } = trigger;
+  const target = signInTarget(invocation, "triggers");
+  const paths = triggerPaths(target, name);
+  const secret = await chooseSecret(options.secretFile, paths.secret, scheme);
+  if (await ensureActor(target, actor)) out.note(`Created the actor ${actor}, which may start runs and agents.`);
+  await assertMayStart(target, actor);
+  writePrivate(paths.secret, secret);
+  writePrivate(paths.settings, JSON.stringify(trigger));
+  rmSync(paths.failure, { force: true });
+  const rows = [...plan, ["path", `/${name}`], ["secret", `in ${paths.secret}`]];
+  out.item(
+    { ...itemOf(trigger), secretFile: paths.secret },
+    `Saved the trigger ${name}.`,
+    ...table(rows.map(([label = "", value = ""]) => [`  ${label}`, oneLine(value)])),
+  );
+  if (!isHeld(webhookPaths(target).listenerLock)) out.note("Receive its webhooks with: cotal run trigger serve");
+  return Exit.Done;
+}
+
+async function list({ out, target }: Invocation<object>): Promise<void> {
+  const triggers = readTriggers(target());
+  for (const trigger of triggers) out.item(itemOf(trigger));
+  const rows = triggers.map(({ name, start, scheme, events, senders, actor }) =>
+    [name, start.name, scheme, events.join(","), senders.join(",") || "-", actor].map(oneLine),
+  );
+  out.lines(...tableWithHeader(["trigger", "program", "scheme", "events", "senders", "actor"], rows));
+  if (rows.length === 0)
+    out.note("No triggers. Create one with: cotal run trigger set FILE --event TYPE --sender LOGIN");
+}
+
+async function remove({ out, target }: Invocation<object>, name = ""): Promise<void> {
+  const { folder, settings } = triggerPaths(target(), name);
+  if (!ID_TOKEN.test(name) || !existsSync(folder)) {
+    throw notExecuted(ErrorCode.NotFound, `there is no trigger named ${name}`, "list them with cotal run trigger list");
+  }
+  for (const path of [settings, folder]) rmSync(path, { recursive: true, force: true });
+  out.item({ kind: "trigger", name, deleted: true }, `Deleted the trigger ${name}.`);
+}
+
+async function serve(invocation: Invocation<{ host: string; port: number }>): Promise<void> {
+  const { options, out } = invocation;
+  if (options.as !== undefined) throw new UsageError("--as does not apply", { next: "set each trigger's --actor" });
+  const target = signInTarget(invocation, "triggers");
+  if ((await takeLock(webhookPaths(target).listenerLock)) === undefined) {
+    throw notExecuted(
+      ErrorCode.AlreadyExists,
+      `another process already serves the triggers of space ${target.space}`,
+      "stop it first",
+    );
+  }
+  const names = readTriggers(target).map(({ name }) => name);
+  const host = await startClientProcess("triggers", out);
+  const { url, close } = await listen(target, { host: options.host, port: options.port }, host, out);
+  out.item(
+    { kind: "ready", url, triggers: names, healthPort: host.healthPort },
+    `Ready for the webhooks of space ${target.space} at ${url}/NAME. Triggers: ${names.join(", ") || "none yet"}.`,
+  );
+  await whenAborted(host.stopping);
+  await close();
+}

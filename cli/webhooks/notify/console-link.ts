@@ -1,0 +1,24 @@
+/** Finds the web console for a notification's link. The link signs nobody in. */
+import { z } from "zod";
+import { type SpaceLocation, webhookPaths } from "../../../launcher/notifier.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { tryReadFile } from "../../../shared/core/files.ts";
+import { ProcessIdentity, isAlive, ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+
+const DEFAULT_URL = "http://127.0.0.1:7680";
+const Running = z.object({ url: z.string(), process: ProcessIdentity });
+
+export function recordConsole(location: SpaceLocation, url: string): void {
+  try {
+    writePrivate(webhookPaths(location).console, JSON.stringify({ url, process: ownIdentity() }));
+  } catch {
+    // The console also works with a read-only state directory.
+  }
+}
+
+export function consoleUrl(location: SpaceLocation, configured?: string): string {
+  const running = Running.safeParse(parseJson(tryReadFile(webhookPaths(location).console) ?? "")).data;
+  const local = running !== undefined && isAlive(running.process) ? running.url : DEFAULT_URL;
+  return (configured ?? (process.env["COTAL_CONSOLE_URL"] || local)).replace(/\/+$/, "");
+}

@@ -1,0 +1,97 @@
+/**
+ * Words the notifications.
+ *
+ * Invariant: they contain no prompt, command, output or error message, which may hold secrets, and no character that
+ * chat services or desktops treat as markup or a mention.
+ */
+import { z } from "zod";
+import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import type { Approval } from "../../../shared/checkpoints/client/approvals.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { redactText } from "../../../shared/daemon/process/redact.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+
+export const EVENT_TYPES = ["approval.requested", "run.completed", "run.failed", "run.paused", "agent.paused"] as const;
+
+export const Event = z.object({
+  type: z.enum([...EVENT_TYPES, "test"]),
+  /** Names what happened. An event is not sent again while an outbox remembers its key. */
+  key: z.string(),
+  at: z.number(),
+  summary: z.string(),
+  /** The CLI command that shows more, and the console's page. */
+  command: z.string(),
+  path: z.string(),
+  data: z.record(z.string(), z.string()),
+});
+export type Event = z.infer<typeof Event>;
+
+const MAX_NAME_LENGTH = 80;
+
+export function plain(text: string): string {
+  const characters = Array.from(redactText(text).replaceAll(/[^\p{L}\p{M}\p{N} .,_()-]+/gu, "-"));
+  return characters.slice(0, MAX_NAME_LENGTH).join("") + (characters.length > MAX_NAME_LENGTH ? "…" : "");
+}
+
+export function approvalEvent({ id, endpoint, token, createdAt, approval }: Approval): Event {
+  // Only built-in endpoints are trusted to say which run or agent asks.
+  const { runId, workflow } = endpoint === EndpointName.Workflow && isObject(approval.details) ? approval.details : {};
+  const agent = endpoint === EndpointName.Manager ? /^agent (\w+)$/.exec(approval.source ?? "")?.[1] : undefined;
+  const run =
+    typeof runId === "string" && typeof workflow === "string"
+      ? { runId: plain(runId), workflow: plain(workflow) }
+      : undefined;
+  const byEndpoint = agent === undefined ? `The endpoint ${plain(endpoint)}` : `Agent ${agent}`;
+  return {
+    type: "approval.requested",
+    key: `approval/${endpoint}/${token}`,
+    at: createdAt,
+    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`} is waiting for your approval.`,
+    command: `approvals ${id}`,
+    path: "/approvals",
+    data: { approvalId: id, endpoint, owner: approval.owner, ...run, ...(agent !== undefined && { agent }) },
+  };
+}
+
+export const pausedRunKey = (runId: string): string => `paused-run/${runId}`;
+
+/** A child run's end is left to its parent, and a run that has continued has not ended. */
+export function runEvent(run: RunSummary, now: number): Event | undefined {
+  const { runId, state, startedBy, error, endedAt = now } = run;
+  const hasEnded = (state === "completed" || state === "failed") && (run.parent ?? run.continuedAs) === undefined;
+  if (!hasEnded && state !== "paused") return undefined;
+  const [workflow, code] = [plain(run.name), error && plain(error.code)];
+  const outcome = { completed: code ? "completed with an error" : "completed", failed: "failed", paused: "is paused" };
+  return {
+    type: `run.${state}`,
+    key: hasEnded ? `ended-run/${runId}` : pausedRunKey(runId),
+    at: endedAt,
+    summary: `A run of ${workflow} ${outcome[state]}${code ? ` (${code})` : ""}.`,
+    command: `run show ${runId}`,
+    path: `/runs/${runId}`,
+    data: { runId, workflow, startedBy, ...(code && { code }) },
+  };
+}
+
+export const agentKey = ({ owner, name, spawnedAt }: AgentInfo): string => `agent/${owner}/${name}/${spawnedAt}`;
+
+export function agentEvent(agent: AgentInfo, now: number): Event {
+  const { name, owner, run, detail = "" } = agent;
+  // What follows a colon is the provider's own message.
+  const reason = plain(detail.split(/[:;]/)[0] ?? "");
+  return {
+    type: "agent.paused",
+    key: agentKey(agent),
+    at: now,
+    summary: `Agent ${name} is paused${reason === "" ? "" : `: ${reason}`}.`,
+    command: "ps",
+    path: `/agents/${name}`,
+    data: { agent: name, owner, reason, ...(run !== undefined && { runId: run }) },
+  };
+}
+
+export function testEvent(now: number): Event {
+  const summary = "This is a test notification.";
+  return { type: "test", key: "test", at: now, summary, command: "notify status", path: "/approvals", data: {} };
+}

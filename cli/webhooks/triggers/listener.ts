@@ -1,0 +1,118 @@
+/**
+ * Receives webhooks at `POST /NAME`.
+ *
+ * Invariant: nothing in a request is parsed, stored or logged before its signature is verified.
+ */
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import type { AddressInfo } from "node:net";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
+import { ErrorCode, notExecuted, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { httpServer } from "../../../shared/daemon/http/server.ts";
+import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
+import type { Target } from "../../core/connection/target.ts";
+import type { Output } from "../../core/output/output.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { readSecret } from "../files.ts";
+import type { ClientProcess } from "../process.ts";
+import { isSigned } from "../signatures.ts";
+import { readDelivery } from "./delivery.ts";
+import { type Answer, createStarter } from "./starter.ts";
+import { readTrigger, triggerPaths } from "./store.ts";
+
+export type Listener = { readonly url: string; readonly close: () => Promise<void> };
+export type Address = { readonly host: string; readonly port: number };
+
+const MAX_BODY_BYTES = 1024 * 1024;
+/** Together with the size of a body, this limits the memory that strangers can use. */
+const MAX_CONNECTIONS = 128;
+const DRAIN_MS = 10_000;
+const UNSIGNED_RATE = { burst: 20, perMinute: 20 };
+
+const TOO_LARGE: Answer = { status: 413, result: "too-large", message: `the body is over ${MAX_BODY_BYTES} bytes` };
+
+export async function listen(target: Target, address: Address, host: ClientProcess, out: Output): Promise<Listener> {
+  const { metrics } = host;
+  const deliveries = metrics.counter({
+    name: `${metrics.prefix}deliveries_total`,
+    help: "Requests by result, such as started, duplicate, unsigned, unlisted-sender, rate-limited or failed.",
+    labels: ["space", "result"],
+  });
+  const start = createStarter(target);
+  const unsigned = createBuckets(UNSIGNED_RATE, 10_000, () => performance.now());
+
+  const receive = async (request: IncomingMessage): Promise<Answer> => {
+    if (request.method !== "POST") return { status: 405, result: "invalid", message: "use POST" };
+    const trigger = readTrigger(target, request.url?.split("?")[0]?.slice(1) ?? "");
+    if (trigger === undefined) return { status: 404, result: "unknown-trigger", message: "there is no such trigger" };
+    const body = await readBody(request);
+    if (!Buffer.isBuffer(body)) return body;
+    const { name, scheme } = trigger;
+    if (!isSigned(scheme, readSecret(triggerPaths(target, name).secret, scheme), request.headers, body, Date.now())) {
+      // Behind a proxy all senders share an address, so this limit must not apply to signed requests.
+      const from = request.socket.remoteAddress ?? "";
+      const retryAfter = unsigned.wait(from);
+      if (retryAfter > 0)
+        return { status: 429, result: "unsigned", message: "too many invalid signatures", retryAfter };
+      unsigned.take(from);
+      return { status: 401, result: "unsigned", message: "the signature is missing, wrong or too old" };
+    }
+    const delivery = readDelivery(trigger, request.headers, body);
+    const answer: Answer = "status" in delivery ? delivery : await start(trigger, delivery);
+    const { result, runId, cause: message = answer.message } = answer;
+    out.item(
+      { kind: "delivery", trigger: name, id: "id" in delivery ? delivery.id : undefined, result, runId, message },
+      oneLine(`${name}: ${message}${runId === undefined ? "" : `: ${runId}`}`),
+    );
+    return answer;
+  };
+
+  const { server, forceClose } = httpServer(
+    (request, response) => {
+      // Starting a run may take longer than the server lets a connection be idle.
+      request.once("end", () => request.socket.setTimeout(0));
+      void receive(request)
+        .catch((thrown: unknown): Answer => {
+          host.warn(`Cannot handle a delivery: ${toCotalError(thrown).message}`);
+          return { status: 500, result: "failed", message: "the delivery could not be handled" };
+        })
+        .then(({ status, result, message, runId, retryAfter }) => {
+          deliveries.inc({ space: target.space, result });
+          const headers = {
+            "content-type": "application/json",
+            ...(retryAfter && { "retry-after": String(retryAfter) }),
+          };
+          response.writeHead(status, headers).end(`${JSON.stringify({ result, message, runId })}\n`);
+        });
+    },
+    undefined,
+    { name: "the listener", cert: "", key: "" },
+    () => undefined,
+  );
+  server.maxConnections = MAX_CONNECTIONS;
+  await once(server.listen(address), "listening").catch((thrown: unknown) => {
+    const message = `cannot listen on ${address.host}:${address.port} (${systemCode(thrown)})`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "choose another address with --host and --port");
+  });
+  const { port } = server.address() as AddressInfo;
+  const close = async (): Promise<void> => {
+    await waitAtMost(once(server.close(), "close"), DRAIN_MS);
+    forceClose();
+  };
+  return { url: `http://${address.host.includes(":") ? `[${address.host}]` : address.host}:${port}`, close };
+}
+
+/** The rest of a body that is too large is discarded, so that the sender can read the answer. */
+function readBody(request: IncomingMessage): Promise<Buffer | Answer> {
+  return new Promise((resolve) => {
+    const chunks: Buffer[] = [];
+    let size = 0;
+    request.on("data", (chunk: Buffer) => {
+      size += chunk.length;
+      if (size <= MAX_BODY_BYTES) chunks.push(chunk);
+      else resolve(TOO_LARGE);
+    });
+    request.once("end", () => resolve(Buffer.concat(chunks)));
+    request.once("error", () => resolve({ status: 400, result: "invalid", message: "the body is incomplete" }));
+  });
+}

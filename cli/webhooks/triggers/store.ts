@@ -1,0 +1,44 @@
+/** A trigger's files in the state directory. Each trigger has a folder. */
+import { join } from "node:path";
+import { z } from "zod";
+import { type SpaceLocation, webhookPaths } from "../../../launcher/notifier.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { listIfThere } from "../../../shared/core/files.ts";
+import { readStored } from "../files.ts";
+
+export const Trigger = z.object({
+  name: z.string(),
+  scheme: z.enum(["github", "standard"]),
+  events: z.array(z.string()),
+  /** GitHub logins. A Standard Webhooks trigger has one sender, the holder of its secret. */
+  senders: z.array(z.string()),
+  actor: z.string(),
+  runsPerHour: z.number(),
+  /** True if the program is that of `cotal do`, whose task gains the event's text. */
+  isTask: z.boolean(),
+  /** The arguments of `Runs.start`. */
+  start: z.looseObject({ source: z.string(), name: z.string(), input: z.record(z.string(), z.unknown()) }),
+});
+export type Trigger = z.infer<typeof Trigger>;
+
+/** Why the latest acceptable delivery started no run. */
+export const Failure = z.object({ at: z.number(), message: z.string() });
+
+export function triggerPaths(location: SpaceLocation, name: string) {
+  const folder = join(webhookPaths(location).triggers, name);
+  return {
+    folder,
+    settings: join(folder, "trigger.json"),
+    secret: join(folder, "secret"),
+    failure: join(folder, "failure.json"),
+    /** One file for each GitHub delivery that started a run. */
+    deliveries: join(folder, "deliveries"),
+  } as const;
+}
+
+export function readTrigger(location: SpaceLocation, name: string): Trigger | undefined {
+  return ID_TOKEN.test(name) ? readStored(triggerPaths(location, name).settings, Trigger) : undefined;
+}
+
+export const readTriggers = (location: SpaceLocation): Trigger[] =>
+  listIfThere(webhookPaths(location).triggers).flatMap((name) => readTrigger(location, name) ?? []);

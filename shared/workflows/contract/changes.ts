@@ -1,0 +1,16 @@
+/**
+ * With one of these cursors, `run-list` returns the runs that have changed since, in the order of their latest changes,
+ * and always a further cursor. It is a cursor because the arguments of released commands cannot gain a field.
+ */
+
+const PREFIX = "changed.";
+
+export const changesCursor = (revision: number): string => `${PREFIX}${revision}`;
+
+export const isChangesCursor = (cursor: string | undefined): cursor is `changed.${string}` =>
+  cursor?.startsWith(PREFIX) === true;
+
+export function revisionOf(cursor: string): number | undefined {
+  const digits = cursor.slice(PREFIX.length);
+  return /^\d{1,15}$/.test(digits) ? Number(digits) : undefined;
+}
