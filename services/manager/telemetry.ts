@@ -2,8 +2,9 @@
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
 import { FinalState } from "./host/agent-files.ts";
+import type { RunnerEvent } from "./runner/control/protocol.ts";
 
-export type AgentEvent = "fallback";
+type AgentEvent = RunnerEvent | "fallback";
 
 export type Telemetry = {
   /** Updates the gauges from this manager's current agents and the most that it may run. */
@@ -51,6 +52,21 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     labels: ["space"],
   });
   const events = {
+    stall: metrics.counter({
+      name: `${prefix}agent_stalls_total`,
+      help: "Turns that were interrupted because the agent was silent for `stallTimeout`.",
+      labels: ["space"],
+    }),
+    loop: metrics.counter({
+      name: `${prefix}agent_loops_total`,
+      help: "Times that an agent held back an exchange with other agents after `maxExchangeTurns`.",
+      labels: ["space"],
+    }),
+    steer: metrics.counter({
+      name: `${prefix}agent_steered_messages_total`,
+      help: "People's messages that a running turn handled.",
+      labels: ["space"],
+    }),
     fallback: metrics.counter({
       name: `${prefix}agent_fallbacks_total`,
       help: "Switches to a fallback persona, because a quota ended.",

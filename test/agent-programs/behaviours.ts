@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
 import type { PresetName } from "../../shared/agents/files/persona.ts";
+import { take } from "../support/sessions.ts";
 import type { Step } from "./coding-model.ts";
 import { PERMISSIVE_SETTINGS, PROJECT_RULE } from "./permissive-settings.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";
@@ -125,6 +126,22 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       expect(shown).toContain("touch made-command");
       expect(shown + agent.log()).not.toContain("hunter2");
     });
+
+    if (preset === "claude" || preset === "codex") {
+      row("a person's message joins the running turn, and gets its answer", async (agent) => {
+        const person = await agents.person();
+        const result = agent.work({ shell: "touch steered" }, { say: "As planned" });
+        await statusOf(agent).toMatchObject({ state: "waiting" });
+        const { turns, permissions } = agent.runner.status();
+        const { id } = await person.dm(agent.id, agents.machine.model.script({ say: "As corrected" }));
+        await expect.poll(agent.log, PATIENCE).toContain("Added a person's message");
+        await agent.runner.call("decide", { id: permissions[0].id, allow: true });
+        const corrected = expect.stringContaining("As corrected");
+        expect(await result).toMatchObject({ status: "done", note: corrected });
+        expect(await take(person, 1)).toMatchObject([{ replyTo: id, text: corrected }]);
+        await statusOf(agent).toMatchObject({ state: "idle", turns: turns + 1 });
+      });
+    }
 
     row("a change of one word in a large file waits for the answer, and is shown as a diff", async (agent) => {
       const path = join(agent.cwd, "large.txt");

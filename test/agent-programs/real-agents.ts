@@ -48,6 +48,8 @@ export async function startRealAgents(preset: PresetName) {
   return {
     machine,
     start,
+    /** Opens a session of the agents' owner, as a person. */
+    person: () => sessions.minted({ owner: OWNER, actor: "cli" }),
     stop: async () => {
       await runners.stopAll();
       await space.stop();

@@ -1,4 +1,4 @@
-/** An agent continues with its fallback when its provider's quota ends. */
+/** What a manager does when an agent's quota ends or it stalls. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -95,4 +95,27 @@ test("an agent whose only fallback cannot start pauses with its own program, and
   // Both attempts with an ended quota count, though they were made by different runners.
   const { note, usage } = await turn;
   expect([note.slice(0, 10), usage.cost.amount >= 0.75]).toEqual(["alone read", true]);
+});
+
+test("a stall is shown in listings and counted", async () => {
+  space.writePersona("sleeper", "agent: scripted", "stallTimeout: 200ms");
+  const agent = await agents.spawn({ persona: "sleeper" });
+  await expect(agents.turn({ agent, prompt: "work 600" })).rejects.toThrow("200ms of silence");
+  await expect.poll(async () => (await agents.get("sleeper")).detail, POLL).toMatch(/gave up.*stallTimeout/);
+  await expect.poll(() => space.metrics("manager"), POLL).toMatch(/agent_stalls_total{space="main"} 3/);
+});
+
+test("team check reports a missing fallback, and team up finds one that is in the team", async () => {
+  const file = join(space.workspace, "team.yaml");
+  const write = (fallback: string) =>
+    writeFileSync(
+      file,
+      `apiVersion: cotal/v1\nkind: Mesh\nagents:\n  lead: {agent: scripted, fallback: ${fallback}}\n  spare: {agent: scripted}\n`,
+    );
+  const warnings = async (...command: string[]) => (await space.run("team", ...command, file)).err;
+  write("spair");
+  expect(await warnings("check")).toContain("lead: its fallback spair cannot be used");
+  expect(await warnings("up", "--dry-run")).toContain("lead: its fallback spair cannot be used");
+  write("spare");
+  expect((await warnings("check")) + (await warnings("up", "--dry-run"))).not.toContain("fallback");
 });

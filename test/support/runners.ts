@@ -30,6 +30,13 @@ export type OpenTurn = {
   readonly askPermission: (toolCall: object) => Promise<string>;
 };
 
+/** A message for the running turn, which the test answers with an outcome such as `injected`. */
+export type Steer = {
+  readonly text: string;
+  readonly answer: (outcome: string) => void;
+  readonly fail: (message: string) => void;
+};
+
 export type TestAgent = {
   readonly id: string;
   readonly dir: string;
@@ -37,6 +44,9 @@ export type TestAgent = {
   runner: Runner;
   tool: CallTool;
   readonly nextTurn: () => Promise<OpenTurn>;
+  /** The program offers steering only if the persona has `steer: true`. */
+  readonly nextSteer: () => Promise<Steer>;
+  readonly cancels: () => number;
   /** "new" or "load" for each conversation that a runner has opened. */
   readonly opened: readonly string[];
   /** Makes the agent keep its turns open when they are cancelled. */
@@ -58,9 +68,12 @@ export type Runners = {
 
 async function playAgent(
   path: string,
-): Promise<Pick<TestAgent, "nextTurn" | "opened" | "ignoreCancel"> & { close: () => void }> {
+  canSteer: boolean,
+): Promise<Pick<TestAgent, "nextTurn" | "nextSteer" | "cancels" | "opened" | "ignoreCancel"> & { close: () => void }> {
   const events = new EventEmitter();
   const turns = on(events, "turn");
+  const steers = on(events, "steer");
+  let cancels = 0;
   const opened: string[] = [];
   let obeysCancel = true;
   const sessionId = "test";
@@ -72,10 +85,25 @@ async function playAgent(
       return { sessionId };
     };
     const peer = openPeer(socket, socket, {
-      initialize: () => ({ protocolVersion: 1, agentCapabilities: { loadSession: true } }),
+      initialize: () => ({
+        protocolVersion: 1,
+        agentCapabilities: { loadSession: true },
+        _meta: { steering: { supported: canSteer } },
+      }),
+      "_session/steering": ({ prompt }: { prompt: [{ text: string }] }) =>
+        new Promise((resolve, reject) => {
+          events.emit("steer", {
+            text: prompt[0].text,
+            answer: (outcome) => resolve({ outcome }),
+            fail: (message) => reject(new Error(message)),
+          } satisfies Steer);
+        }),
       "session/new": () => open("new"),
       "session/load": () => open("load"),
-      "session/cancel": () => obeysCancel && cancel?.(),
+      "session/cancel": () => {
+        cancels += 1;
+        if (obeysCancel) cancel?.();
+      },
       "session/prompt": ({ prompt }: { prompt: [{ text: string }] }) =>
         new Promise((resolve, reject) => {
           cancel = () => resolve({ stopReason: "cancelled" });
@@ -108,6 +136,8 @@ async function playAgent(
     opened,
     ignoreCancel: () => (obeysCancel = false),
     nextTurn: async () => ((await turns.next()).value as [OpenTurn])[0],
+    nextSteer: async () => ((await steers.next()).value as [Steer])[0],
+    cancels: () => cancels,
     close: () => server.close(),
   };
 }
@@ -118,7 +148,7 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
   const closers: (() => void)[] = [];
   const start: Runners["start"] = async (name, fields = {}, timings = {}, cwd = root) => {
     const dir = join(root, name);
-    const { close, ...played } = await playAgent(`${dir}.sock`);
+    const { close, ...played } = await playAgent(`${dir}.sock`, fields.steer === true);
     closers.push(close);
     const { subscribe = [], allowPublish = [] } = fields;
     const role = fields.role === undefined ? {} : { role: fields.role };

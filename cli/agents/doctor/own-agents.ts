@@ -54,6 +54,12 @@ function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding | Note
   if (state === "paused" && /^paused (?:by|on request)/.test(detail ?? "")) {
     return finding("note", `continue with cotal agent resume ${name}`);
   }
+  if (state === "paused" && detail?.startsWith("possible loop") === true) {
+    return finding(
+      "warning",
+      `read cotal logs ${name}; if the exchange is useful, raise maxExchangeTurns in its persona`,
+    );
+  }
   // A pool worker that is stopped until there is work has no process.
   if (state === "idle" && pid === undefined && detail?.startsWith("stopped until") === true) return [];
   if (detail !== undefined || state === "paused" || state === "restarting") {

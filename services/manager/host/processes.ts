@@ -1,6 +1,7 @@
 /** Starts, adopts and stops an agent's runner. */
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
+import { RUNNER_EVENTS } from "../runner/control/protocol.ts";
 import { writeAccess } from "../runner/files.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
@@ -88,4 +89,19 @@ function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
   agent.process = process;
   relayPermissionRequests(agent, runner);
   switchWhenQuotaEnds(agent, runner);
+  countEvents(agent, runner);
+}
+
+/** Starts from the runner's first report, because an earlier manager has counted what an adopted runner did before. */
+function countEvents({ context }: Agent, runner: Runner): void {
+  const saved = runner.status();
+  let last = saved.state === "starting" ? saved : undefined;
+  runner.onStatus((status) => {
+    if (status === saved || status.state === "stopped") return;
+    for (const event of RUNNER_EVENTS) {
+      const added = (status.events?.[event] ?? 0) - ((last ?? status).events?.[event] ?? 0);
+      if (added > 0) context.telemetry.happened(event, added);
+    }
+    last = status;
+  });
 }

@@ -15,6 +15,7 @@ import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "./turns/accept.ts";
+import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
 import { createPermissions } from "./turns/permissions.ts";
 import { Heading } from "./turns/prompts.ts";
@@ -57,6 +58,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     accepts,
     permissions,
     workflows,
+    exchanges: createExchanges(store, runner.timings.holdMs, launch.persona.maxExchangeTurns),
     sending: new Set(),
   };
   for (const input of store.state.unread.filter(({ from }) => accepts(from))) queue.add(input);

@@ -1,6 +1,6 @@
 /** The runner's current status, which it streams to the manager and saves in a file that outlives the runner. */
 import { join } from "node:path";
-import type { RunnerStatus } from "./control/protocol.ts";
+import type { RunnerEvent, RunnerStatus } from "./control/protocol.ts";
 import { AgentFile, readStatus, replaceFile } from "./files.ts";
 
 export type StatusBoard = {
@@ -11,6 +11,7 @@ export type StatusBoard = {
   readonly save: (change: Partial<RunnerStatus>) => void;
   /** Sets or clears the warning about one `subject`. The status shows all warnings together. */
   readonly warn: (subject: string, text: string | undefined) => void;
+  readonly count: (event: RunnerEvent) => void;
   /** Calls `listener` now and after each change. */
   readonly watch: (listener: (status: RunnerStatus) => void, signal: AbortSignal) => void;
 };
@@ -46,6 +47,7 @@ export function openStatus(dir: string): StatusBoard {
       const texts = [...warnings.set(subject, text).values()].filter((warning) => warning !== undefined);
       set({ warning: texts.join("; ") || undefined });
     },
+    count: (event) => set({ events: { ...given.events, [event]: (given.events?.[event] ?? 0) + 1 } }),
     watch: (listener, signal) => {
       listeners.add(listener);
       signal.addEventListener("abort", () => listeners.delete(listener), { once: true });

@@ -105,6 +105,7 @@ export function formatPersona({ instructions, metadata, turnTimeout, supervise, 
     ...metadata,
     ...fields,
     turnTimeout: duration(turnTimeout),
+    stallTimeout: duration(fields.stallTimeout),
     stopWhenIdle: duration(fields.stopWhenIdle),
     supervise:
       typeof supervise === "object" ? { ...supervise, restartWindow: duration(supervise.restartWindow) } : supervise,

@@ -104,6 +104,12 @@ export const PersonaFields = z
     acceptFrom: listOf(Text),
     /** In milliseconds after parsing. */
     turnTimeout: Duration,
+    /** How long it may be silent in a turn, outside tool calls and approvals. In milliseconds after parsing. */
+    stallTimeout: Duration,
+    /** How many turns it may spend in one exchange with other agents without doing any work. */
+    maxExchangeTurns: wholeNumber(1),
+    /** Whether a person's message joins the running turn, if the program supports that. By default it does. */
+    steer: Flag,
     /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
     stopWhenIdle: Duration,
     maxTurnsPerHour: wholeNumber(1),

@@ -59,6 +59,8 @@ export const DEFAULT_TIMINGS = {
   retryMs: 2000,
   /** How long an agent has to end a cancelled turn before it is killed. */
   cancelMs: 10_000,
+  /** How long an exchange among agents that looks like a loop is held, the first time. */
+  holdMs: 15 * 60_000,
   /** How long a terminal must be silent for its turn to end. */
   quietMs: 2000,
   /** How long an agent may take to connect to our tools before it gets a warning. */
@@ -82,12 +84,17 @@ export type PermissionRequest = {
   readonly expiresAt: number;
 };
 
+export const RUNNER_EVENTS = ["stall", "loop", "steer"] as const;
+export type RunnerEvent = (typeof RUNNER_EVENTS)[number];
+
 export type RunnerStatus = {
   /** `waiting` means that a permission request is open. */
   readonly state: "starting" | "idle" | "working" | "waiting" | "paused" | "stopped";
   /** Why the agent is paused. */
   readonly reason?: string | undefined;
   readonly warning?: string | undefined;
+  /** How often each event has happened since this runner started, for the manager's metrics. */
+  readonly events?: Readonly<Partial<Record<RunnerEvent, number>>>;
   /** Asks the manager to switch the agent to its fallback, because its quota has ended. */
   readonly needsFallback?: boolean | undefined;
   /** The agent program, which leads a process group. */

@@ -14,9 +14,11 @@ import type { RunnerContext } from "../context.ts";
 import { cannotAskWarning } from "../presets.ts";
 import { mustAsk } from "../presets/preset.ts";
 import type { Store } from "../turns/store.ts";
-import { explainError } from "./vendors.ts";
+import { at, explainError } from "./vendors.ts";
 
 export type Conversations = {
+  /** Whether the program accepts messages during a prompt. */
+  readonly canSteer: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
   readonly open: (sessionId?: string) => Promise<string>;
   /** Frees what the agent program holds for a conversation. Never rejects. */
@@ -35,7 +37,7 @@ export function storedConversation({ launch, command }: RunnerContext, { state }
 
 export async function initialize(context: RunnerContext, agent: ClientContext): Promise<Conversations> {
   const { launch, command, preset, transcript, status } = context;
-  const { agentCapabilities } = await agent.request("initialize", {
+  const { agentCapabilities, _meta: meta } = await agent.request("initialize", {
     protocolVersion: PROTOCOL_VERSION,
     clientCapabilities: preset.clientMeta === undefined ? {} : { _meta: preset.clientMeta },
   });
@@ -46,6 +48,7 @@ export async function initialize(context: RunnerContext, agent: ClientContext): 
     return sessionId;
   };
   return {
+    canSteer: at(meta, "steering", "supported") === true,
     open: async (sessionId) => {
       const params: NewSessionRequest = {
         cwd: launch.cwd,

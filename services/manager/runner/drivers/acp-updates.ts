@@ -8,7 +8,8 @@ import { mustAsk } from "../presets/preset.ts";
 import { CHANGES_FILES } from "../turns/rules.ts";
 import { diffsOf } from "../turns/tool-call.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
-import { at, tokensOf } from "./vendors.ts";
+import type { Activity } from "./driver.ts";
+import { at, isWork, tokensOf } from "./vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
 const INPUT_WAIT_MS = 2000;
@@ -28,11 +29,18 @@ export type TurnUpdates = {
   readonly add: (update: SessionUpdate) => void;
   /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
   readonly asked: (toolCall: ToolCallUpdate) => Promise<ToolCallUpdate>;
+  readonly activity: () => Activity;
   /** Returns what has been collected since the last call. */
   readonly finish: () => Collected;
 };
 
-export function collectUpdates({ transcript, status, command, launch: { persona } }: RunnerContext): TurnUpdates {
+/** `onWork` is called when a tool call ends that was for more than messages. */
+export function collectUpdates(
+  { transcript, status, command, launch: { persona } }: RunnerContext,
+  onWork: () => void,
+): TurnUpdates {
+  const counts = { updates: 0, outputs: 0 };
+  const ended = new Set<string>();
   const running = new Map<string, ToolCallUpdate>();
   /** OpenCode sends the diff of an edit only in its request. */
   const requested = new Map<string, ToolCallUpdate["content"]>();
@@ -56,6 +64,7 @@ export function collectUpdates({ transcript, status, command, launch: { persona 
     const call = complete(update);
     const title = call.title ?? "Tool call";
     if (!running.has(call.toolCallId)) {
+      counts.outputs += 1;
       endPassage();
       transcript.add("tool", title);
     }
@@ -67,6 +76,8 @@ export function collectUpdates({ transcript, status, command, launch: { persona 
     if (call.status !== "completed" && call.status !== "failed") return;
     running.delete(call.toolCallId);
     outputs.delete(call.toolCallId);
+    ended.add(call.toolCallId);
+    if (isWork(call)) onWork();
     // Most agents report the input only after they have announced the call.
     const input = JSON.stringify(transcript.redactValue(call.rawInput)) ?? "";
     transcript.add("tool", `${title}: ${call.status} ${transcript.clean(input, MAX_INPUT_LENGTH)}`);
@@ -79,13 +90,18 @@ export function collectUpdates({ transcript, status, command, launch: { persona 
     }
   };
   return {
+    // Some programs send a further update for a call that has ended.
+    activity: () => ({ ...counts, isInTool: [...running.keys()].some((id) => !ended.has(id)) }),
     add: (update) => {
+      counts.updates += 1;
+      if (update.sessionUpdate === "tool_call") ended.delete(update.toolCallId);
       if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
       if (update.sessionUpdate === "plan") recordPlan(transcript, update.entries);
       if (update.sessionUpdate !== "agent_message_chunk") return;
       if (update.content.type === "text" && update.content.text !== "") {
         const text = (messageId !== undefined && update.messageId !== messageId ? "\n\n" : "") + update.content.text;
         messageId = update.messageId ?? undefined;
+        counts.outputs += 1;
         passage.add(text);
         recorder.add(text);
         chunkAt = performance.now();

@@ -23,7 +23,8 @@ import { countCost } from "./acp-cost.ts";
 import { relayDenials } from "./acp-denials.ts";
 import { messagesOnly } from "./acp-output.ts";
 import { type Attempt, type Send, recovering } from "./acp-recovery.ts";
-import { type Collected, type TurnUpdates, collectUpdates } from "./acp-updates.ts";
+import { type Prompted, steerPrompt } from "./acp-steering.ts";
+import { type Collected, collectUpdates } from "./acp-updates.ts";
 import type { Child } from "./child.ts";
 import type { BackgroundListener, Decision, Driver } from "./driver.ts";
 import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from "./vendors.ts";
@@ -31,12 +32,10 @@ import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from ".
 /** Decides a permission request. */
 export type Permit = (toolCall: ToolCallUpdate) => Promise<Decision>;
 
-/** `isPrompted` is false once the turn has ended. */
-type Prompted = { readonly sessionId: string; readonly updates: TurnUpdates; isPrompted: boolean };
-
 const MAX_ERROR_LENGTH = 400;
 /** A closed connection usually means that the program is exiting, and its exit gives the better error. */
 const EXIT_WAIT_MS = 3000;
+const NO_ACTIVITY = { updates: 0, outputs: 0, isInTool: false };
 const ACTIVITY: readonly string[] = ["agent_message_chunk", "agent_thought_chunk", "tool_call"];
 
 export async function openAcp(context: RunnerContext, child: Child, store: Store, permit: Permit): Promise<Driver> {
@@ -45,6 +44,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   let current: Prompted | undefined;
   let conversations: Conversations | undefined;
   let isCancelled = false;
+  let hasWorked = false;
   let listener: BackgroundListener | undefined;
   let quietTimer: NodeJS.Timeout | undefined;
 
@@ -105,7 +105,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   };
 
-  const { open, close } = (conversations = await initialize(context, agent).catch(cannotStart));
+  const { open, close, canSteer } = (conversations = await initialize(context, agent).catch(cannotStart));
   const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
     cannotStart,
   );
@@ -119,7 +119,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   const send: Send = async (sessionId, body): Promise<Attempt> => {
     // A cancellation can arrive while a conversation is being opened.
     if (isCancelled) return { ended: "normally", text: "", stoppedEarly: "it was cancelled" };
-    const turn: Prompted = { sessionId, updates: collectUpdates(context), isPrompted: true };
+    const turn: Prompted = { sessionId, updates: collectUpdates(context, () => (hasWorked = true)), isPrompted: true };
     current = turn;
     // Prompts start with the instructions until a turn completes. Storing this digest records that one has.
     const instructed = createHash("sha256")
@@ -134,12 +134,14 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       const tokens = tokensOf(response) ?? collected.tokens;
       const ending = endingOf(response, collected);
       if ("message" in ending) return failed(readable(ending), { ...collected, tokens });
-      if (ending.stoppedEarly === undefined) store.state.instructed = instructed;
+      turn.isComplete = ending.stoppedEarly === undefined;
+      if (turn.isComplete) store.state.instructed = instructed;
       return { ended: "normally", ...collected, tokens, ...ending };
     } catch (error) {
       return failed(await explain(error), turn.updates.finish());
     } finally {
       turn.isPrompted = false;
+      if (turn.hasStrayTurn === true) cancelPrompt();
     }
   };
   const reopen: Conversations["open"] = (sessionId) => {
@@ -147,9 +149,19 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     return open(sessionId);
   };
   const prompt = recovering(context, store, first, { send: denials.sending(send), close, open: reopen, explain });
+  const steer: Driver["steer"] = async (text) => {
+    const turn = current;
+    if (turn?.isPrompted !== true) return "refused";
+    const cancel = (): void => (current === turn ? cancelPrompt() : undefined);
+    return steerPrompt(agent, turn, withoutMentions(text, preset.expands), { transcript, cancel });
+  };
   return {
+    activity: () => (current?.isPrompted === true ? current.updates.activity() : NO_ACTIVITY),
+    hasWorked: () => hasWorked,
+    steer: canSteer ? steer : undefined,
     prompt: (text) => {
       isCancelled = false;
+      hasWorked = false;
       return prompt(text);
     },
     cancel: () => {

@@ -27,10 +27,30 @@ export type BackgroundListener = {
   readonly text: (text: string) => void;
 };
 
+/** What the agent has reported during a prompt. Only changes of the counts have a meaning. */
+export type Activity = {
+  readonly updates: number;
+  /** The updates that are text or a new tool call. */
+  readonly outputs: number;
+  readonly isInTool: boolean;
+};
+
+/**
+ * What became of a message for a running turn. `refused` means that the model did not get it, and `cut-short` that it
+ * may have started on it outside the turn. Call `wasHandled` after the turn.
+ */
+export type Steered = "refused" | "cut-short" | { readonly wasHandled: () => boolean };
+
 export type Driver = {
   /** Runs one turn. Never rejects. */
   readonly prompt: (text: string) => Promise<PromptResult>;
   /** Asks the agent to end its turn early. */
   readonly cancel: () => void;
+  /** Absent if the program's silence ends its turn. */
+  readonly activity?: () => Activity;
+  /** Whether the agent has used a tool for more than messages since the turn started. */
+  readonly hasWorked?: () => boolean;
+  /** Adds text to the running turn. Absent if the program does not support that. Never rejects. */
+  readonly steer?: ((text: string) => Promise<Steered>) | undefined;
   readonly onBackground?: (listener: BackgroundListener) => void;
 };

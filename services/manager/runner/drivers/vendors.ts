@@ -120,6 +120,17 @@ export function tokensOf(message: unknown): number | undefined {
   return typeof total === "number" && Number.isSafeInteger(total) && total >= 0 ? total : undefined;
 }
 
+const WORK_KINDS: readonly unknown[] = ["read", "edit", "delete", "move", "search", "execute", "fetch"];
+const WORK_TOOL = /mcp|cotal_(?:invoke|run|spawn)/i;
+const MESSAGE_TOOL = /cotal_(?:dm|send|anycast|inbox|history|roster|channels|orientation|status|join|leave)|ToolSearch/;
+
+/** Whether a tool call is for more than messages or planning. This is a guess, and grants nothing. */
+export function isWork(call: unknown): boolean {
+  const paths = [["title"], ["rawInput", "tool"], ["_meta", "toolName"], ["_meta", "claudeCode", "toolName"]];
+  const names = paths.map((path) => at(call, ...path)).join(" ");
+  return !MESSAGE_TOOL.test(names) && (WORK_KINDS.includes(at(call, "kind")) || WORK_TOOL.test(names));
+}
+
 /** Whether a tool call is for one of `tools` on our MCP server. Its title proves nothing: the model can choose it. */
 export function isOwnTool(toolCall: unknown, tools: readonly string[]): boolean {
   const meta = at(toolCall, "_meta");

@@ -13,6 +13,7 @@ import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { concreteChannel } from "../../../../shared/core/contract/channels.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { namesPeer } from "../../../../shared/core/contract/agent-names.ts";
+import { contextIdOf } from "../turns/exchanges.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import { type Input, type Request, pushBounded } from "../turns/store.ts";
 import type { Turn, TurnContext } from "../turns/turn.ts";
@@ -88,27 +89,33 @@ async function sendAnswer(
   send: Send,
   options: MessageOptions,
 ): Promise<Sent> {
-  const sent = await send({ ...options, replyTo: request.id });
+  const { contextId } = turn.replyTo(request);
+  const sent = await send({ ...options, replyTo: request.id, ...(contextId !== undefined && { contextId }) });
+  turn.hasSent = true;
   turn.answer = { content, at: performance.now() };
   return sent;
 }
 
 function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: string): Promise<Sent> {
-  const { store, sending } = host;
+  const { store, sending, exchanges } = host;
   const turn = host.turn();
   if (turn === undefined) return send(options);
   const { request } = turn;
   // Models copy the request's id into `replyTo`. Remove it, or the peer would mistake the question for a reply.
   const { replyTo, ...withoutReplyTo } = options;
-  const recorded = send({ ...(replyTo === request?.id ? withoutReplyTo : options), contextId: turn.key }).then(
-    (sent) => {
-      if (request === undefined) return sent;
-      turn.hasAskedPeer = true;
-      pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
-      store.save();
-      return sent;
-    },
-  );
+  const exchange = turn.nextInExchange();
+  const recorded = send({
+    ...(replyTo === request?.id ? withoutReplyTo : options),
+    contextId: contextIdOf(exchange),
+  }).then((sent) => {
+    turn.hasSent = true;
+    exchanges.sent(sent.id, exchange);
+    if (request === undefined) return sent;
+    turn.hasAskedPeer = true;
+    pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
+    store.save();
+    return sent;
+  });
   sending.add(recorded);
   return recorded.finally(() => sending.delete(recorded));
 }

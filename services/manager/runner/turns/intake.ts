@@ -54,7 +54,13 @@ export function admit(context: TurnContext, item: InboxItem): void {
   const key = keyOf(item);
   if (queue.mergeRedelivery(key, item)) return;
   const lines = [...messageLines(item, context.session.me.principal.owner)];
-  const input: Input = { key, from: item.from.id, lines, ...classify(context, item) };
+  const input: Input = {
+    key,
+    from: item.from.id,
+    lines,
+    exchange: context.exchanges.of(item),
+    ...classify(context, item),
+  };
   if (item.kind === "chat") {
     const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
     if (input.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.finish(sameKind.slice(0, 1));

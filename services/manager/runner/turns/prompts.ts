@@ -22,6 +22,8 @@ export const Heading = {
   Reply: "A reply to you, which needs no answer:",
   Posts: "Channel posts, which need no answer. Use cotal_send if you have something to add:",
   Retry: "An earlier attempt at this was cut short. Check what is already done before you repeat it.",
+  Steering:
+    "A person sent this while you work. Take it into account and finish your work. Your final text answers it too:",
   Denied: "A person denied a tool call of yours, and gave a reason. Take it into account, and continue your work:",
 } as const;
 
@@ -54,4 +56,10 @@ export function withoutMentions(prompt: string, also = ""): string {
     .split("\n")
     .map((line) => (line.startsWith('{"kind":') ? line.replace(special, escape) : line))
     .join("\n");
+}
+
+/** Rewrites one of a prompt's JSON lines for the people who read the transcript. */
+export function readable(line: string): string {
+  const { kind, from, name, channel, run, text } = JSON.parse(line) as Record<string, string | undefined>;
+  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? "(no text)"}`;
 }

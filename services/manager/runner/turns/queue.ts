@@ -9,6 +9,7 @@
  */
 import { EventEmitter } from "node:events";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import { isPerson } from "./replies.ts";
 import { type Input, type Store, pushBounded } from "./store.ts";
 
 /** Acknowledges or returns the broker's delivery of an input. */
@@ -21,6 +22,10 @@ const MAX_SAVED_LENGTH = 256 * 1024;
 
 /** A `quiet-post` is from one of the persona's `quiet` channels. It is included in a turn, but never starts one. */
 export const isPost = ({ kind }: Input): boolean => kind === "post" || kind === "quiet-post";
+
+/** Whether a person has addressed the agent. A workflow turn does not count, because nobody may be watching. */
+export const isFromPerson = (input: Input): boolean =>
+  !isPost(input) && input.kind !== "workflow" && isPerson(input.from);
 
 /** Returns the leading inputs whose text fits in `maxLength`, but at least one. */
 export function fitting(inputs: readonly Input[], maxLength: number): Input[] {
@@ -72,6 +77,18 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     for (const acknowledger of acknowledgers) acknowledger?.ack();
   }
 
+  /** Takes a role request from the broker for good, so that others can be fetched while it waits. */
+  adopt(input: Input): void {
+    const entry = this.#entries.get(input.key);
+    if (entry === undefined) return;
+    entry.input = { ...input, kind: "request" };
+    this.#recordUnread();
+    if (!this.#store.state.unread.includes(entry.input)) return void (entry.input = input);
+    this.#store.save();
+    entry.acknowledger?.ack();
+    entry.acknowledger = undefined;
+  }
+
   /** Returns inputs to the broker. */
   release(inputs: readonly Input[]): void {
     for (const { key } of inputs) {
@@ -92,15 +109,24 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     this.#store.saveSoon();
   }
 
-  /** Returns the next turn's inputs, with posts last, and when that turn is due. Posts alone wait `batchMs`. */
-  next(batchMs: number): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
+  /**
+   * Returns the next turn's inputs, with posts last, and when that turn is due. People's messages come first, and posts
+   * alone wait `batchMs`. An input that `isHeld` starts no turn.
+   */
+  next(
+    batchMs: number,
+    isHeld: (input: Input) => boolean,
+  ): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
     const all = this.all();
-    const failed = all.find((input) => this.failures(input) !== undefined);
+    const person = all.find(isFromPerson);
+    const ready = person === undefined ? all.filter((input) => !isHeld(input)) : [person];
+    const failed = ready.find((input) => this.failures(input) !== undefined);
     if (failed !== undefined) return { inputs: [failed], dueAt: 0 };
-    const posts = fitting(all.filter(isPost).slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
-    const addressed = all.find((input) => !isPost(input));
+    const untried = all.filter((input) => isPost(input) && this.failures(input) === undefined);
+    const posts = fitting(untried.slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
+    const addressed = ready.find((input) => !isPost(input));
     if (addressed !== undefined) return { inputs: [addressed, ...posts], dueAt: 0 };
-    const oldest = [...this.#entries.values()].find(({ input }) => input.kind === "post");
+    const oldest = [...this.#entries.values()].find(({ input }) => input.kind === "post" && !isHeld(input));
     return oldest === undefined ? undefined : { inputs: posts, dueAt: oldest.at + batchMs };
   }
 

@@ -16,7 +16,7 @@ const UNMARKED_REPLY_MS = 10 * 60_000;
 const MAX_ID_LENGTH = 256;
 
 /** People send as the actor `cli`, and expect an answer to their replies too. */
-const isPerson = ({ from }: InboxItem): boolean => from.id.endsWith(".cli");
+export const isPerson = (sender: string): boolean => sender.endsWith(".cli");
 
 export function isAddressed(item: InboxItem, name: string): boolean {
   return item.kind !== "chat" || isMentioned(item.mentions, name);
@@ -26,7 +26,7 @@ export function isAddressed(item: InboxItem, name: string): boolean {
 export function requestOf(item: InboxItem, me: Session["me"]): Request | undefined {
   const isNotice = item.kind === "dm" && item.notice !== undefined;
   // The kind `ask` is a role request, which expects an answer even if it has `replyTo`.
-  const isReply = item.kind !== "ask" && item.replyTo !== undefined && !isPerson(item);
+  const isReply = item.kind !== "ask" && item.replyTo !== undefined && !isPerson(item.from.id);
   const isAutomatic = item.parts.some(({ kind }) => kind === AUTOMATIC_PART);
   if (isNotice || isReply || isAutomatic || item.from.id === me.id || !isAddressed(item, me.name)) return undefined;
   return {
@@ -43,7 +43,7 @@ export function requestOf(item: InboxItem, me: Session["me"]): Request | undefin
  */
 export function matchDelegation(delegations: readonly Delegation[], item: InboxItem): Request | undefined {
   // A message that a managed peer sends during a turn has a `contextId`, so its own question is not taken as an answer.
-  const isUnmarked = item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item);
+  const isUnmarked = item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item.from.id);
   const match = delegations.find(({ id, to, at }) =>
     isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === item.replyTo,
   );
@@ -55,7 +55,7 @@ export function matchDelegation(delegations: readonly Delegation[], item: InboxI
 /** Answers a mention in its channel if the agent may post there, and anything else by direct message. */
 export async function sendAutomatic(session: Session, request: Request, body: string): Promise<void> {
   const parts: Part[] = [text(fitAnswer(body)), { kind: AUTOMATIC_PART }];
-  const options = { replyTo: request.id };
+  const options = { replyTo: request.id, ...(request.contextId !== undefined && { contextId: request.contextId }) };
   if (request.channel !== undefined) {
     try {
       return void (await session.send(request.channel, parts, { ...options, mentions: [request.name] }));

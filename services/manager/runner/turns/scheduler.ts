@@ -17,6 +17,7 @@ import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 type Delay = { readonly reason: string; readonly until: number; readonly code?: ConditionCode };
 
 const MAX_RETRY_MS = 5 * 60_000;
+const MAX_NAMED = 5;
 /** A rate limit that does not say that the quota has ended is taken to mean that after this many turns in a row. */
 const MAX_RATE_LIMITS = 3;
 
@@ -37,7 +38,7 @@ export class Scheduler {
   constructor(context: TurnContext, driver: Driver) {
     this.#context = context;
     this.#driver = driver;
-    context.queue.on("added", () => this.#advance());
+    context.queue.on("added", () => (this.#turn === undefined ? this.#advance() : this.#turn.steer()));
     driver.onBackground?.({
       text: (text) => void this.#lastRequested?.followUp(text),
       busy: (isBusy) => {
@@ -68,9 +69,10 @@ export class Scheduler {
     this.#advance();
   }
 
-  /** Also retries a failed turn at once, and resets the turn and token usage if a persona's limit was reached. */
+  /** Also retries a failed turn at once, releases held exchanges, and resets the usage if it has reached a limit. */
   resume(): void {
-    const { store, launch } = this.#context;
+    const { store, launch, exchanges } = this.#context;
+    exchanges.release();
     if (reachedLimit(launch.persona, store.state, Date.now())) Object.assign(store.state, { turns: [], tokens: [] });
     store.state.paused = undefined;
     store.save();
@@ -112,24 +114,54 @@ export class Scheduler {
   }
 
   #advance(): void {
-    const { queue, status, timings, stopping } = this.#context;
+    const { queue, status, timings, stopping, exchanges } = this.#context;
     if (this.#turn !== undefined || stopping.aborted) return;
+    const hold = this.#hold();
     clearTimeout(this.#timer);
     const delay = this.#delay();
     // A prompt would mix the answer of the work in the background with its own.
-    const next = this.#worksInBackground ? undefined : queue.next(timings.batchMs);
+    const next = this.#worksInBackground
+      ? undefined
+      : queue.next(timings.batchMs, (input) => exchanges.holdOf(input) !== undefined);
     if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
       const turn = new Turn(this.#context, this.#driver, next.inputs);
       return this.#start(turn, () => turn.run());
     }
-    const wakeAt = delay?.until ?? next?.dueAt ?? Infinity;
+    const wakeAt = delay?.until ?? Math.min(next?.dueAt ?? Infinity, hold?.until ?? Infinity);
     if (wakeAt !== Infinity)
       this.#timer = setTimeout(() => this.#advance(), timerDelay(Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
     const isIdle = delay === undefined && !this.#worksInBackground;
-    status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
+    // An agent that only holds an exchange shows as paused, so that a person looks at it, but still takes other work.
+    if (isIdle && hold !== undefined) status.set({ state: "paused", reason: hold.reason });
+    else status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
     this.#updateRole(isIdle);
+  }
+
+  /** Reports the inputs that wait because their exchange looks like a loop, and returns when the first may go on. */
+  #hold(): Delay | undefined {
+    const { queue, exchanges, status, store, transcript, session } = this.#context;
+    const held = queue.all().flatMap((input) => {
+      const count = input.kind === "quiet-post" ? undefined : exchanges.holdOf(input);
+      return count === undefined ? [] : [{ input, count }];
+    });
+    if (held.length === 0) return undefined;
+    const until = Math.min(...held.map(({ count }) => count.until));
+    const senders = [...new Set(held.map(({ input }) => input.from.replace(`${session.me.principal.owner}.`, "")))];
+    const reason =
+      `possible loop: after ${exchanges.maxTurns} turns of messages without work (maxExchangeTurns), ` +
+      `those from ${senders.slice(0, MAX_NAMED).join(", ")} wait until ${new Date(until).toISOString().slice(0, 16)}Z, ` +
+      `a person's message, or cotal agent resume ${session.me.name}`;
+    for (const { input, count } of held) {
+      if (input.kind === "role-request") queue.adopt(input);
+      if (count.isReported === true) continue;
+      count.isReported = true;
+      store.saveSoon();
+      status.count("loop");
+      transcript.add("runner", `Paused an exchange, as a ${reason}`);
+    }
+    return { reason, until };
   }
 
   #start(turn: Turn, run: Turn["run"]): void {

@@ -9,6 +9,8 @@ export type Request = {
   readonly from: string;
   readonly name: string;
   readonly channel?: string | undefined;
+  /** To send with the answer. */
+  readonly contextId?: string | undefined;
 };
 
 /** A message that the agent sent while it worked on `request`. `to` is set for a direct message without a reply yet. */
@@ -17,6 +19,18 @@ export type Delegation = {
   to: string | undefined;
   readonly at: number;
   readonly request: Request;
+};
+
+/** The turn that a message among agents follows from, and its distance from it. See `exchanges.ts`. */
+export type Exchange = { readonly id: string; readonly hops: number };
+
+/** The turns without work that an agent has spent on an exchange. Its messages wait `until` then. */
+export type ExchangeCount = {
+  readonly id: string;
+  turns: number;
+  holds: number;
+  until: number;
+  isReported?: boolean | undefined;
 };
 
 /** Something for the model to read. */
@@ -29,6 +43,7 @@ export type Input = {
   readonly lines: readonly string[];
   /** What the turn's final text answers. */
   readonly request?: Request | undefined;
+  readonly exchange?: Exchange | undefined;
 };
 
 /** Amounts by the epoch millisecond at which they stop counting, oldest first. */
@@ -55,6 +70,7 @@ export type StoredState = {
   /** Failed turns per input. A failed turn with several inputs records 0 for each, since any could be the cause. */
   failures: [key: string, count: number][];
   delegations: Delegation[];
+  exchanges: ExchangeCount[];
   /** The files of stored workflow results. */
   results: string[];
   /** What each unfinished workflow turn has used, so that its result includes the attempts of earlier runners. */
@@ -80,6 +96,7 @@ export function openStore(dir: string): Store {
     handled: [],
     failures: [],
     delegations: [],
+    exchanges: [],
     results: [],
     used: [],
     turns: [],

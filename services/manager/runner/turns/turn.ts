@@ -14,12 +14,16 @@ import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
 import type { SenderFilter } from "./accept.ts";
+import { type Exchanges, contextIdOf, nextInExchange } from "./exchanges.ts";
+import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
 import type { Permissions } from "./permissions.ts";
-import { Heading } from "./prompts.ts";
-import { type InputQueue, isPost } from "./queue.ts";
-import { sendAutomatic, sendNotice, sendRefusal } from "./replies.ts";
-import type { Input, Request, Store } from "./store.ts";
+import { Heading, readable } from "./prompts.ts";
+import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
+import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
+import { DEFAULT_STALL_MS, formatDuration, watchForStall } from "./stall.ts";
+import { type Steering, createSteering } from "./steering.ts";
+import type { Exchange, Input, Request, Store } from "./store.ts";
 import type { WorkflowTurns } from "./workflow.ts";
 
 export type TurnContext = RunnerContext & {
@@ -29,6 +33,7 @@ export type TurnContext = RunnerContext & {
   readonly accepts: SenderFilter;
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
+  readonly exchanges: Exchanges;
   /**
    * Questions that the agent is sending to others. A quick reply can arrive before its question is recorded, so the
    * handling of incoming messages waits for these.
@@ -37,8 +42,7 @@ export type TurnContext = RunnerContext & {
 };
 
 export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
-type TurnEnd = Exclude<PromptResult, TurnError>;
-type Cancellation = "interrupted" | "suspended" | "timed-out";
+type Cancellation = "interrupted" | "suspended" | "timed-out" | "stalled";
 
 const MAX_FAILURES = 3;
 const DEFAULT_TIMEOUT_MS = 30 * 60_000;
@@ -56,11 +60,14 @@ export class Turn {
   answer: { readonly content: unknown; readonly at: number } | undefined;
   /** Whether the model has asked a peer, whose reply will start a turn that answers `request`. */
   hasAskedPeer = false;
+  /** Whether the model has sent any message with a tool. */
+  hasSent = false;
   /** Set by `cotal_yield` and `cotal_answer`. */
   outcome: TurnOutcome | undefined;
 
   readonly #context: TurnContext;
   readonly #driver: Driver;
+  readonly #steering: Steering;
   /** The input's failure count if this turn is a retry. A retry always starts with a single input. */
   readonly #earlierFailures: number | undefined;
   #phase: "prompting" | Cancellation | "settling" = "settling";
@@ -74,6 +81,12 @@ export class Turn {
     this.#context = context;
     this.#driver = driver;
     this.#earlierFailures = first && context.queue.failures(first);
+    this.#steering = createSteering(
+      context,
+      driver,
+      first,
+      () => this.#phase === "prompting" && this.outcome === undefined && context.store.state.paused === undefined,
+    );
   }
 
   /** Returns the error if the inputs are to be tried again. */
@@ -91,14 +104,16 @@ export class Turn {
     const phase = this.#phase;
     this.#phase = "settling";
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
-    const ending = phase === "timed-out" ? timedOut : result;
+    // Whatever the agent answers to the cancellation, it has not finished.
+    const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? this.#stallError() : result;
     const isFinished = result.ended === "normally" && (this.outcome !== undefined || result.stoppedEarly === undefined);
     const isCutShort = phase === "interrupted" || (phase === "suspended" && !isFinished);
     this.#count(isCutShort ? `was ${phase}` : describe(ending), result, costBefore);
+    const steered = await this.#steering.finish();
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
     if (isCutShort) return this.#postpone();
-    if (ending.ended === "normally") return this.#complete(ending);
+    if (ending.ended === "normally") return this.#complete(ending, steered);
     // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
     if (ending.outage !== undefined || failures < MAX_FAILURES) return ending;
@@ -121,6 +136,31 @@ export class Turn {
     this.#context.permissions.withdrawAll();
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#abandon(), this.#context.timings.cancelMs);
+  }
+
+  /** Call when a message has been queued. */
+  steer(): void {
+    this.#steering.offer();
+  }
+
+  /** Returns the exchange of a message that the agent sends now. */
+  nextInExchange(): Exchange {
+    return nextInExchange(this.#causes(), this.key);
+  }
+
+  /** Returns the request, marked so that its answer continues the exchange if the turn is part of one. */
+  replyTo(request: Request): Request {
+    const exchange = this.nextInExchange();
+    return exchange.hops === 1 || (isPerson(request.from) && request.channel === undefined)
+      ? request
+      : { ...request, contextId: contextIdOf(exchange) };
+  }
+
+  /** The inputs that the agent's messages follow from. There are none if it has done work, or a person has posted. */
+  #causes(): readonly Input[] {
+    if (this.#driver.hasWorked?.() === true) return [];
+    if (!this.inputs.every(isPost)) return this.inputs.filter((input) => !isPost(input));
+    return this.inputs.some(({ from }) => isPerson(from)) ? [] : this.inputs;
   }
 
   /** Restores the inputs' failure counts, for a turn that ended through no fault of theirs. */
@@ -164,10 +204,36 @@ export class Turn {
     this.#timer = setInterval(() => {
       if (status.get().state !== "waiting" && (remainingMs -= stepMs) <= 0) this.cancel("timed-out");
     }, stepMs);
+    const stopWatching = this.#watchForStall();
     return result.finally(() => {
+      stopWatching?.();
       clearTimeout(this.#timer);
       permissions.withdrawAll();
     });
+  }
+
+  #watchForStall(): (() => void) | undefined {
+    const { launch, status, transcript } = this.#context;
+    const { activity } = this.#driver;
+    if (activity === undefined) return undefined;
+    return watchForStall(launch.persona.stallTimeout ?? DEFAULT_STALL_MS, {
+      activity,
+      isWaiting: () => status.get().state === "waiting" || this.#phase !== "prompting",
+      warn: (text) => {
+        status.warn("stall", text);
+        if (text !== undefined) transcript.add("runner", `Warning: ${text}`);
+      },
+      onStall: () => {
+        status.count("stall");
+        status.warn("turn", `its last turn failed: ${this.#stallError().message}`);
+        this.cancel("stalled");
+      },
+    });
+  }
+
+  #stallError(): TurnError {
+    const limit = formatDuration(this.#context.launch.persona.stallTimeout ?? DEFAULT_STALL_MS);
+    return { ended: "with-error", message: `it was interrupted after ${limit} of silence, its stallTimeout` };
   }
 
   /** Stops the runner, which is the only way to end a turn that the agent will not cancel. */
@@ -195,32 +261,25 @@ export class Turn {
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
   }
 
-  async #complete(ending: TurnEnd): Promise<undefined> {
-    const { queue, workflows, store, status, preset } = this.#context;
+  /** `steered` are the people's messages that the turn has handled besides its inputs. */
+  async #complete(ending: TurnEnd, steered: readonly Input[]): Promise<undefined> {
+    const { queue, workflows, store, status, preset, exchanges } = this.#context;
+    if ([...this.inputs, ...steered].some(isFromPerson)) exchanges.release();
+    else if (this.hasSent) exchanges.count(this.#causes());
     store.state.isFailing = undefined;
     status.warn("turn", undefined);
-    if (!(await this.#reply((request) => this.#answer(request, ending)))) return;
+    if (!(await this.#reply((request) => answerRequest(this.#context, this, request, ending)))) return;
     for (const input of this.inputs) queue.setFailures(input, undefined);
     queue.finish(this.inputs.filter(({ kind }) => kind !== "workflow"));
+    // Before the workflow's result, which may end the run and retire the agent.
+    for (const input of steered) {
+      if (!(await this.#reply((request) => answerSteered(this.#context, request, ending), input))) return;
+      queue.finish([input]);
+      status.count("steer");
+    }
     const hidden = preset.hidesEarlyStops === true && ending.endedSilently === true ? HIDDEN_STOP : undefined;
     if (this.outcome === undefined) workflows.settleWithText(this.key, ending.text, ending.stoppedEarly ?? hidden);
     else workflows.settle(this.key, this.outcome);
-  }
-
-  /** Sends the requester what it has not been told yet, or a notice if it would otherwise hear nothing. */
-  async #answer(request: Request, { text, writtenAt = Infinity, stoppedEarly }: TurnEnd): Promise<void> {
-    const { session, preset } = this.#context;
-    // A message that was sent with a tool may only have said that the work has started.
-    const isNew = this.answer === undefined || (writtenAt > this.answer.at && text !== this.answer.content);
-    const note = stoppedEarly === undefined ? "" : `[The agent stopped early: ${stoppedEarly}]`;
-    const body = `${isNew ? text : ""}\n${note}`.trim();
-    if (body !== "") return sendAutomatic(session, request, body);
-    if (this.answer !== undefined || this.hasAskedPeer) return;
-    const notice =
-      preset.driver === "terminal"
-        ? "was given your message, and has gone quiet without answering"
-        : "ended its turn without an answer";
-    return sendNotice(session, request, `${notice}; see cotal logs ${session.me.name}`);
   }
 
   /** Sends the requester what the agent wrote after this turn had ended. */
@@ -229,11 +288,14 @@ export class Turn {
   }
 
   /** Retries through a broker outage, which is cheaper than repeating the turn. Returns false if the runner stops. */
-  async #reply(send: (request: Request) => Promise<void>): Promise<boolean> {
+  async #reply(
+    send: (request: Request) => Promise<void>,
+    { request }: Pick<Input, "request"> = this,
+  ): Promise<boolean> {
     const { stopping, transcript, timings } = this.#context;
     while (!stopping.aborted) {
       try {
-        if (this.request !== undefined) await send(this.request);
+        if (request !== undefined) await send(this.replyTo(request));
         return true;
       } catch (thrown) {
         const { code, message } = toCotalError(thrown);
@@ -249,10 +311,4 @@ export class Turn {
 function describe(ending: PromptResult): string {
   if (ending.ended === "with-error") return `failed: ${ending.message}`;
   return ending.stoppedEarly === undefined ? "ended" : `stopped early: ${ending.stoppedEarly}`;
-}
-
-/** Rewrites one of a prompt's JSON lines for the people who read the transcript. */
-function readable(line: string): string {
-  const { kind, from, name, channel, run, text } = JSON.parse(line) as Record<string, string | undefined>;
-  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? "(no text)"}`;
 }
