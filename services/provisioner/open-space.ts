@@ -88,7 +88,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const front = await connect("front", await credential("provisioner", identity.front, incarnation));
   // The operator's commands are served on a connection of their own, named `desk`.
   const operatorFront = await connect("desk", await credential("provisioner-desk", identity.front, incarnation));
-  const context: SpaceContext = {
+  const context: Omit<SpaceContext, "commits"> = {
     ...base,
     purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
@@ -106,12 +106,12 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   };
   const stateStore = await connect("state", await credential("state-writer", identity.store, {}));
   const instance = { me, incarnation, front, operatorFront, stateStore };
-  const journal = serveJournal(scope, context, incarnation, options.journal, {
+  const { journal, commits } = serveJournal(scope, context, incarnation, options.journal, {
     front: await connect("goals", await credential("canonicalizer", identity.front, incarnation)),
     store: await connect("journal", await credential("canonicalizer", identity.store, incarnation)),
     stateStore,
   });
-  await serveProvisioner(scope, { ...instance, journal }, context, options);
+  await serveProvisioner(scope, { ...instance, journal }, { ...context, commits }, options);
   return { summary: { ...summarise(instance), created } };
 }
 
@@ -129,7 +129,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
   const claimant = { holder: instance.incarnation.instanceId, principal: dotForm(instance.me.principal) };
   watchConsumers(scope, { ...base, claimant, onRewind: options.onRewind });
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
-  const context: SpaceContext = {
+  const context: Omit<SpaceContext, "commits"> = {
     ...base,
     purger: undefined,
     authority: undefined,
@@ -137,7 +137,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     daemon: (name) => principal(OPEN_OWNER, name),
   };
   const { front } = instance;
-  const journal = serveJournal(scope, context, instance.incarnation, options.journal, {
+  const { journal, commits } = serveJournal(scope, context, instance.incarnation, options.journal, {
     front,
     store: front,
     stateStore: front,
@@ -145,7 +145,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
   await serveProvisioner(
     scope,
     { ...instance, operatorFront: instance.front, stateStore: instance.front, journal },
-    context,
+    { ...context, commits },
     options,
   );
   return { summary: { ...summarise(instance), created } };

@@ -82,6 +82,9 @@ export function canonicalizerRows(
     ...[recordFilter("goal", "status"), recordFilter("oblig")].map((filter) =>
       pub(store, kvKey(bucket.records, filter), "write goal status and obligations"),
     ),
+    ...[kvKey(bucket.records, recordFilter("resultlog")), jsApi.streamInfo(bucketStream(bucket.records))].map(
+      (subject) => pub(store, subject, "§13.1 order commits against takeovers"),
+    ),
     ...[jsApi.directGet(epf), jsApi.messageDelete(epj), kvKey(bucket.records, recordFilter("goaleff"))].map((subject) =>
       pub(store, subject, "prune finished submissions"),
     ),

@@ -18,10 +18,14 @@ import { currentRows } from "./stored-rows.ts";
  */
 const MANAGER_KINDS: readonly string[] = ["epname", "personas", "authority"];
 
-/** Record kinds written with the `state-writer` profile, such as checkpoints (`cp`) and their answers. */
+/**
+ * Record kinds written with the `state-writer` profile, such as checkpoints (`cp`) and their answers.
+ * A `statelog` row names revisions, which a restore changes.
+ */
 const STATE_KINDS = Object.entries(RECORD_KINDS)
   .filter(([, kind]) => ("writer" in kind ? kind.writer : kind.spec) === "state-writer")
-  .map(([name]) => name);
+  .map(([name]) => name)
+  .filter((name) => name !== "statelog");
 
 /** In the order of saving: answers follow the checkpoints that refer to them. */
 const KINDS = [...MANAGER_KINDS, ...STATE_KINDS.filter((kind) => kind !== "answer"), "answer"];

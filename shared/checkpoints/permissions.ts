@@ -62,6 +62,9 @@ export function stateWriterRows(scope: HolderScope): Row[] {
     ),
     pub(store, jsApi.directGet(bucketStream(bucket.records)), "list waiting checkpoints"),
     ...stateRecordRows(space),
+    ...[kvKey(bucket.records, recordFilter("statelog")), jsApi.streamInfo(bucketStream(bucket.records))].map(
+      (subject) => pub(store, subject, "§13.1 order commits against takeovers"),
+    ),
     pub(store, settlementFilter(space), "§13.6 settle checkpoints"),
     sub(store, settlementFilter(space), "wake endpoints that wait for a checkpoint"),
     pub(store, subjects.eptArmed, "§13.2 schedule timers"),

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { publishArtifacts } from "../../services/provisioner/endpoints/artifacts.ts";
+import { commitLogs } from "../support/journal.ts";
 import type { SpaceContext } from "../../services/provisioner/context.ts";
 import { register } from "../../services/provisioner/endpoints/register.ts";
 import { writeStatus } from "../../services/provisioner/endpoints/instance-records.ts";
@@ -70,6 +71,7 @@ const contextOver = (): SpaceContext => ({
   subjects: spaceSubjects("main"),
   store,
   writer: createWriter({ nc: store }),
+  commits: commitLogs(store),
   settings: {} as SpaceContext["settings"],
   authority: undefined,
   registration: undefined,

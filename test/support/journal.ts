@@ -2,6 +2,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { createJournal } from "../../services/provisioner/actions/context.ts";
 import { startJournal } from "../../services/provisioner/actions/journal.ts";
+import { CommitLog } from "../../services/provisioner/endpoints/commit-log.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
@@ -39,6 +40,15 @@ export async function openJournal(space: Location, crashAt?: WriteCrashPoint) {
     resumeCheckpoint: () => Promise.reject(new Error("checkpoints need the whole provisioner")),
   });
   return { journal, close: async () => void (await Promise.all([front.drain(), store.drain()])) };
+}
+
+/** The `commits` of a provisioner's context. */
+export function commitLogs(store: NatsConnection) {
+  const options = { space: "main", store, writer: createWriter({ nc: store }) };
+  return {
+    results: new CommitLog({ ...options, kind: "resultlog" }),
+    state: new CommitLog({ ...options, kind: "statelog" }),
+  };
 }
 
 /** Returns the function that stops it. */

@@ -20,6 +20,7 @@ import type { AcceptanceFact } from "../../../shared/actions/contract/facts.ts";
 import { type SubmissionRef, noticeSubject } from "../../../shared/actions/contract/subjects.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { CommitLog } from "../endpoints/commit-log.ts";
 import { batchReads } from "./batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
@@ -44,6 +45,7 @@ export type Journal = JournalOptions & {
   /** Absent in an open space, where neither callers nor targets are checked. */
   readonly ledger: LedgerStore | undefined;
   readonly contracts: Contracts;
+  readonly commits: CommitLog;
   readonly readGrant: (key: string) => Promise<{ revision: number; capabilities: readonly string[] } | undefined>;
   readonly readRecord: (key: string) => Promise<UncheckedRow | undefined>;
   /** Recent acceptances, without their arguments. Only pruning makes one stale (`UNPRUNED_MS`). */
@@ -64,6 +66,7 @@ export function createJournal(options: JournalOptions): Journal {
     names: spaceNames(space),
     ledger: isOpen ? undefined : brokerLedgerStore(store, writer, space),
     contracts: createContracts(options),
+    commits: new CommitLog({ space, store, writer, kind: "resultlog" }),
     readGrant: batchReads(async (key) => {
       const row = await acl.get(key);
       return row && { revision: row.revision, capabilities: AclRow.safeParse(row.value).data?.capabilities ?? [] };

@@ -3,7 +3,8 @@
  * that tells the executor what to do next. `drop` means that the executor may not run this work.
  *
  * Invariants
- * 1. The executor's identity comes from the subject. A superseded epoch changes nothing.
+ * 1. The executor's identity comes from the subject. A superseded epoch changes nothing, even if its request
+ *    passed the check before the takeover (`../endpoints/commit-log.ts`).
  * 2. The status row names the one executor that may commit. Another takes over only if that one does not confirm that
  *    it is still running the goal, so a redelivery after a broker outage does not start the work twice.
  */
@@ -46,6 +47,8 @@ import {
   forcedOutcome,
   readinessLeftMs,
 } from "./finish.ts";
+import { GOALS } from "../endpoints/commit-log.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 
@@ -63,16 +66,18 @@ export async function handleWork(journal: Journal, executor: Executor, request: 
   // Nothing to run: the submission was not accepted, or was not routed to the endpoint's instances.
   if (fact?.route !== EFFECTS_ROUTE) return done({});
   const { goalId } = fact.request;
-  if (goalId === undefined) {
-    return (await isCurrent(journal, executor)) ? handleEffect(journal, { ...ref, fact }, request) : DROP;
-  }
-  const goal = { ...ref, goalId, fact };
-  return retryOnConflict(MAX_STATUS_ATTEMPTS, async () => {
-    if (request.op === "start") return (await isCurrent(journal, executor)) ? start(journal, executor, goal) : DROP;
-    const [current, status] = await Promise.all([isCurrent(journal, executor), readStatusRow(journal, goal)]);
-    if (!current || !isExecutor(status.row, executor)) return DROP;
-    if (request.op === "finish") return done(await finishGoal(journal, goal, status, request.outcome, request.receipt));
-    return check(journal, goal, status, request);
+  return journal.commits.run({ endpoint: executor.endpoint, token: GOALS }, async (commit) => {
+    if (goalId === undefined) {
+      return (await isCurrent(journal, executor)) ? handleEffect(journal, { ...ref, fact }, request, commit) : DROP;
+    }
+    const goal = { ...ref, goalId, fact };
+    return retryOnConflict(MAX_STATUS_ATTEMPTS, async () => {
+      if (request.op === "start") return (await isCurrent(journal, executor)) ? start(journal, executor, goal) : DROP;
+      const [current, status] = await Promise.all([isCurrent(journal, executor), readStatusRow(journal, goal)]);
+      if (!current || !isExecutor(status.row, executor)) return DROP;
+      if (request.op === "check") return check(journal, goal, status, request, commit);
+      return done(await finishGoal(journal, goal, status, request.outcome, { receipt: request.receipt, commit }));
+    });
   });
 }
 
@@ -81,13 +86,14 @@ async function check(
   goal: AcceptedGoal,
   status: StoredStatus,
   { state, checkpoint, prompt }: Extract<WorkRequest, { op: "check" }>,
+  commit: Writer,
 ): Promise<Instruction> {
   const { row } = status;
   const result = isTerminal(row.state) ? await readResult(journal, goal) : undefined;
   if (result !== undefined) return done(await completeGoal(journal, goal, status, result));
   const isChange = goalMayMove(row.state, state) && (row.state !== state || row.checkpoint !== checkpoint);
   if (!isChange) return instruct(journal, goal, status);
-  const changed = await writeStatusRow(journal, goal, status, { state, checkpoint, prompt });
+  const changed = await writeStatusRow({ ...journal, writer: commit }, goal, status, { state, checkpoint, prompt });
   notify(journal, goal, { ...goalStatusOf(goal.endpoint, goal.fact), state, checkpoint, prompt });
   return instruct(journal, goal, changed);
 }
@@ -119,6 +125,12 @@ async function start(journal: Journal, { instanceId, epoch }: Executor, goal: Ac
       });
       return done({});
     }
+    if (attempt > 0) {
+      // The previous executor's result may have passed its check. If so, it is stored now and nothing runs again.
+      await journal.commits.close({ endpoint: goal.endpoint, token: GOALS });
+      const result = await readResult(journal, goal);
+      if (result !== undefined) return done(await completeGoal(journal, goal, claimed, result));
+    }
     return instruct(journal, goal, claimed);
   };
   try {
@@ -127,7 +139,10 @@ async function start(journal: Journal, { instanceId, epoch }: Executor, goal: Ac
     if (!isConflict(error)) throw error;
   }
   const status = await readStatusRow(journal, goal);
-  const isElsewhere = !isTerminal(status.row.state) && status.row.executor?.instanceId !== instanceId;
+  const { executor: previous } = status.row;
+  // A successor has claimed the goal since this request's epoch was checked.
+  if (previous?.instanceId === instanceId && previous.epoch > epoch) return DROP;
+  const isElsewhere = !isTerminal(status.row.state) && previous?.instanceId !== instanceId;
   if (isElsewhere && (await signalExecutor(journal, goal, status.row))) return DROP;
   const result = await readResult(journal, goal);
   return result === undefined ? claim(status) : done(await completeGoal(journal, goal, status, result));
@@ -163,10 +178,20 @@ export async function signalExecutor(
 }
 
 /** An effect, here, is a journal command that is not an action. It records only that it ran, or that it never will. */
-async function handleEffect(journal: Journal, work: Accepted, request: WorkRequest): Promise<Instruction> {
+async function handleEffect(
+  journal: Journal,
+  work: Accepted,
+  request: WorkRequest,
+  commit: Writer,
+): Promise<Instruction> {
   if (request.op === "check") return { next: "run" };
   if (request.op === "finish") {
-    await finishEffect(journal, work, { outcome: "ran", error: request.outcome.error, receipt: request.receipt });
+    await finishEffect(
+      journal,
+      work,
+      { outcome: "ran", error: request.outcome.error, receipt: request.receipt },
+      commit,
+    );
     return done({});
   }
   const [stored, forced] = await Promise.all([readEffect(journal, work), forcedOutcome(journal, work)]);

@@ -6,7 +6,7 @@
  * 2. A result is stored only for a goal that already has a status row. So if creating that row succeeds (`start` in
  *    `executors.ts`), the goal cannot have finished.
  */
-import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
+import { type Writer, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { type StoredStatus, createFact, readStatusRow, writeStatusRow } from "../../../shared/actions/server/facts.ts";
 import { activeHeadRevision } from "../../../shared/identity/server/lifecycle/obligations.ts";
@@ -33,16 +33,21 @@ import { type Journal, authorize, notify } from "./context.ts";
 export type Accepted = SubmissionRef & { readonly fact: AcceptanceFact };
 export type AcceptedGoal = Accepted & GoalRef;
 
-/** Returns the result that was stored first. */
+/** Returns the result that was stored first. An executor's result is written with its `commit` writer. */
 export async function finishGoal(
   journal: Journal,
   goal: AcceptedGoal,
   status: StoredStatus,
   outcome: GoalOutcome,
-  receipt?: string,
+  { receipt, commit = journal.writer }: { readonly receipt?: string | undefined; readonly commit?: Writer } = {},
 ): Promise<ResultFact> {
   const proposed = { ...resultFact(goal.goalId, goal.fact.fingerprint, outcome, Date.now()), receipt };
-  const result = await createFact(journal, resultSubject(journal.space, goal), ResultFact, proposed);
+  const result = await createFact(
+    { ...journal, writer: commit },
+    resultSubject(journal.space, goal),
+    ResultFact,
+    proposed,
+  );
   if (result === proposed) journal.hooks.onFinished(result.state);
   return completeGoal(journal, goal, status, result);
 }
@@ -71,10 +76,16 @@ export async function finishEffect(
   journal: Journal,
   work: Accepted,
   end: Pick<EffectFact, "outcome" | "cancelled" | "error" | "receipt">,
+  commit = journal.writer,
 ): Promise<void> {
   const { id, fingerprint, caller, sourceSeq } = work.fact;
   const proposed: EffectFact = { v: 1, id, fingerprint, caller, sourceSeq, ts: Date.now(), ...end };
-  const effect = await createFact(journal, effectSubject(journal.space, work), EffectFact, proposed);
+  const effect = await createFact(
+    { ...journal, writer: commit },
+    effectSubject(journal.space, work),
+    EffectFact,
+    proposed,
+  );
   notify(journal, work, goalStatusOf(work.endpoint, work.fact, effect));
   if (effect.receipt !== undefined) await publishReceipt(journal, work, effect.receipt);
   if (journal.ledger !== undefined) await closeObligation(journal.ledger, work, work.fact);

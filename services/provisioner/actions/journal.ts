@@ -17,6 +17,7 @@ import { endpointOfDurable } from "../../../shared/actions/contract/subjects.ts"
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { resumeCheckpoint } from "../checkpoints/resume.ts";
 import type { SpaceContext } from "../context.ts";
+import { CommitLog } from "../endpoints/commit-log.ts";
 import { type Journal, createJournal } from "./context.ts";
 import { decide } from "./decide.ts";
 import { serveRequests } from "./requests.ts";
@@ -26,14 +27,14 @@ import { sweepPools } from "../pools/inspect.ts";
 const SWEEP_MS = pollInterval(10_000);
 const STOP_MS = 2000;
 
-/** `stateStore` is the connection that may settle checkpoints. */
+/** `stateStore` is the connection that may settle checkpoints. Returns the journal, and both commit logs. */
 export function serveJournal(
   scope: SpaceScope,
-  context: SpaceContext,
+  context: Omit<SpaceContext, "commits">,
   self: Incarnation,
   hooks: JournalHooks,
   { front, store, stateStore }: Readonly<Record<"front" | "store" | "stateStore", Connection>>,
-): Journal {
+): { readonly journal: Journal } & Pick<SpaceContext, "commits"> {
   const state = { ...context, store: stateStore.nc, writer: createWriter({ nc: stateStore.nc }) };
   const journal = createJournal({
     space: context.space,
@@ -46,7 +47,7 @@ export function serveJournal(
     resumeCheckpoint: (...args) => resumeCheckpoint(state, ...args),
   });
   scope.onStop(startJournal(journal).stop);
-  return journal;
+  return { journal, commits: { results: journal.commits, state: new CommitLog({ ...state, kind: "statelog" }) } };
 }
 
 export function startJournal(journal: Journal): { readonly stop: () => Promise<void> } {
@@ -70,6 +71,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
       await ensureCanonicalizer(endpoint).catch(hooks.onFault);
     }
     hooks.onBacklog(undecided);
+    await journal.commits.sweep().catch(hooks.onFault);
     if (canonicalizers.size > 0) await sweepPools(journal);
   };
   void repeat({ delay: SWEEP_MS, signal: stopping.signal, onError: hooks.onFault }, sweep);
@@ -84,7 +86,10 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
     stop: async () => {
       stopping.abort();
       await Promise.all([
-        waitAtMost(stopRequests(), STOP_MS),
+        waitAtMost(
+          stopRequests().then(() => journal.commits.stop()),
+          STOP_MS,
+        ),
         ...[...canonicalizers.values()].map(({ stop }) => stop()),
       ]);
     },

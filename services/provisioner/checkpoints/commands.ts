@@ -19,7 +19,7 @@ import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts
 import { CheckpointSpec, settlementFilter } from "../../../shared/checkpoints/rows.ts";
 import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";
 import type { SpaceContext } from "../context.ts";
-import { assertCurrentInstance } from "../endpoints/current-instance.ts";
+import { asCurrentInstance } from "../endpoints/current-instance.ts";
 import { type ResumeContext, approvalFilter, compileAnswerSchema, isHolder, resumeCheckpoint } from "./resume.ts";
 import {
   type StoredCheckpoint,
@@ -36,7 +36,7 @@ import { arm, disarm } from "./timers.ts";
 import type { WaitingList } from "./waiting.ts";
 
 export type CheckpointContext = ResumeContext &
-  Pick<SpaceContext, "daemon"> & { readonly waiting: WaitingList; readonly stopping: AbortSignal };
+  Pick<SpaceContext, "daemon" | "commits"> & { readonly waiting: WaitingList; readonly stopping: AbortSignal };
 
 type Args<Op> = Extract<CheckpointArgs, { op: Op }>;
 
@@ -47,12 +47,15 @@ const MAX_TOKENS_PER_POLL = 256;
 const PAGE_BYTES = 128 * 1024;
 const READ_CONCURRENCY = 16;
 
-export async function checkpointCommand(
+export function checkpointCommand(
   context: CheckpointContext,
   caller: Caller,
   args: CheckpointArgs,
 ): Promise<CheckpointAnswer> {
-  await assertCurrentInstance(context, caller, args);
+  return asCurrentInstance(context, caller, args, (commit) => run({ ...context, commit }, args));
+}
+
+async function run(context: CheckpointContext, args: CheckpointArgs): Promise<CheckpointAnswer> {
   assertStorable(args);
   if (args.op === "poll") return { settled: await poll(context, args) };
   const stored = await apply(context, args);

@@ -4,7 +4,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
+import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/core/broker/consumers/drain.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
@@ -22,6 +22,7 @@ import { createWaitingList } from "./waiting.ts";
 import { serviceHandlers } from "../user-services/command.ts";
 import { timerConsumers } from "../../../shared/checkpoints/server/consumers.ts";
 
+const STOP_MS = 500;
 const RECONCILE_MS = pollInterval(5000);
 /** A checkpoint that ends and is pruned between two passes stays in the waiting list until that is rebuilt. */
 const REBUILD_MS = 3_600_000;
@@ -50,6 +51,7 @@ export function startStateWriter(
     return result;
   });
   void reconcileUntilStopped(context, hooks);
+  scope.onStop(async () => void (await waitAtMost(space.commits.state.stop(), STOP_MS)));
 
   const handlers = handlersOf(STATE_CLUSTER, {
     checkpoint: (args, { caller }) => checkpointCommand(context, caller, args),
@@ -82,11 +84,13 @@ async function reconcileUntilStopped(context: CheckpointContext, hooks: TimerHoo
   });
   const rebuilding = setInterval(waiting.invalidate, REBUILD_MS).unref();
   stopping.addEventListener("abort", () => clearInterval(rebuilding));
+  const onFault = (thrown: unknown): void => {
+    if (!stopping.aborted) hooks.onFault(thrown);
+  };
   while (!stopping.aborted) {
     wake = new AbortController();
-    await reconcile(context, waiting, hooks).catch((thrown: unknown) => {
-      if (!stopping.aborted) hooks.onFault(thrown);
-    });
+    await reconcile(context, waiting, hooks).catch(onFault);
+    await context.commits.state.sweep().catch(onFault);
     await pause(RECONCILE_MS, wake.signal);
   }
 }

@@ -9,7 +9,7 @@
  * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
  */
 import { z } from "zod";
-import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
+import { type Writer, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import {
   type Bucket,
   type Row,
@@ -34,7 +34,10 @@ import {
 } from "../../../shared/checkpoints/rows.ts";
 import type { SpaceContext } from "../context.ts";
 
-export type CheckpointStore = Pick<SpaceContext, "space" | "names" | "store" | "writer" | "now">;
+export type CheckpointStore = Pick<SpaceContext, "space" | "names" | "store" | "writer" | "now"> & {
+  /** Set in an instance's request. It makes the write that decides the request (`../endpoints/commit-log.ts`). */
+  readonly commit?: Writer;
+};
 
 /** `revision` is that of the status. */
 export type StoredCheckpoint = {
@@ -48,6 +51,10 @@ type Outcome =
   | { readonly outcome: "expired" | "cancelled" };
 
 const records = (context: CheckpointStore): Bucket => bucketOf(context, "records");
+const committing = (context: CheckpointStore): CheckpointStore => ({
+  ...context,
+  writer: context.commit ?? context.writer,
+});
 const statusKey = (ref: CheckpointRef): string => recordKey("cp", ref, "status");
 
 export async function readSpec(context: CheckpointStore, ref: CheckpointRef): Promise<Row<CheckpointSpec>> {
@@ -97,7 +104,7 @@ export async function createCheckpoint(context: CheckpointStore, wanted: Checkpo
     );
   }
   const status = { v: 1, state: "waiting", generation: 1, deadline: spec.deadline, observedSpecRevision } as const;
-  const revision = await records(context).tryCreate(statusKey(spec), status);
+  const revision = await records(committing(context)).tryCreate(statusKey(spec), status);
   return revision === undefined ? loadCheckpoint(context, spec) : { spec, status, revision };
 }
 
@@ -113,7 +120,7 @@ export async function extendCheckpoint(
   if (stored.status.deadline === deadline) return stored;
   assertWaiting(context, stored);
   const status = { ...stored.status, deadline, generation: stored.status.generation + 1 };
-  const revision = await records(context).tryPut(statusKey(ref), status, { ifRevision: stored.revision });
+  const revision = await records(committing(context)).tryPut(statusKey(ref), status, { ifRevision: stored.revision });
   return revision === undefined ? extendCheckpoint(context, ref, deadline) : { ...stored, status, revision };
 }
 
@@ -124,7 +131,7 @@ export async function settle(
   outcome: Outcome,
 ): Promise<StoredCheckpoint | undefined> {
   if (stored.status.state !== "waiting") return undefined;
-  const { writer, names, space, now } = context;
+  const { writer, names, space, now } = committing(context);
   const settlement: Settlement = { v: 1, token: stored.spec.token, ts: now(), ...outcome };
   const seq = await unlessConflict(
     writer.create(names.epf, settlementSubject(space, stored.spec), encodeJson(settlement)),

@@ -22,11 +22,14 @@ import {
 import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";
 import { type CustomHalves, mergeHalves, readHalves } from "../../../shared/endpoints/server/records.ts";
 import type { SpaceContext } from "../context.ts";
-import { assertCurrentInstance } from "./current-instance.ts";
+import { asCurrentInstance } from "./current-instance.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
-export async function recordCommand(context: SpaceContext, caller: Caller, args: RecordArgs): Promise<RecordAnswer> {
-  await assertCurrentInstance(context, caller, args);
+export function recordCommand(context: SpaceContext, caller: Caller, args: RecordArgs): Promise<RecordAnswer> {
+  return asCurrentInstance(context, caller, args, (writer) => run({ ...context, writer }, args));
+}
+
+async function run(context: SpaceContext, args: RecordArgs): Promise<RecordAnswer> {
   if (args.kind === INSTANCE_KIND) throw badRequest(`the record kind ${INSTANCE_KIND} is reserved`, "use another name");
   assertStorable(args);
   const before = await readHalves(context, args, SpecRow, StatusRow);

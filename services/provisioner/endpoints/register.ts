@@ -15,6 +15,7 @@ import type {
   RegisterArgs,
 } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
+import { closeCommits } from "./current-instance.ts";
 import { registerInstance, writeStatus } from "./instance-records.ts";
 import { registerService, renewService } from "./registration.ts";
 
@@ -42,5 +43,6 @@ async function registerDaemon(
   const instance = { endpoint, instanceId, owner: principal.owner };
   const registrationRevision = await registerInstance(context, instance);
   await writeStatus(context, instance, { epoch, state, observedSpecRevision: registrationRevision });
+  if (state !== "stopped") await closeCommits(context, { endpoint, instanceId, epoch });
   return { registrationRevision, instanceId, epoch };
 }

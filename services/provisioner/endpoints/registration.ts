@@ -2,8 +2,8 @@
  * Registers user-defined endpoints and renews their credentials (§13.7).
  *
  * Steps: validate the contract, freeze the instance's gate (`shared/identity/server/instances`), publish the artifacts,
- * write the governance head, spec and status, open the gate, then record and return the credential. Every step is
- * idempotent.
+ * write the governance head, spec and status, complete the predecessor's commits, open the gate, then record and return
+ * the credential. Every step is idempotent.
  *
  * Invariants
  * 1. The name, contract and key are validated before the first write.
@@ -39,6 +39,7 @@ import { mintInstanceJwt } from "../../../shared/profiles/instance-jwt.ts";
 import { artifactFetcher, publishArtifacts } from "./artifacts.ts";
 import type { Registration, SpaceContext } from "../context.ts";
 import { readSpec, specOf, writeSpec, writeStatus } from "./instance-records.ts";
+import { closeCommits } from "./current-instance.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
@@ -83,6 +84,7 @@ export async function registerService(
   const registrationRevision = await writeSpec(context, instanceId, instanceSpec);
   const status = { epoch, state: "starting", observedSpecRevision: registrationRevision };
   await writeStatus(context, { endpoint, instanceId }, status);
+  await closeCommits(context, { endpoint, instanceId, epoch });
   const answer = { registrationRevision, instanceId, epoch };
   if (registration === undefined) return answer;
   await registration.ledger.open({ ...pending, endpoint, registrationRevision });

@@ -5,6 +5,7 @@
  * 1. The lease row decides who holds an item. A redelivery only makes the provisioner look at the row again.
  * 2. Each new lease on an item has a higher fencing token, and is granted only after the previous one has expired.
  * 3. A renewal or commit needs the current token, the same worker and a deadline that has not passed.
+ * 4. A commit that passed that check is stored before the next lease is handed out, or not at all.
  */
 import type { Msg } from "@nats-io/transport-node";
 import type { LRUCache } from "lru-cache";
@@ -15,6 +16,8 @@ import type { PoolSettings } from "../../../shared/endpoints/contract/schema/doc
 import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
 import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/pools/contract/commands.ts";
 import type { LeaseRow, WorkFact } from "../../../shared/pools/rows.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { type CommitScope, POOLS } from "../endpoints/commit-log.ts";
 import { EXPIRED, type Pool, type StoredLease } from "./pool.ts";
 
 /** One request of an authorised worker. */
@@ -26,6 +29,8 @@ export type WorkerCall = {
   readonly granted: LRUCache<string, LeaseRow>;
   readonly acknowledge: (ackSubject: string) => void;
 };
+
+const scopeOf = ({ pool }: WorkerCall): CommitScope => ({ endpoint: pool.ref.endpoint, token: POOLS });
 
 const deadlineFor = ({ settings }: WorkerCall, workExpiry: number): number =>
   Math.min(Date.now() + settings.leaseMs, workExpiry);
@@ -51,7 +56,11 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
   const first = await tryLease();
   if (first !== undefined) return first;
   const expired = await findExpiredLease(call, key, ackSubject);
-  return expired && tryLease(expired);
+  const next = expired && (await tryLease(expired));
+  if (next === undefined) return undefined;
+  await pool.journal.commits.close(scopeOf(call));
+  if ((await pool.readResult(key)) === undefined) return next;
+  return void pool.journal.store.publish(ackSubject, AckBody.Ack);
 }
 
 /**
@@ -97,11 +106,17 @@ export async function renewLease(call: WorkerCall, ref: LeaseRef): Promise<Verdi
 }
 
 /** Repeating a commit returns the stored state, even after the lease's deadline. */
-export async function commitResult(call: WorkerCall, commit: Commit): Promise<Verdict> {
+export function commitResult(call: WorkerCall, commit: Commit): Promise<Verdict> {
+  return call.pool.journal.commits.run(scopeOf(call), (writer) => checkAndCommit(call, commit, writer));
+}
+
+async function checkAndCommit(call: WorkerCall, commit: Commit, writer: Writer): Promise<Verdict> {
   const { pool } = call;
   const row = takeGranted(call, commit) ?? (await pool.readLease(commit.item))?.row;
   const mayCommit = row !== undefined && isValid(call, commit, row);
-  const result = await (mayCommit ? pool.settle(commit.item, row, commit.outcome) : pool.readResult(commit.item));
+  const result = await (mayCommit
+    ? pool.settle(commit.item, row, commit.outcome, writer)
+    : pool.readResult(commit.item));
   if (result === undefined) return refusal(call, commit, row);
   if (mayCommit && row.ackSubject !== undefined) call.acknowledge(row.ackSubject);
   return isSameLease(call, commit, result) ? { state: result.state } : alreadyEnded(result);

@@ -79,6 +79,10 @@ export const RECORD_KINDS = Object.freeze({
   },
   /** The submissions that have been promised a slot in a pool. */
   reserved: { tokens: ["endpoint", "pool"], ...permanent, writer: "provisioner", reader: "daemon" },
+  /** The results and goal statuses that one provisioner is writing for an endpoint's instances or workers. */
+  resultlog: { tokens: ["endpoint", "token", "id"], ...permanent, writer: "provisioner", reader: "daemon" },
+  /** The changes to records and checkpoints that one provisioner is writing for the instance `token`. */
+  statelog: { tokens: ["endpoint", "token", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** A checkpoint's terms (`spec`), and its deadline and outcome (`status`). */
   cp: { tokens: ["endpoint", "token"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
   /** An answer offered to a checkpoint. */

@@ -212,6 +212,8 @@ describe("the kinds of records", () => {
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
       "reserved endpoint.pool provisioner daemon false",
+      "resultlog endpoint.token.id provisioner daemon false",
+      "statelog endpoint.token.id state-writer daemon false",
       "cp endpoint.token state-writer/state-writer daemon false",
       "answer endpoint.token.id state-writer daemon false",
       "signer keyId state-writer/state-writer daemon false",

@@ -4,6 +4,7 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
+import { commitLogs } from "../../support/journal.ts";
 import type { Registration, SpaceContext } from "../../../services/provisioner/context.ts";
 import { type InstanceRegistration, updateGovernanceHead } from "../../../services/provisioner/endpoints/governance.ts";
 import { readSpec, specOf } from "../../../services/provisioner/endpoints/instance-records.ts";
@@ -91,6 +92,7 @@ function contextOver(registration: Registration | undefined, crashAt?: WriteCras
     subjects: spaceSubjects("main"),
     store: connection.nc,
     writer: createWriter({ nc: connection.nc, crashAt }),
+    commits: commitLogs(connection.nc),
     settings,
     authority: undefined,
     registration,

@@ -10,7 +10,7 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
   const read = ["EPJ", "EPF", "EPC", "EPW", "KV_cotal_records", "KV_cotal_acl"];
   const mustNot = [
     ...sub(">", "$KV.>", `cotal.${s}.ep.one.>`, `cotal.${s}.chat.>`),
-    ...records("uid.x", "lifecycle.a.b", "govern.x", "svc.x.y.status", "cp.x.t.status"),
+    ...records("uid.x", "lifecycle.a.b", "govern.x", "svc.x.y.status", "cp.x.t.status", "statelog.x.y.z"),
     ...pub(`cotal.${s}.epf.x.cp.t`, `cotal.${s}.epj.x.run.a.b.${uid}`, `cotal.${elsewhere}.epf.x.quar.1`),
     ...pub(`$KV.cotal_acl_${s}.x`, `$JS.API.STREAM.MSG.GET.DM_${s}`, `$JS.API.STREAM.PURGE.EPJ_${s}`),
   ];
@@ -31,6 +31,8 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
     ...pub(...read.map((stream) => `$JS.API.STREAM.MSG.GET.${stream}_${s}`)),
     ...pub(...["dec", "quar", "goal", "eff", "wrk", "receipt"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
     ...records("goal.*.*.*.*.*.status", "oblig.*.*.*.*.*.*", "lease.*.*.*.*.*.*.status", "reserved.*.*"),
+    ...records("resultlog.*.*.*"),
+    ...pub(`$JS.API.STREAM.INFO.KV_cotal_records_${s}`),
     // For pruning.
     ...pub(`$JS.API.DIRECT.GET.EPF_${s}`, `$JS.API.STREAM.MSG.DELETE.EPJ_${s}`),
     ...records("goaleff.*.*.*.*.*.*"),
