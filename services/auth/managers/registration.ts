@@ -1,6 +1,7 @@
 /**
  * Registers managers that run outside the deployment (§13.6). Each request is one step: `prepare` shuts out the
- * previous process, `activate` opens the instance's gate and issues a credential, and `renew` extends it.
+ * previous process, `activate` opens the instance's gate and issues a credential, and `renew` extends it before it
+ * expires.
  *
  * Invariant: the caller's credentials alone determine the family (a person's remote manager, an environment's manager
  * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
@@ -14,6 +15,8 @@ import {
   readAuthority,
   requireAuthority,
 } from "../../../shared/identity/server/authorities.ts";
+import { readLogin } from "../../../shared/identity/server/instances/login.ts";
+import type { RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
@@ -76,6 +79,19 @@ export async function registerPlatform(deps: RegistrationDeps, args: PlatformArg
   throw denied("the request does not match the platform's assignment", "start the control manager again");
 }
 
+/** A key whose credential has expired gets no other. Its manager must register again, which starts a new epoch. */
+async function assertNotExpired(deps: RegistrationLedgerDeps, ref: AuthorityRef, userKey: string): Promise<void> {
+  const login = (await readLogin(deps.ledger, ref.instanceId))?.value;
+  if (login?.userKey !== userKey || deps.now() < login.expires * 1000) return;
+  // A manager that was removed meanwhile must learn that instead.
+  await requireAuthority(deps, ref);
+  throw notExecuted(
+    ErrorCode.Expired,
+    `this manager's credential expired at ${new Date(login.expires * 1000).toISOString()}`,
+    "cotal manager registers again by itself; another client must prepare with a new key",
+  );
+}
+
 /** `host` is the signed-in actor that runs a remote manager. Revoking that actor disconnects the manager. */
 function runStep(
   deps: RegistrationDeps,
@@ -90,6 +106,7 @@ function runStep(
       throw notExecuted(ErrorCode.Unimplemented, `${step.kind} is not implemented`, "see docs/reference/protocol.md");
     }
     if (step.kind === "prepare") return { instanceId, owner, epoch: (await stageInstance(ledger, ref, step)).epoch };
+    await assertNotExpired(ledger, ref, step.userKey);
     if (step.kind === "activate") await activateInstance(ledger, ref, step);
     const login = await renewInstance(ledger, ref, {
       ...step,

@@ -4,7 +4,8 @@
  * Invariants
  * 1. The manager is degraded while it is disconnected or its last renewal failed. Nothing here stops an agent.
  * 2. Its private key is generated for each registration and never leaves this process.
- * 3. It registers again only if the space no longer accepts that key, such as after a restore.
+ * 3. It registers again only if the space no longer accepts that key, such as after a restore, or after a sleep that
+ *    outlasted its credential.
  */
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { pause } from "../../../shared/core/async/wait.ts";

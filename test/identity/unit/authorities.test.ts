@@ -1,5 +1,5 @@
 /** Instance authorities on an in-memory ledger: crashes at every write, and the separation of families and owners. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { requireInstance } from "../../../services/auth/edge/instance-admission.ts";
 import {
   authoritySweep,
@@ -15,7 +15,12 @@ import {
 } from "../../../services/auth/managers/registration.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import { registrationDeps } from "../../../services/auth/plane/instances.ts";
-import { activateInstance, renewInstance, stageInstance } from "../../../services/auth/managers/operations.ts";
+import {
+  activateInstance,
+  renewInstance,
+  revokeAuthority,
+  stageInstance,
+} from "../../../services/auth/managers/operations.ts";
 import { authorityInstanceId, bindAuthority } from "../../../shared/identity/server/authorities.ts";
 import { registrationLedger } from "../../../shared/identity/server/instances/registration.ts";
 import { AuthorityFamily } from "../../../shared/identity/rows/endpoints.ts";
@@ -27,6 +32,8 @@ import {
   UNIMPLEMENTED_STEPS,
 } from "../../../shared/identity/contract/authorities.ts";
 import { platformOwner } from "../../../shared/identity/keys/owner.ts";
+import { Link } from "../../../services/manager/remote/link.ts";
+import { startBroker } from "../../support/nats-server.ts";
 import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, STRANGER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 
@@ -187,6 +194,57 @@ describe.each(AuthorityFamily.options)("%s", (family) => {
     await expect(requireInstance(deps, login)).rejects.toMatchObject({ code: "expired" });
   });
 });
+
+describe.each(["manager-service", "platform-control", "environment-manager"] as const)("%s", (family) => {
+  test("W136R.03 a credential is renewed until it expires, and afterwards only a new key is accepted", async () => {
+    // An environment's authority must outlast its credential.
+    vi.stubEnv("COTAL_MAX_CREDENTIAL_SECONDS", "60");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { deps, clock, loginOf, disconnected } = await setUp();
+    const { sentinel, instanceId } = await register(family, deps);
+    const step = { userKey: key("A"), epoch: 1 };
+    clock.now = Number(sentinel) * 1000 - 1;
+    const renewed = Number((await SEND[family](deps, { ...step, kind: "renew" })).sentinel);
+    expect(renewed).toBeGreaterThan(Number(sentinel));
+
+    clock.now = renewed * 1000;
+    for (const kind of ["renew", "activate"] as const) {
+      await expect(SEND[family](deps, { ...step, kind })).rejects.toMatchObject({ code: "expired" });
+    }
+    await expect(register(family, deps)).rejects.toThrow("credential expired at");
+    expect(loginOf(instanceId).expires).toBe(renewed);
+    expect(await register(family, deps, key("B"))).toMatchObject({ instanceId, epoch: 2 });
+    expect(disconnected).toContain(`svc_${instanceId}`);
+  });
+});
+
+test("W136R.03 a manager that was removed while it slept learns that, and not that it expired", async () => {
+  const { deps, clock } = await setUp();
+  const { sentinel, instanceId } = await register("manager-service", deps);
+  await revokeAuthority(registrationDeps(deps), instanceId);
+  clock.now = Number(sentinel) * 1000;
+  await expect(SEND["manager-service"](deps, { ...PREPARE, kind: "renew", epoch: 1 })).rejects.toMatchObject(DENIED);
+});
+
+test("W136R.03 a manager that slept past its credential's expiry says so, and registers again", async () => {
+  const [{ deps, clock }, broker] = await Promise.all([setUp(), startBroker()]);
+  const [epochs, problems, stopping] = [[] as number[], [] as unknown[], new AbortController()];
+  const link = new Link({
+    broker: { servers: [broker.url] },
+    register: (step) => SEND["manager-service"](deps, step),
+    renewMs: 10,
+    onConnection: async (_, { epoch }) => void epochs.push(epoch),
+    onProblem: (problem) => {
+      problems.push(problem?.code);
+      if (problem === undefined) stopping.abort();
+    },
+  });
+  onTestFinished(() => (stopping.abort(), link.close().then(broker.stop)));
+  await link.refresh();
+  clock.now += 2 * 3_600_000;
+  await link.maintain(stopping.signal);
+  expect({ epochs, problems }).toEqual({ epochs: [1, 2], problems: ["expired", undefined] });
+}, 60_000);
 
 test("an ordinary registration cannot take over an instance that has an authority", async () => {
   const { deps } = await setUp();
