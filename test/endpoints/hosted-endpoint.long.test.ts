@@ -9,7 +9,7 @@ import {
   handlersOf,
   hostEndpoint,
 } from "../../shared/sdk/endpoint/index.ts";
-import { CotalError, ErrorCode, RETRY_AFTER } from "../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { eventually, matching } from "../support/cli.ts";
 import { startHosted } from "./support/hosted-process.ts";
 import { failure } from "../support/refusal.ts";
@@ -260,17 +260,12 @@ describe("W133.08 calls to a killed server have accurate outcomes", () => {
 });
 
 describe("W131.07 a takeover", () => {
-  test("reports and waits for the predecessor's expiry, then advances the epoch", async () => {
+  test("stops the predecessor, then advances the epoch", async () => {
     const before = await hosting("before");
-    const told: CotalError[] = [];
-    const began = Date.now();
-    const coming = hosting("after", { instanceId: before.instanceId, onTrouble: (error) => told.push(error) });
+    const coming = hosting("after", { instanceId: before.instanceId });
     // Its gate is frozen, so it cannot renew and stops.
     expect(await before.closed).toMatchObject({ code: ErrorCode.Expired });
     const host = await coming;
-    expect(Date.now() - began).toBeGreaterThan(SERVE_SECONDS * 500);
-    expect(told[0]).toMatchObject({ code: ErrorCode.FailedPrecondition, outcome: "not-executed" });
-    expect(told[0]?.details).toMatchObject([{ kind: RETRY_AFTER }]);
     expect(host).toMatchObject({ instanceId: before.instanceId, epoch: 2 });
     expect(await say("x")).toEqual({ text: "x", by: "after" });
     expect(await caller.endpoints.call(ENDPOINT, "say", { text: "y" })).toMatchObject({ epoch: 2 });

@@ -99,7 +99,7 @@ export async function directAccess(
         accountKey: keys.file.front,
         barrier: expiryBarrier({
           evictAndVerify: evictViaDelivery(() => call, scan),
-          hasStopped: (credential) => hasStopped(ledger, credential),
+          staysOut: (credential) => staysOut(ledger, credential),
           now: Date.now,
         }),
         gatePage: (cursor) => gatePage(new Bucket(nc, auth), cursor),
@@ -112,14 +112,19 @@ export async function directAccess(
   };
 }
 
-/** Whether the instance reported that it stopped. Only its own credential can report a status for its epoch. */
-async function hasStopped(
+/**
+ * Whether the instance reported that it stopped, or that it confirms its epoch on every connection. Only its own
+ * credential can report a status for its epoch.
+ */
+async function staysOut(
   ledger: LedgerStore,
   { endpoint, lifecycleUid: instanceId, processEpoch }: EndpointCredentialRow,
 ): Promise<boolean> {
   const key = recordKey("svc", { endpoint, instanceId }, "status");
-  const status = await readRow(ledger, "records", key, RegistrationStatus);
-  return status?.value.epoch === processEpoch && status.value.state === "stopped";
+  const status = (await readRow(ledger, "records", key, RegistrationStatus))?.value;
+  if (status === undefined || status.epoch < processEpoch) return false;
+  // A later epoch is stored only after the barrier has passed, here by a takeover that was then interrupted.
+  return status.epoch > processEpoch || status.state === "stopped" || status.confirmsEpoch === true;
 }
 
 async function gatePage(auth: Bucket, cursor: number | undefined): Promise<GatePage> {

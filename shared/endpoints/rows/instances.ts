@@ -45,6 +45,8 @@ export const RegistrationStatus = z.looseObject({
   state: z.string().min(1).max(64),
   /** KV revision of the `spec` row that this status refers to. */
   observedSpecRevision: count,
+  /** `true` if the process checks its epoch before it serves on any new connection, and so stays out once replaced. */
+  confirmsEpoch: z.unknown().optional(),
   /** Stream sequence of the source report. Absent if registration wrote the status. */
   reported: count.optional(),
 });

@@ -64,6 +64,8 @@ export type ServeOptions = {
   readonly nc: NatsConnection;
   /** Selects the connection that subscribes to a command (default `nc`). One JWT fits only so many subjects. */
   readonly connectionFor?: (command: string) => NatsConnection;
+  /** Returns the connection that has replaced `nc`, for replies to requests that were running when that closed. */
+  readonly replacement?: () => NatsConnection;
   /** Subscribes only to requests for any one instance (`one`), for all of them (`all`) or for this one (`inst`). */
   readonly onlyRoute?: EndpointRequestSubject["route"];
   readonly space: string;
@@ -143,7 +145,8 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const { requestId, result, reply } = await handleEndpointRequest(responder, subject, bytes, acquireSlot);
     if (acquired) slots.release(subject);
     let replyBytes = 0;
-    const sendError = reply && send(nc, replyTo(subject), reply, (size) => (replyBytes = size));
+    const via = nc.isClosed() ? (options.replacement?.() ?? nc) : nc;
+    const sendError = reply && send(via, replyTo(subject), reply, (size) => (replyBytes = size));
     onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
     return { replyBytes, ok: result === "ok" };
   };

@@ -59,7 +59,7 @@ export type HostedEndpoint = ReceiptOptions & {
   readonly handlers: HandlerTable;
   /** Hosts it as a user-owned service, which needs its owner's approval instead of the `serve` capability. */
   readonly service?: ServiceOptions;
-  /** An existing instance to take over once its previous process has stopped. By default a new one is created. */
+  /** An existing instance to take over. Its previous process is disconnected. By default a new one is created. */
   readonly instanceId?: string;
   /** Shows the whole contract to every caller. By default callers see only the commands they may call. */
   readonly publicDescriptor?: boolean;
@@ -107,7 +107,7 @@ const STARTUP_WAIT_MS = 60_000;
 const DEFAULTS = { concurrency: 256, perCaller: 32 } as const;
 /** Renews at a random point between 45% and 55% of the credential's lifetime. */
 const RENEW_AT = { from: 0.45, spread: 0.1 } as const;
-const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
+const BACKOFF = { baseMs: 500, capMs: 5000, jitter: 0.5 };
 
 /**
  * Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability, unless
@@ -174,11 +174,14 @@ async function registerAndServe(
   });
   const connectOptions = servingConnectOptions(options, session, instanceId);
   let credential = registered.credential;
-  const open = (): Promise<Incarnation> => {
+  const requestRenewal = () => register({ ...instance, userKey: user.publicKey }, RENEW_MS);
+  // A renewal fails once a takeover has begun. With sign-in, the auth callout makes that check at every connect.
+  const open = (confirm: () => Promise<unknown>): Promise<Incarnation> => {
     // An open space issues no credential, so there is also nothing to renew.
     const { jwt, inboxNonce } = credential ?? { jwt: undefined, inboxNonce: generateNonce(randomBytes) };
     const authenticator = jwt === undefined ? connectOptions.openAuthenticator : { jwt: () => jwt, sign: user.sign };
     return openIncarnation({
+      confirm: connectOptions.isStatic ? confirm : undefined,
       connectOptions: {
         ...connectOptions.target,
         inboxPrefix: inboxPrefix(instanceId, inboxNonce),
@@ -192,6 +195,7 @@ async function registerAndServe(
         contract,
         handlers,
         callerErrorOf,
+        replacement: () => current.connection.nc,
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
         checkHandle: handleCheck(session.call, instanceId),
@@ -208,11 +212,13 @@ async function registerAndServe(
   };
   const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
 
-  let current = await open();
+  let current: Incarnation = await open(() => retryRegistration(requestRenewal, hosted, options.signal));
   const attached = executor?.attach(current.connection.nc);
   // Attaching creates the queues of pools, which must exist even if this instance stops at once.
   if ([...contract.commands.values()].some(({ document }) => document.pool !== undefined)) await attached;
   current.report(status("ready"));
+  // If the program crashes right after this returns, the report spares its successor a long wait.
+  await current.connection.nc.flush().catch(() => undefined);
   let finish: (cause: CotalError | undefined) => void = () => undefined;
   const closed = new Promise<CotalError | undefined>((resolve) => {
     finish = resolve;
@@ -230,21 +236,23 @@ async function registerAndServe(
     })());
 
   const renew = async (): Promise<void> => {
-    const answer = await register({ endpoint, instanceId, epoch, userKey: user.publicKey }, RENEW_MS);
-    credential = answer.credential;
+    ({ credential } = await requestRenewal());
     const previous = current;
-    const next = await open();
+    const next = await open(requestRenewal);
     if (stopping.signal.aborted) return next.end();
     current = next;
     current.report(status("ready"));
-    await executor?.attach(current.connection.nc);
-    await previous.end();
+    // Neither is awaited, because the new connection must be replaced too if it closes meanwhile.
+    void Promise.resolve(executor?.attach(next.connection.nc))
+      .then(() => previous.end())
+      .catch((thrown: unknown) => onFault(toCotalError(thrown)));
   };
   const renewUntilStopped = async (): Promise<void> => {
     let retries = 0;
     let wait = credential === undefined ? undefined : renewalDelayMs(credential);
     while (wait !== undefined && !stopping.signal.aborted) {
-      // The connection closes if the broker keeps rejecting it. A renewal then either helps or reports the reason.
+      // The connection closes if the broker keeps rejecting it, and in a static space whenever it is lost. A renewal
+      // then either helps or reports the reason.
       if (retries === 0) await waitAtMost(current.connection.closed, wait);
       else await pause(wait, stopping.signal);
       if (stopping.signal.aborted) return;
@@ -325,7 +333,8 @@ function servingConnectOptions(options: SessionOptions, { me }: Session, instanc
   if (me.mode === "open" && credentials.kind !== "open") throw badRequest("an open space does not accept credentials");
   const openAuthenticator =
     credentials.kind === "open" ? resolveIdentity({ ...identity, credentials }, randomBytes).authenticator : undefined;
-  return { openAuthenticator, target: { servers, name: instanceId, ...(tls === undefined ? {} : { tls }) } };
+  const target = { servers, name: instanceId, ...(tls === undefined ? {} : { tls }) };
+  return { openAuthenticator, target, isStatic: credentials.kind === "static" };
 }
 
 /** Asks the provisioner whether the capability handle in a request allows that request. */

@@ -7,6 +7,8 @@
  * Invariants
  * 1. The connection only serves requests and reports status. Its credential cannot make calls or read data.
  * 2. `end` accepts no new requests and waits for running ones to reply before it closes.
+ * 3. With `confirm`, the connection never reconnects, and does nothing until `confirm` has resolved. A takeover that
+ *    starts later finds and closes it, and one that started earlier fails `confirm`.
  */
 import { type ConnectOptions, type Connection, openConnection } from "../../core/broker/connection/connect.ts";
 import { type StatusReport, statusSubject } from "../../endpoints/contract/wire/status-rail.ts";
@@ -15,6 +17,8 @@ import { type ServeOptions, serveEndpoint } from "../../endpoints/server/serve.t
 export type IncarnationOptions = {
   readonly connectOptions: Pick<ConnectOptions, "servers" | "tls" | "authenticator" | "inboxPrefix" | "name">;
   readonly serve: Omit<ServeOptions, "nc" | "connectionFor">;
+  /** Rejects if the instance has been taken over. For a credential that the broker would still accept in that case. */
+  readonly confirm?: (() => Promise<unknown>) | undefined;
 };
 
 export type Incarnation = {
@@ -24,14 +28,17 @@ export type Incarnation = {
   readonly end: (finalStatus?: StatusReport) => Promise<void>;
 };
 
-export async function openIncarnation({ connectOptions, serve }: IncarnationOptions): Promise<Incarnation> {
-  const connection = await openConnection({ ...connectOptions, reconnect: { kind: "endless", capMs: 5000 } });
+export async function openIncarnation({ connectOptions, serve, confirm }: IncarnationOptions): Promise<Incarnation> {
+  const policy = confirm ? ({ kind: "single", attempts: Infinity } as const) : ({ kind: "endless" } as const);
+  const connection = await openConnection({ ...connectOptions, reconnect: { ...policy, capMs: 5000 } });
   try {
+    await confirm?.();
     const served = await serveEndpoint({ ...serve, nc: connection.nc });
     const { space, endpoint, instanceId, epoch } = serve;
     const subject = statusSubject(space, { endpoint, instanceId, epoch });
     const report = (status: StatusReport): void => {
-      if (!connection.nc.isClosed()) connection.nc.publish(subject, JSON.stringify(status));
+      const body: StatusReport = { ...status, ...(confirm && { confirmsEpoch: true }) };
+      if (!connection.nc.isClosed()) connection.nc.publish(subject, JSON.stringify(body));
     };
     return {
       connection,

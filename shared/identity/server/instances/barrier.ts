@@ -3,7 +3,8 @@
  *
  * The auth callout rejects a revoked credential at once, so the barrier only has to close its connections. A JWT that
  * the broker accepts directly, as in a static space, cannot be revoked by any daemon. The barrier throws until it has
- * expired, unless its holder reported a clean stop. An instance with a new ID can register without waiting.
+ * expired, unless its holder has reported that it will not use it again. An instance with a new ID can register without
+ * waiting.
  */
 import { CotalError, ErrorCode, Outcome, RETRY_AFTER } from "../../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../core/contract/principals.ts";
@@ -14,8 +15,8 @@ import type { EndpointCredentialRow } from "../../rows/endpoints.ts";
 
 export type BarrierDeps = {
   readonly evictAndVerify: (who: Principal) => Promise<PrincipalConnections>;
-  /** Whether this credential's process reported a stop. If so, nobody can use the key, which was only in its memory. */
-  readonly hasStopped?: (credential: EndpointCredentialRow) => Promise<boolean>;
+  /** Whether this credential's process will not serve again once it is disconnected. Nobody else has its key. */
+  readonly staysOut?: (credential: EndpointCredentialRow) => Promise<boolean>;
   /** Epoch milliseconds. */
   readonly now: () => number;
 };
@@ -26,7 +27,7 @@ const CLOCK_SKEW_MS = 5_000;
 /** Servers disconnect a client shortly after its credential expires. */
 const DISCONNECT_RETRY_MS = 1_000;
 
-export function expiryBarrier({ evictAndVerify, hasStopped, now }: BarrierDeps): RegistrationLedgerDeps["barrier"] {
+export function expiryBarrier({ evictAndVerify, staysOut, now }: BarrierDeps): RegistrationLedgerDeps["barrier"] {
   return async (holder, revoked, login) => {
     if (revoked.some(({ exp }) => exp === 0)) {
       throw new CotalError(ErrorCode.FailedPrecondition, "the predecessor has a credential that never expires", {
@@ -37,7 +38,7 @@ export function expiryBarrier({ evictAndVerify, hasStopped, now }: BarrierDeps):
     const expiresAt = Math.max(0, ...revoked.map((row) => directExpiry(row, login) * 1000)) + CLOCK_SKEW_MS;
     // Only the latest epoch's process can still be running: earlier ones passed this barrier before it began.
     const latest = revoked.toSorted((a, b) => a.processEpoch - b.processEpoch).at(-1);
-    if (latest !== undefined && expiresAt > now() && (await hasStopped?.(latest)) !== true) {
+    if (latest !== undefined && expiresAt > now() && (await staysOut?.(latest)) !== true) {
       throw new CotalError(
         ErrorCode.FailedPrecondition,
         `the predecessor's credential can be used until ${new Date(expiresAt).toISOString()}`,
