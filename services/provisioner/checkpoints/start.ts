@@ -51,7 +51,7 @@ export function startStateWriter(
     return result;
   });
   void reconcileUntilStopped(context, hooks);
-  scope.onStop(async () => void (await waitAtMost(space.commits.state.stop(), STOP_MS)));
+  scope.onStop(() => waitAtMost(space.commits.state.stop(), STOP_MS));
 
   const handlers = handlersOf(STATE_CLUSTER, {
     checkpoint: (args, { caller }) => checkpointCommand(context, caller, args),

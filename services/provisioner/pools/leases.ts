@@ -60,7 +60,8 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
   if (next === undefined) return undefined;
   await pool.journal.commits.close(scopeOf(call));
   if ((await pool.readResult(key)) === undefined) return next;
-  return void pool.journal.store.publish(ackSubject, AckBody.Ack);
+  pool.journal.store.publish(ackSubject, AckBody.Ack);
+  return undefined;
 }
 
 /**
