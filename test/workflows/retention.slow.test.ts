@@ -63,6 +63,8 @@ describe("run prune", () => {
   test("frees 75% of a run with an agent and an approval, and leaves only the permanent rows", async () => {
     await finishAgentRun(space);
     await prune();
+    // The provisioner removes the rows of its commit logs once they are idle.
+    await expect.poll(() => subjectsWith(".resultlog.", ".statelog."), POLL).toEqual([]);
     const [bytesBefore, before] = [await storedBytes(store), new Set(await storedSubjects(store))];
     // `natkey` rows expire by themselves.
     const added = async () => (await storedSubjects(store)).filter((it) => !before.has(it) && !it.includes(".natkey."));
