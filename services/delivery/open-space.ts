@@ -19,6 +19,7 @@ import { serveDelivery } from "./endpoint.ts";
 import { superviseGroups } from "./fanout/groups.ts";
 import { openFeed } from "./feed/open-feed.ts";
 import { createHandledReports, subscribeToReports } from "./handled/reports.ts";
+import { serveJetStreamApi } from "./jetstream-api/serve.ts";
 import { readDeliveryKeys } from "./keys.ts";
 import { createLivenessTracker, holderOf } from "./liveness/held-groups.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
@@ -121,6 +122,7 @@ export async function openSpace(
     "membership-observer": feed.observer,
   });
   const disconnect = startMonitor(scope, identity, system, limits);
+  await serveJetStreamApi(scope, identity, disconnect);
   await serveDelivery(scope, instance, readFront, disconnect, {
     ...deliveryHandlers({ checker, anycast, groups, store: store.nc, space, reload, setting: wantedGroups }),
     ...readHandlers(createMediator(space, readStore.nc, storedAcl(readStore.nc, space)), scope),

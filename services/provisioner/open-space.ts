@@ -28,6 +28,7 @@ import { readKeys } from "./keys.ts";
 import { directAccess, accessThroughAuth } from "./identity/ledger-access.ts";
 import type { RecordWriterHooks } from "./endpoints/record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
+import { allowBatchPulls } from "./identity/batch-pulls.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, setUpSettings, setUpStreams } from "./setup.ts";
 import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts";
@@ -82,6 +83,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   scope.onRenew(access.recordIssued);
   const cleaner: Authority["cleaner"] = (target) => connectForTask("cleaner", "deprovisioner", { target });
   const claimant = { holder: incarnation.instanceId, principal: dotForm(me.principal) };
+  allowBatchPulls(scope, base.store);
   watchConsumers(scope, { ...base, claimant, cleaner, onRewind: options.onRewind });
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
 
@@ -127,6 +129,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
   });
   logDrift(scope, drift);
   const claimant = { holder: instance.incarnation.instanceId, principal: dotForm(instance.me.principal) };
+  allowBatchPulls(scope, base.store);
   watchConsumers(scope, { ...base, claimant, onRewind: options.onRewind });
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
   const context: Omit<SpaceContext, "commits"> = {

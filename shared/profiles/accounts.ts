@@ -6,17 +6,19 @@
  * - auth: hosts the auth callout.
  *
  * Invariants
- * 1. Store exports are private, single-response services. Importing one needs an activation token that the store signed
- *    for its own front account; no other account can use it.
- * 2. All exports are defined in `shared/core/contract/exports.ts`. The system account's one export is public, but only
- *    stores import it, and user grants control who may call it.
+ * 1. Store exports are private. Importing one needs an activation token that the store signed for its own front account;
+ *    no other account can use it.
+ * 2. Only the exports in `shared/core/contract/exports.ts` reach JetStream. The system account's one export is public,
+ *    but only stores import it, and user grants control who may call it.
  * 3. The callout can place connections only in its space's front account, or in the auth account itself, which the
  *    broker always allows.
  * 4. Revocation is permanent, whatever a JWT's issue time. This makes it immune to clock skew, and keys are never
  *    reused.
  */
 import { type Account, type Export, type Import, encodeAccount, encodeActivation, encodeOperator } from "@nats-io/jwt";
-import { SYSTEM_EXPORT, storeExports } from "../core/contract/exports.ts";
+import { MAX_PULL_NS } from "../core/broker/consumers/durables.ts";
+import { INBOX_EXPORTS, SYSTEM_EXPORT, storeExports } from "../core/contract/exports.ts";
+import { apiRequests, redirected, redirectedApi } from "../messaging/contract/jetstream-api.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { ACCOUNT_NKEY, CURVE_NKEY, USER_NKEY } from "../core/contract/grammar.ts";
 import { rolePullSubjects } from "../messaging/contract/senders.ts";
@@ -108,35 +110,29 @@ export async function spaceAccounts(
   keys: SpaceKeys,
   options: SpaceAccountOptions,
 ): Promise<SpaceAccounts> {
-  const services = storeExports(space);
-  const exports: Export[] = services.map((service) => ({
-    name: service.name,
-    subject: service.subject,
-    type: "service",
-    token_req: true,
-    response_type: "Singleton",
-  }));
+  const exports = exportsOf(space);
+  // Several clients may use each of these subjects, so only the broker can tell who did. `share` makes it add the
+  // client's identity to each request.
+  const shared = [...rolePullSubjects(space), apiRequests(space)];
   const imports: Import[] = await Promise.all(
-    services.map(async (service) => ({
-      name: service.name,
-      subject: service.subject,
-      local_subject: service.subject,
-      type: "service" as const,
+    exports.map(async ({ name, subject, type }) => ({
+      name,
+      subject,
+      type,
       account: keys.store.publicKey,
-      // A role's holders share these subjects, so only the broker can tell the traffic monitor who used them.
-      // `share` makes it add the client's identity to each request.
-      share: rolePullSubjects(space).includes(service.subject),
+      ...(type === "service" && { local_subject: subject, share: shared.includes(subject) }),
       token: await encodeActivation(
-        service.name,
+        name,
         keys.front.publicKey,
         keys.store.publicKey,
-        "service",
-        { subject: service.subject },
-        {
-          signer: keys.storeSigner.pair,
-        },
+        type,
+        { subject },
+        { signer: keys.storeSigner.pair },
       ),
     })),
+  );
+  const mappings = Object.fromEntries(
+    redirectedApi(space).map((subject) => [subject, [{ subject: redirected(space, subject), weight: 100 }]]),
   );
   const base = { ...UNLIMITED, conn: -1 };
   const signingOptions = { signer: operator.pair };
@@ -148,6 +144,8 @@ export async function spaceAccounts(
       {
         limits: { ...base, conn: options.connections, ...NO_JETSTREAM },
         imports,
+        // The library's type lacks this field.
+        ...{ mappings },
         signing_keys: [keys.frontSigner.publicKey, ...(options.moreSigners?.front ?? [])],
         ...revocations,
       },
@@ -180,6 +178,22 @@ export async function spaceAccounts(
     ),
   ]);
   return { front, store, auth };
+}
+
+/** The broker keeps a route for the replies to each request. It drops one that is unused for 1 to 2 times this long. */
+const ROUTE_NS = { pull: MAX_PULL_NS + 5e9, unanswered: 1e9 };
+
+function exportsOf(space: string): Export[] {
+  const service = { type: "service", token_req: true, response_type: "Singleton" } as const;
+  return [
+    ...storeExports(space).map(({ name, subject, isBatched }): Export => {
+      const batched = { response_type: "Stream", response_threshold: ROUTE_NS.pull } as const;
+      return { name, subject, ...service, ...(isBatched === true && batched) };
+    }),
+    // This copy of each request only identifies its sender. The delivery service answers in the front account.
+    { name: "api-senders", subject: apiRequests(space), ...service, response_threshold: ROUTE_NS.unanswered },
+    ...INBOX_EXPORTS.map((subject, n): Export => ({ name: `inbox-${n}`, subject, type: "stream", token_req: true })),
+  ];
 }
 
 function calloutClaims(callout: CalloutAccount | undefined, front: string): Partial<Account> {

@@ -3,7 +3,8 @@
  * its `scope` argument describes. `matrix.ts` adds the built-in commands that the profile may call.
  *
  * Invariants
- * 1. The only `$JS.API` subjects granted are pulls from the holder's own consumers.
+ * 1. The only `$JS.API` subjects granted are pulls from the holder's own consumers. The delivery service answers the
+ *    other requests that a standard client makes, and checks the holder's rights itself.
  * 2. Every permission applies to the front account. Clients cannot reach the store account.
  * 3. Every publish grant fixes the sender tokens to the holder's, so senders cannot be forged (§3).
  * 4. A capability that names an endpoint grants only commands of user-defined endpoints. Targeted commands are limited
@@ -20,6 +21,7 @@ import { isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/
 import { badRequest } from "../core/contract/errors.ts";
 import { workerRows } from "../pools/permissions.ts";
 import { type GrantedCommand, callerRows } from "../endpoints/permissions.ts";
+import { standardClientRows } from "../messaging/permissions/jetstream-api.ts";
 import { callRows } from "./command-rows.ts";
 import { CALLER_CAPABILITIES } from "../endpoints/contract/builtin.ts";
 
@@ -64,6 +66,7 @@ export function agentRows(scope: AgentScope): Row[] {
   const { principal: me, uid } = scope.holder;
   return [
     ...callerRows(scope),
+    ...standardClientRows(scope),
     ...scope.allowSubscribe.map((channel) => sub(front, subjects.chatRead(channel), "§9 read ACL")),
     sub(front, kvAll(names.bucket.presence), "§6 live presence updates"),
     ...scope.allowPublish.map((channel) => pub(front, subjects.chatGrant(me, channel), "§9 post ACL")),
@@ -130,6 +133,7 @@ function roleRows(scope: AgentScope, role: string): Row[] {
 export function observerRows(scope: HolderScope): Row[] {
   return [
     ...callerRows(scope),
+    ...standardClientRows(scope),
     sub(front, spaceSubjects(scope.space).chatAll, "§9 observer, all chat"),
     sub(front, kvAll(spaceNames(scope.space).bucket.presence), "§9 observer, presence"),
   ];

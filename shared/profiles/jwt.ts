@@ -102,9 +102,12 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
 }
 
 /** Adds the NATS `resp` permission if the profile has one. A deny-all `pub` would block replies, so it is omitted. */
-function permissionClaims(permissions: Permissions, profile: { readonly replyWithinSeconds?: number }): object {
-  const { replyWithinSeconds: seconds } = profile;
+function permissionClaims(
+  permissions: Permissions,
+  profile: { readonly replyWithinSeconds?: number; readonly maxReplies?: number },
+): object {
+  const { replyWithinSeconds: seconds, maxReplies: max = 1 } = profile;
   if (seconds === undefined) return permissions;
   const { pub, sub } = permissions;
-  return { ...(pub.allow.length === 0 ? {} : { pub }), sub, resp: { max: 1, ttl: seconds * 1_000_000_000 } };
+  return { ...(pub.allow.length === 0 ? {} : { pub }), sub, resp: { max, ttl: seconds * 1_000_000_000 } };
 }

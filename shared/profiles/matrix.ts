@@ -10,7 +10,7 @@
  */
 import { type ObserverScope, membershipObserverRows, membershipRwRows } from "../messaging/permissions/feed.ts";
 import { canonicalizerRows, obligationDrainRows } from "../actions/permissions.ts";
-import { Account, type Row, type HolderScope, inbox } from "../core/contract/permission-row.ts";
+import { Account, type Row, type HolderScope, inbox, plainInboxRows } from "../core/contract/permission-row.ts";
 import { type AgentScope, adminRows, agentRows, observerRows, operatorRows } from "./client-profiles.ts";
 import {
   type ManagerCallerScope,
@@ -21,6 +21,8 @@ import {
   sessionCallerRows,
   transferWriterRows,
 } from "./view-profiles.ts";
+import { MAX_API_BATCH } from "../messaging/contract/jetstream-api.ts";
+import { jetstreamResponderRows } from "../messaging/permissions/jetstream-api.ts";
 import { trafficMonitorRows } from "../messaging/permissions/monitor.ts";
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows, watchRows } from "../checkpoints/permissions.ts";
@@ -82,6 +84,8 @@ type Built<Scope> = {
   readonly lifeSeconds: number;
   /** Allows one reply to each received message, on any reply subject, within this time. */
   readonly replyWithinSeconds?: number;
+  /** Allows this many replies instead of one. */
+  readonly maxReplies?: number;
   /** `profileRows` adds the built-in commands whose `callers` list the profile. */
   readonly rows: (scope: Scope) => Row[];
 };
@@ -321,6 +325,15 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Host,
     rows: combine(deliveryReaderRows, watchRows, servesRows(EndpointName.Delivery, "delivery-reader")),
   }),
+  "jetstream-responder": built<HolderScope>({
+    summary: "the delivery service's connections that answer standard clients' JetStream API requests",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    replyWithinSeconds: 30,
+    maxReplies: MAX_API_BATCH + 1,
+    rows: jetstreamResponderRows,
+  }),
   "traffic-monitor": built<HolderScope>({
     summary: "the delivery service's connections that find wildcard reply subjects and pulls without an expiry",
     accounts: [Front, Store],
@@ -448,5 +461,5 @@ export function isBuilt(name: string): name is BuiltProfile {
 export function profileRows<Name extends BuiltProfile>(name: Name, scope: ScopeOf<Name>): Row[] {
   const profile = PROFILES[name] as unknown as Built<ScopeOf<Name>>;
   // No command lists a profile that is not a `CallerProfile`.
-  return [...profile.rows(scope), ...callRows(scope, name as CallerProfile)];
+  return [...profile.rows(scope), ...plainInboxRows(scope), ...callRows(scope, name as CallerProfile)];
 }

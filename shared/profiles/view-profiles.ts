@@ -14,6 +14,7 @@ import { dmDurable, spaceNames, transferBucket, transferObject } from "../core/c
 import { EndpointName, endpointSubjects, DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
 import { Account, type Row, pub, sub, type HolderScope, inbox } from "../core/contract/permission-row.ts";
 import { callerRows } from "../endpoints/permissions.ts";
+import { redirected } from "../messaging/contract/jetstream-api.ts";
 import { commandsFor } from "./command-rows.ts";
 import { Scope } from "../endpoints/contract/wire/views.ts";
 
@@ -75,6 +76,7 @@ export function dmReaderRows(scope: HolderScope): Row[] {
   const durable = dmDurable(scope.holder.principal, scope.holder.uid);
   return [
     inbox(front, scope),
+    pub(front, redirected(scope.space, jsApi.consumerInfo(dm, durable)), "§9 dm-reader, own inbox"),
     pub(front, jsApi.next(dm, durable), "§9 dm-reader, own inbox"),
     pub(front, jsAck.of(dm, durable), "§9 dm-reader, own inbox"),
   ];

@@ -257,7 +257,6 @@ describe("durables", () => {
         deliver_policy: "by_start_sequence",
         opt_start_seq: 1,
         max_deliver: -1,
-        max_batch: 1,
         max_expires: 30e9,
       },
     });

@@ -216,19 +216,17 @@ describe("denials give a reason and write nothing", () => {
     await dial("main", bearer, name);
   });
 
-  test("W2.06 W9.15 a connection name that is not the lifecycle and a nonce", async () => {
+  test("W2.06 W9.15 a connection name that is no nonce, or names another's inbox", async () => {
     const space = await serve("main");
     const { bearer, uid } = await bearerOf(space, "alice");
     const other = await bearerOf(space, "bob");
     const names = [
       undefined,
-      uid,
-      `${uid}_`,
+      "a".repeat(7),
+      "a".repeat(121),
+      newKey("user").publicKey,
       `${uid}_*`,
-      `${uid}_${"a".repeat(21)}`,
-      `${uid}_${"a".repeat(65)}`,
       `${uid}_${"a".repeat(20)}.>`,
-      `${uid}_${"a".repeat(26)}_b`,
       `*_${"a".repeat(26)}`,
       nameOf(other.uid),
       `${nameOf(uid)}\n`,

@@ -20,6 +20,8 @@ import { deprovision, deprovisionComplete } from "../../services/provisioner/ide
 import { readKeys } from "../../services/provisioner/keys.ts";
 import { mint } from "../../services/provisioner/identity/mint.ts";
 import { crashUntilComplete } from "../support/crash.ts";
+import { tap } from "../support/probe.ts";
+import { api, put } from "../support/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { unlimitedBuckets } from "../support/unpaced.ts";
@@ -78,7 +80,6 @@ describe("a mint", () => {
       ack_policy: "explicit",
       ack_wait: 60e9,
       max_deliver: -1,
-      max_batch: 1,
       max_expires: 30e9,
     });
     expect(await consumer(names.dlv, dlvDurable(view.principal, view.uid))).toMatchObject({ ack_wait: 60e9 });
@@ -328,3 +329,34 @@ async function withContext<T>(death: WriteCrashPoint, run: (context: SpaceContex
     random: randomBytes,
   });
 }
+
+test("a starting provisioner lets an earlier version's durables deliver batches, and keeps their positions", async () => {
+  const credential = await space.mint({ actor: "older", role: "older" });
+  const { principal, uid } = credential.view;
+  const [store, nc] = [await space.store(), await space.connect(credential)];
+  const durables = [
+    [names.dm, dmDurable(principal, uid)],
+    [names.dlv, dlvDurable(principal, uid)],
+    [names.task, roleDurable("older")],
+  ];
+  for (const [stream, name] of durables) {
+    const config = { ...(await consumer(stream, name)), max_batch: 1 };
+    await api(store, `CONSUMER.CREATE.${stream}.${name}`, { stream_name: stream, action: "update", config });
+  }
+  for (const text of ["read", "first", "second"]) await put(nc, spaceSubjects("main").inst(principal, principal), text);
+  const reply = `${inboxPrefix(uid, credential.view.inboxNonce)}.older`;
+  const inbox = await tap(nc, reply);
+  const pull = (batch) => nc.publish(jsApi.next(...durables[0]), JSON.stringify({ batch, no_wait: true }), { reply });
+  pull(1);
+  await expect.poll(() => inbox.messages.length).toBe(1);
+  // The old limit is reported, and does not prevent another grant of the role.
+  expect(JSON.stringify(await space.call("check", {}))).toContain("refuses batch pulls");
+  await space.mint({ actor: "newer", role: "older" });
+
+  await space.provisioner.kill();
+  await space.provisioner.restart();
+  const limits = () => Promise.all(durables.map(async (durable) => (await consumer(...durable)).max_batch));
+  await expect.poll(limits).toEqual([undefined, undefined, 500]);
+  pull(2);
+  await expect.poll(() => inbox.messages.map((message) => message.string())).toEqual(["read", "first", "second"]);
+});

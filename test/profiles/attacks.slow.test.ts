@@ -1,9 +1,10 @@
 /**
  * Misuse of valid credentials. Every stream is compared before and after: the only allowed change is the attacker's own
- * messages under its own name.
+ * messages under its own name. `attacks-cluster.long.test.ts` runs this file on three brokers.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { senderOf } from "../../services/delivery/jetstream-api/senders.ts";
 import { frontRoot, personOf } from "../support/holders.ts";
 import { HEADER_TRICKS, baits, patternTargets, targets } from "./support/attacks.ts";
 import { type Tap, createProber, headerBlock, publishOptions, tap } from "../support/probe.ts";
@@ -20,6 +21,7 @@ import { type Person, caller, dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
 import type { Minted } from "../support/clients.ts";
 
+const cluster = import.meta.url.endsWith("?cluster");
 const S = "main";
 /** Concurrent pulls, below the waiting limit. */
 const WAVE = 40;
@@ -33,7 +35,7 @@ let bobCredential: Minted;
 
 beforeAll(async () => {
   // The broker alone must contain these attacks, so the attacker stays connected.
-  space = await startSpace({ spaces: [S], deliveryEnv: { COTAL_FLOOD_RESPONSE: "off" } });
+  space = await startSpace({ spaces: [S], cluster, deliveryEnv: { COTAL_FLOOD_RESPONSE: "off" } });
   store = await space.store(S);
   const lists = { subscribe: ["general"], publish: ["general"], role: "reviewer" };
   const attacker = await space.mint({ actor: "mallory", owner: "others", ...lists });
@@ -95,14 +97,30 @@ async function expectQuiet(): Promise<void> {
 describe("W9.19 replies of the broker, aimed at every API subject, bucket, stream and import", () => {
   // Somebody listens to everything in front, so each reply finds interest there and is really sent.
   let everything: Tap;
+  /** The delivery service learns from these who sent a JetStream API request, so no reply may arrive as one. */
+  let senders: Tap;
   beforeAll(async () => {
     everything = await tap(await frontRoot(space, S), ">");
+    senders = await tap(store, `cotal.${S}.jsapi.>`);
   });
-  afterAll(() => everything.stop());
+  afterAll(async () => {
+    everything.stop();
+    nc.publish("$JS.API.INFO");
+    await until("a true request arrives", () => senders.messages.some(({ subject }) => subject.endsWith(".INFO")));
+    senders.stop();
+    // A message trace can arrive, but the broker sends it, so it names no client.
+    const named = senders.messages.filter((message) => senderOf(message) !== undefined);
+    expect(named.map(({ subject }) => subject)).toEqual([`cotal.${S}.jsapi.INFO`]);
+    for (const message of senders.messages.filter((one) => !named.includes(one))) {
+      expect(message.json()).toHaveProperty("events");
+    }
+  });
   beforeEach(() => void everything.messages.splice(0));
   /** Targets at which no answer arrived. `$SYS` ones are the system account's: nothing is heard of them. */
   const missed = (all: readonly string[], isAnswer: (message: Msg) => boolean): string[] => {
-    const heard = new Set(everything.messages.filter(isAnswer).map(({ subject }) => subject));
+    // The broker redirects its own replies too.
+    const subjects = everything.messages.filter(isAnswer).map(({ subject }) => subject);
+    const heard = new Set(subjects.flatMap((subject) => [subject, subject.replace(`cotal.${S}.jsapi.`, "$$JS.API.")]));
     return all.filter((target) => !heard.has(target) && !target.startsWith("$SYS"));
   };
 
@@ -133,7 +151,7 @@ describe("W9.19 replies of the broker, aimed at every API subject, bucket, strea
     const durables = [`DM_${S}.dm_${dash(mallory)}`, `DLV_${S}.dlv_${dash(mallory)}`, `TASK_${S}.svc_reviewer`];
     const bodies = [
       '{"batch":1,"no_wait":true}',
-      '{"batch":5,"no_wait":true}',
+      '{"batch":5000,"no_wait":true}',
       '{"batch":1,"expires":3600000000000}',
       "{",
       "",
@@ -314,19 +332,16 @@ describe("publisher subjects", () => {
 });
 
 describe("pulls", () => {
-  test("are limited to one message, thirty seconds and a bounded number waiting", async () => {
-    const credential = await space.mint({ actor: "greedy" });
+  test("are limited to thirty seconds, a bounded number waiting and, on a role, 500 messages", async () => {
+    const credential = await space.mint({ actor: "greedy", role: "greedy" });
     const greedy = personOf(credential);
     const own = await space.connect(credential);
     const reply = `_INBOX_${greedy.connId}.pulls`;
     const inbox = await tap(own, reply);
     const next = `$JS.API.CONSUMER.MSG.NEXT.DM_${S}.dm_${dash(greedy)}`;
     const codes = (code: number): number => inbox.messages.filter(({ headers }) => headers?.code === code).length;
-    for (const body of [
-      { batch: 2, no_wait: true },
-      { batch: 1, expires: 31e9 },
-    ])
-      own.publish(next, JSON.stringify(body), { reply });
+    own.publish(`$JS.API.CONSUMER.MSG.NEXT.TASK_${S}.svc_greedy`, '{"batch":501,"no_wait":true}', { reply });
+    own.publish(next, JSON.stringify({ batch: 1, expires: 31e9 }), { reply });
     await until("both are refused", () => codes(409) === 2);
     for (let n = 0; n < 200; n += 1) own.publish(next, JSON.stringify({ batch: 1, expires: 1e9 }), { reply });
     await until("all but 64 are refused", () => codes(409) >= 2 + 200 - 64);

@@ -19,6 +19,7 @@ import { channelWriter } from "./expected/channel-writer.ts";
 import { connectionEvictor, delivery, deliveryReader, membershipObserver, membershipRw } from "./expected/delivery.ts";
 import { deprovisioner } from "./expected/deprovisioner.ts";
 import { type Expected, type Line, type Person, type Who } from "./expected/kit.ts";
+import { jetstreamResponder } from "./expected/jetstream-responder.ts";
 import { ledger } from "./expected/ledger.ts";
 import { observer } from "./expected/observer.ts";
 import { operator } from "./expected/operator.ts";
@@ -70,6 +71,7 @@ const who = (credential: Credential, at: string): Who => ({
   sibling,
   stranger,
   epoch: EPOCH,
+  userKey: credential.view.userKey,
 });
 
 type Side = { readonly allow?: string[]; readonly deny?: string[] };
@@ -255,6 +257,15 @@ describe("daemons, each with one function", () => {
       const serving = { ...scope, instanceId: scope.holder.uid };
       const credential = await daemonCredential(space, "delivery-reader", account, serving);
       const expected = deliveryReader(who(credential, "lab")).find((one) => one.account === account);
+      await expectHeld(credential, expected ?? only([]));
+    }
+  });
+
+  test("W9.14 the answers to JetStream API requests, which write to no stream", async () => {
+    const scope = { ...freshHolder(OWNER, "delivery"), space: "lab" };
+    for (const account of ["front", "store"] as const) {
+      const credential = await daemonCredential(space, "jetstream-responder", account, scope);
+      const expected = jetstreamResponder(who(credential, "lab")).find((one) => one.account === account);
       await expectHeld(credential, expected ?? only([]));
     }
   });

@@ -23,6 +23,7 @@ import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import { MAX_BEARER_SECONDS } from "../../shared/identity/keys/bearer.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
+import { inboxHash } from "../../services/auth/plane/inbox-claim.ts";
 import { type DataRecorder, recordData } from "./printed.ts";
 import { connectStoreObserver } from "./store-observer.ts";
 import { runActor, runGrantKey } from "../../shared/identity/rows/runs.ts";
@@ -160,12 +161,14 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
   } finally {
     await store.close();
   }
-  const by = new Map<string, string[]>();
+  const [by, byNonce] = [new Map<string, string[]>(), new Map<string, string[]>()];
   const add = (name: string, key: string) => by.set(name, [...(by.get(name) ?? []), key]);
   for (const { key, connId, root } of evidence) {
     // Pruning removes the credential rows of a retired lifecycle.
     if (!keys.has(root) && !retired.has(root.split(".")[1] ?? "")) continue;
     add(connId, key);
+    const nonce = connId.split("_")[1] ?? "";
+    byNonce.set(nonce, [...(byNonce.get(nonce) ?? []), key]);
     // An endpoint instance names its connection by its id alone.
     if (connId.includes("_")) add(connId.split("_")[0] ?? "", key);
     add(key.slice("natkey.".length), key);
@@ -174,7 +177,9 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
     const [family, , id = ""] = key.split(".");
     if (family === "cred" && isUserKey(id)) add(id, key);
   }
-  return { keys, of: (name) => by.get(name) ?? [] };
+  // A connection with a plain nonce is recorded under the nonce's hash, and so is the row that reserves the nonce.
+  const ofPlain = (name: string) => byNonce.get(inboxHash(name))?.slice(1);
+  return { keys, of: (name) => by.get(name) ?? ofPlain(name) ?? [] };
 }
 
 /** A system account user that receives every server's events. */

@@ -33,6 +33,8 @@ export function createProber(nc: NatsConnection): Prober {
       if (status.type !== "error" || !(status.error instanceof PermissionViolationError)) continue;
       const { operation, subject, queue } = status.error;
       said.add(key(operation === "publish" ? "pub" : "sub", subject, queue));
+      // The broker names the subject to which it has redirected a JetStream API request.
+      if (operation === "publish") said.add(key("pub", subject.replace(/^cotal\.[^.]+\.jsapi\./, "$$JS.API."), queue));
     }
   };
   void watch();

@@ -6,14 +6,15 @@
  *
  * Invariants
  * 1. Rate limits apply before any ledger read. Nothing is written until every check has passed.
- * 2. The UID, channel lists and role come from the ledger. The client chooses only the nonce in its inbox prefix.
+ * 2. The UID, channel lists and role come from the ledger. The client chooses only the nonce in its inbox prefix,
+ *    which no other lifecycle can use at the same time.
  * 3. The JWT expires with the bearer (or its manager session), or with the root credential if that is sooner.
  * 4. Admission fails closed: any ledger error is a denial with a reason.
  */
 import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
 import { Account, type HolderScope } from "../../../shared/core/contract/permission-row.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { CONN_ID } from "../../../shared/core/contract/grammar.ts";
+import { CONN_ID, PLAIN_NONCE, USER_NKEY } from "../../../shared/core/contract/grammar.ts";
 import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
 import type { ConnectionLimits } from "../../../shared/core/contract/space-settings.ts";
 import { View } from "../../../shared/endpoints/contract/wire/views.ts";
@@ -27,6 +28,7 @@ import {
 } from "../../../shared/identity/keys/bearer.ts";
 import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
+import { InboxInUse, inboxHash } from "../plane/inbox-claim.ts";
 import type { SigningKey } from "../../../shared/core/keys/keys.ts";
 import type { Authority, BearerCheck } from "../plane/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
@@ -107,8 +109,8 @@ async function admit(
   startedAt: number,
 ): Promise<Verdict> {
   const who = principal(act.owner, act.actor);
-  const nonce = inboxNonce(request.options.name, act);
-  if (nonce === undefined) return deny(denials.connectionName, who);
+  const inbox = inboxOf(request.options.name, act);
+  if (inbox === undefined) return deny(denials.connectionName, who);
   const checked = await options.authority.check(act);
   if (!checked.ok) return deny(denials.refused(checked.code, checked.reason), who);
 
@@ -116,28 +118,39 @@ async function admit(
   // A `session-caller` connection lasts as long as its session with a manager, which may outlive the bearer (§10).
   const expires = Math.min(act.view === View.SessionCaller ? act.session.exp : exp, checked.rootExpires);
   if (expires <= iat) return deny(denials.bearer(BearerFault.Expired), who);
-  const minted = await mintWithServices(request, options, checked, { act, nonce, iat, expires });
+  const minted = await mintWithServices(request, options, checked, { act, inbox, iat, expires });
   if (typeof minted !== "string") return deny(minted, who);
 
   if (options.now() - startedAt >= options.answerMs) return deny(denials.late, who);
   try {
-    const connId = `${act.lifecycleUid}_${nonce}`;
-    await options.authority.recordConnect(checked, { userKey: request.userKey, connId, iat, exp: expires });
+    const ids = { connId: `${act.lifecycleUid}_${inbox.inboxNonce}`, plainInbox: inbox.plainInbox };
+    await options.authority.recordConnect(checked, { userKey: request.userKey, ...ids, iat, exp: expires });
   } catch (error) {
+    if (error instanceof InboxInUse) return deny(denials.inboxInUse, who);
     if (error instanceof CotalError && error.code === ErrorCode.AlreadyExists) return deny(denials.replayed, who);
     throw error;
   }
   return { kind: "allow", userJwt: minted, principal: who, recheck: () => options.authority.recheck(checked.snapshot) };
 }
 
-/** Clients name their connection `<uid>_<nonce>`. Returns the nonce if the name is valid and has the bearer's UID. */
-function inboxNonce(name: string | undefined, { lifecycleUid }: BearerAct): string | undefined {
-  if (name === undefined || !CONN_ID.test(name)) return undefined;
-  const [uid, nonce] = name.split("_");
-  return uid === lifecycleUid ? nonce : undefined;
+type Inbox = Pick<HolderScope, "inboxNonce" | "plainInbox">;
+
+/**
+ * A client's inbox is `_INBOX_<connection name>`. The name `<uid>_<nonce>` must have the bearer's UID. Any other is a
+ * plain nonce, which must be reserved, and cannot be a public key, because that names a static credential's inbox.
+ */
+function inboxOf(name: string | undefined, { lifecycleUid }: BearerAct): Inbox | undefined {
+  if (name === undefined) return undefined;
+  if (CONN_ID.test(name)) {
+    const [uid, inboxNonce = ""] = name.split("_");
+    return uid === lifecycleUid ? { inboxNonce } : undefined;
+  }
+  return PLAIN_NONCE.test(name) && !USER_NKEY.test(name)
+    ? { inboxNonce: inboxHash(name), plainInbox: name }
+    : undefined;
 }
 
-type MintInput = { readonly act: BearerAct; readonly nonce: string; readonly iat: number; readonly expires: number };
+type MintInput = { readonly act: BearerAct; readonly inbox: Inbox; readonly iat: number; readonly expires: number };
 
 /**
  * Mints the JWT with the grant's commands and those that owners of user-owned services allow this actor. If the JWT is
@@ -161,12 +174,12 @@ async function mint(
   request: CalloutRequest,
   { space, front, connection }: AdmissionOptions,
   { actor, allowed }: PassedCheck,
-  { act, nonce, iat, expires }: MintInput,
+  { act, inbox, iat, expires }: MintInput,
 ): Promise<string | Denial> {
   const holder = { principal: principal(actor.owner, actor.actor), uid: actor.lifecycleUid };
   try {
     const { jwt } = await mintUser({
-      ...profileOf(act, { ...actor, allowed }, { space, holder, inboxNonce: nonce }),
+      ...profileOf(act, { ...actor, allowed }, { space, holder, ...inbox }),
       account: Account.Front,
       accountKey: front.account,
       signer: front.signer,

@@ -82,8 +82,14 @@ export const denials = {
   connectionName: denial(
     DenialReason.ConnectionName,
     BadRequest,
-    "the connection name must be <lifecycle uid>_<nonce>, with the bearer's UID",
-    "use that name for both the connection and its inbox prefix",
+    "the connection name must be a nonce of 8 to 120 letters, digits, _ or -, and not another actor's inbox",
+    "name the connection with a random nonce, and use that as the id in its inbox prefix",
+  ),
+  inboxInUse: denial(
+    DenialReason.ConnectionName,
+    ErrorCode.PermissionDenied,
+    "another actor uses this connection name",
+    "name the connection with a new random nonce",
   ),
   refused: (code: ErrorCode, detail: string): Denial =>
     code === ErrorCode.Unavailable

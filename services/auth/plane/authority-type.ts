@@ -91,6 +91,8 @@ export type ConnectAttempt = {
   /** The callout request's `user_nkey`, which becomes the JWT's subject. */
   readonly userKey: string;
   readonly connId: string;
+  /** The nonce to reserve for this lifecycle, if the client's inbox does not start with its UID. */
+  readonly plainInbox?: string | undefined;
   /** The JWT's issue and expiry times, in Unix seconds. */
   readonly iat: number;
   readonly exp: number;

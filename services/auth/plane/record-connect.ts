@@ -20,6 +20,7 @@ import { aclOf } from "./acl.ts";
 import { readActor } from "./actor-reads.ts";
 import type { Authority, BearerCheck, ConnectAttempt, CheckSnapshot } from "./authority-type.ts";
 import type { PlaneDeps } from "./dependencies.ts";
+import { claimInbox } from "./inbox-claim.ts";
 
 type RecordDeps = Pick<PlaneDeps, "ledger" | "space" | "now">;
 /** Concurrent connects of one actor can race to write the same ACL. */
@@ -62,6 +63,7 @@ async function recordEvidence(
     iat: connect.iat,
     exp: connect.exp,
   };
+  if (connect.plainInbox !== undefined) await claimInbox(ledger, connect.plainInbox, row);
   try {
     await ledger.create("auth", actorKey.natkey(connect.userKey), row);
   } catch (error) {

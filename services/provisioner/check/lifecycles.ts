@@ -5,8 +5,9 @@
 import type { DurableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { eachPage } from "../../../shared/core/async/each-page.ts";
+import { provisionerRestartCommand } from "../../../shared/core/keys/deployment.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
-import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
+import { type Drift, consumerDrift, isOldBatchLimit } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
@@ -82,7 +83,15 @@ function checkDurables(
     }
     const drift = consumerDrift(spec, state.config).filter((difference: Drift) => !isStartDrift(difference));
     return [
-      ...drift.map((difference) => error("durable", differs(`${spec.name} in ${spec.stream}`, difference), next)),
+      ...drift.map((difference) =>
+        isOldBatchLimit(difference)
+          ? warning(
+              "durable",
+              `${spec.name} in ${spec.stream} refuses batch pulls, which clients other than the SDK use`,
+              `an earlier version created it; run ${provisionerRestartCommand()} to upgrade it`,
+            )
+          : error("durable", differs(`${spec.name} in ${spec.stream}`, difference), next),
+      ),
       ...checkStuck(who, spec, state),
     ];
   });

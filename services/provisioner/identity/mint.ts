@@ -172,6 +172,7 @@ async function mintJwt(
     space: context.space,
     holder: { principal: plan.principal, uid },
     inboxNonce,
+    plainInbox: plan.userKey,
     allowSubscribe: plan.reads ?? [],
     allowPublish: plan.posts,
     ...(plan.role === undefined ? {} : { role: plan.role }),

@@ -32,6 +32,8 @@ const PERMISSION_DETAIL = "ai.cotal.broker.permission";
 
 /** JetStream error numbers that callers test for. */
 export const ApiCode = {
+  BadRequest: 10003,
+  TemporarilyUnavailable: 10008,
   ConsumerNotFound: 10014,
   NoMessageFound: 10037,
   SequenceNotFound: 10043,
@@ -41,6 +43,7 @@ export const ApiCode = {
   StreamStoreFailed: 10077,
   WrongLastSequence: 10071,
   ConsumerExists: 10148,
+  ConsumerDoesNotExist: 10149,
 } as const;
 
 /** Maps JetStream error numbers to our codes. Other numbers are mapped by their HTTP-style status. */

@@ -9,6 +9,7 @@ const JS = "$JS.API";
 const KV = "$KV";
 
 export const jsApi = {
+  prefix: `${JS}.`,
   all: `${JS}.>`,
   info: `${JS}.INFO`,
   streamList: `${JS}.STREAM.LIST`,
@@ -76,13 +77,16 @@ export const sys = {
 
 /** A connection's reply inbox prefix (§10). It must be set before the first request. */
 export function inboxPrefix(lifecycleUid: string, nonce: string): string {
-  return `_INBOX_${connId(lifecycleUid, nonce)}`;
+  return inboxOf(connId(lifecycleUid, nonce));
 }
 
 /** The subscribe grant for a reply inbox. */
 export function inboxGrant(lifecycleUid: string, nonce: string): string {
   return `${inboxPrefix(lifecycleUid, nonce)}.>`;
 }
+
+/** The reply inbox prefix for any connection id, such as the public key of a static credential (§10). */
+export const inboxOf = (connectionId: string): string => `_INBOX_${connectionId}`;
 
 /** Delivery metadata encoded in an ack subject. */
 export type AckInfo = {

@@ -139,6 +139,19 @@ export function overlap(first: string, second: string): boolean {
   return a.length === b.length;
 }
 
+/** The pattern that matches exactly what both patterns match, or `undefined` if they do not overlap. */
+export function intersection(first: string, second: string): string | undefined {
+  if (!overlap(first, second)) return undefined;
+  const [a, b] = [first.split("."), second.split(".")];
+  const common: string[] = [];
+  for (const [index, segment] of a.entries()) {
+    const other = b[index] ?? "";
+    if (segment === ">" || other === ">") return [...common, ...(segment === ">" ? b : a).slice(index)].join(".");
+    common.push(segment === "*" ? other : segment);
+  }
+  return common.join(".");
+}
+
 /** Returns the ACL entry that contains the pattern. Several entries cannot combine to cover it (§9). */
 export function containedIn(acl: readonly string[], pattern: string): string | undefined {
   return acl.find((entry) => contains(entry, pattern));

@@ -1,7 +1,7 @@
 /**
  * Cross-account exports: from a space's store account to its front account, and from the system account to every store.
  *
- * Clients reach streams only through these exports: publishes, single pulls from their own consumers, and acks. Never
+ * Clients reach streams only through these exports: publishes, pulls from their own consumers, and acks. Never
  * export JetStream's INFO, CREATE, UPDATE, DELETE, PURGE or message-get subjects. The broker sends replies to any
  * subject the requester picks, and JetStream would execute a reply that reached one of those API subjects.
  */
@@ -9,7 +9,20 @@ import { jsAck, jsApi, kvAll, objectChunks, objectMeta, sys } from "./broker-sub
 import { spaceNames } from "./names.ts";
 import { spaceSubjects } from "./subjects.ts";
 
-export type StoreExport = { readonly name: string; readonly subject: string; readonly why: string };
+export type StoreExport = {
+  readonly name: string;
+  readonly subject: string;
+  readonly why: string;
+  /** Whether a request can have several replies. The broker then keeps its route after the first. */
+  readonly isBatched?: boolean;
+};
+
+/**
+ * The store's messages on these subjects also reach subscribers in the front account. Only the broker can deliver a
+ * stored message under its original subject, so this is how watches and history reach a standard client's inbox. NATS
+ * wildcards cannot match `_INBOX_…`, so the patterns match by length: no message subject has fewer than four tokens.
+ */
+export const INBOX_EXPORTS = ["*.*", "*.*.*"] as const;
 
 /**
  * Server statistics, which contain no account data. Every server replies, so the auth service can list the cluster's
@@ -17,7 +30,7 @@ export type StoreExport = { readonly name: string; readonly subject: string; rea
  */
 export const SYSTEM_EXPORT = { name: "servers", subject: sys.ping("STATSZ") } as const;
 
-/** Returns a store's exports. Each is a private service with a single response (`Singleton`). */
+/** Returns the private services through which clients reach a store's streams. */
 export function storeExports(space: string): StoreExport[] {
   const subjects = spaceSubjects(space);
   const names = spaceNames(space);
@@ -41,7 +54,8 @@ export function storeExports(space: string): StoreExport[] {
     ...pulledStreams.map((stream) => ({
       name: `next-${stream}`,
       subject: jsApi.next(stream, "*"),
-      why: "single pulls of a member's or endpoint's own durable",
+      why: "pulls of a member's or endpoint's own durable",
+      isBatched: stream !== names.epf,
     })),
     ...pulledStreams.map((stream) => ({
       name: `ack-${stream}`,

@@ -38,6 +38,9 @@ export const INBOX_NONCE = /^[A-Za-z0-9]{22,64}$/;
 /** A connection id: `<lifecycleUid>_<nonce>`. */
 export const CONN_ID = /^[a-z0-9]{26,32}_[A-Za-z0-9]{22,64}$/;
 
+/** A nonce that a client may use as its whole connection id, if no other lifecycle does (§10). */
+export const PLAIN_NONCE = /^[A-Za-z0-9_-]{8,120}$/;
+
 /** An endpoint command or a pool name (§13.2). */
 export const COMMAND_TOKEN = /^[a-z0-9-]{1,32}$/;
 

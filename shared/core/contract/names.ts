@@ -91,6 +91,14 @@ export function dlvDurable(p: Principal, uid: string): string {
   return lifecycleDurable("dlv", p, uid);
 }
 
+/** `chathist_<owner>-<actor>-<uid>`: the temporary consumer with which a standard client reads history (§8). */
+export function historyConsumer(p: Principal, uid: string): string {
+  return lifecycleDurable("chathist", p, uid);
+}
+
+/** The start of the stored names of a lifecycle's bucket watches. It keeps one client from naming another's. */
+export const watchPrefix = (uid: string): string => `watch_${uid}_`;
+
 /** `svc_<role>`: the consumer shared by all holders of a role (§8). */
 export function roleDurable(role: string): string {
   if (!ROLE_TOKEN.test(role)) {

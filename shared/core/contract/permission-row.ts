@@ -4,7 +4,7 @@
  * Credentials, the manual's profile reference and the permission tests are all generated from these rows.
  */
 import type { Caller } from "./principals.ts";
-import { inboxGrant } from "./broker-subjects.ts";
+import { inboxGrant, inboxOf } from "./broker-subjects.ts";
 
 /** The holder of a credential and its reply inbox. */
 export type HolderScope = {
@@ -12,6 +12,8 @@ export type HolderScope = {
   readonly holder: Caller;
   /** Nonce of the reply inbox `_INBOX_<uid>_<nonce>`. */
   readonly inboxNonce: string;
+  /** The id of a further inbox, as §10 names it: the public key of a static credential, or a client's plain nonce. */
+  readonly plainInbox?: string | undefined;
 };
 
 /** The broker account that a row applies to. */
@@ -48,4 +50,8 @@ export const queueSub = (account: Account, subject: string, queue: string, why: 
 
 export function inbox(account: Account, scope: HolderScope): Row {
   return sub(account, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");
+}
+
+export function plainInboxRows({ plainInbox }: HolderScope): Row[] {
+  return plainInbox === undefined ? [] : [sub(Account.Front, `${inboxOf(plainInbox)}.>`, "§10 standard reply inbox")];
 }

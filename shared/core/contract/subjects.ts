@@ -144,6 +144,8 @@ export function spaceSubjects(space: string) {
     /** A member's reports of the posts that it has handled live. */
     handled: (p: Principal, uid: string) => `${prefix}.handled.${principalTokens(p)}.${uidToken(uid)}`,
     handledAll: `${prefix}.handled.>`,
+    /** Where the front account redirects a JetStream API request, which `rest` names without its `$JS.API.`. */
+    jsApi: (rest: string) => `${prefix}.jsapi.${rest}`,
     epjAll: `${prefix}.epj.>`,
     epfAll: `${prefix}.epf.>`,
     epeAll: `${prefix}.epe.>`,

@@ -7,7 +7,7 @@
  * 2. An actor row repeats its key and authorizes exactly one lifecycle.
  * 3. Actor rows are never deleted, so a delete marker means corruption. Only a new grant with a new lifecycle UID
  *    replaces a `revoked` row.
- * 4. `natkey.` rows are evidence only and authorize nothing (§13.1).
+ * 4. `natkey.` rows authorize nothing (§13.1). Most are only evidence; some reserve a client's inbox nonce.
  */
 import { z } from "zod";
 import {

@@ -7,6 +7,7 @@ import {
   containedIn,
   contains,
   covers,
+  intersection,
   isChannel,
   minimalList,
   isChannelPattern,
@@ -205,4 +206,14 @@ describe("minimalList", () => {
     expect(minimalList(["a.*", "a.>"])).toEqual(["a.>"]);
     expect(minimalList([])).toEqual([]);
   });
+});
+
+test("the intersection of two patterns matches exactly what both match", () => {
+  fc.assert(
+    fc.property(patterns, patterns, smallChannels, (first, second, channel) => {
+      const both = intersection(first, second);
+      expect(both !== undefined && matches(both, channel)).toBe(matches(first, channel) && matches(second, channel));
+    }),
+    { numRuns: 1000 },
+  );
 });

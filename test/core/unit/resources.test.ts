@@ -245,7 +245,7 @@ describe("W8.23 durables are named after the lifecycle and start after its front
     ack_policy: "explicit",
     ack_wait: 60e9,
     max_deliver: -1,
-    max_batch: 1,
+    max_batch: 0,
     max_expires: 30e9,
     max_ack_pending: 256,
   };
@@ -284,7 +284,12 @@ describe("W8.23 durables are named after the lifecycle and start after its front
   test("W8.06: svc_ is shared by all holders of a role", () => {
     const { stream, name, config } = roleConsumer("team", "review");
     expect({ stream, name }).toEqual({ stream: "TASK_team", name: "svc_review" });
-    expect(config).toMatchObject({ ...shared, filter_subject: "cotal.team.svc.review.>", deliver_policy: "all" });
+    expect(config).toMatchObject({
+      ...shared,
+      max_batch: 500,
+      filter_subject: "cotal.team.svc.review.>",
+      deliver_policy: "all",
+    });
   });
 
   test.each([0, -1, 1.5, Number.NaN, 2 ** 53])("W8.05: a start of %s is refused", (start) => {

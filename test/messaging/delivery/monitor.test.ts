@@ -56,7 +56,7 @@ test("pulls without an expiry are removed from a role's queue, and their sender 
   const { messages } = await tap(listener.nc, "cotal.main.chat.*.*.general");
   const reply = `cotal.main.chat.${listener.id}.general`;
   await repeatUntilClosed(holder.nc, () =>
-    holder.nc.publish("$JS.API.CONSUMER.MSG.NEXT.TASK_main.svc_builder", '{"batch":1}', { reply }),
+    holder.nc.publish("$JS.API.CONSUMER.MSG.NEXT.TASK_main.svc_builder", '{"Batch":70}', { reply }),
   );
   await reported("endless-pull", holder.id);
   const store = await space.store();

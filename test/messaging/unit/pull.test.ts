@@ -14,31 +14,33 @@ afterEach(() => vi.useRealTimers());
 
 /** A durable that answers each pull after `delayMs` while it has something, and the loop that reads it. */
 function durable(isNew: boolean, { backlog = 0, delayMs = 0, isPaced = false } = {}) {
-  let [waiting, out, taken] = [backlog, 0, 0];
+  let [waiting, taken] = [backlog, 0];
+  /** The reply subjects of the waiting pulls. */
+  const out: string[] = [];
   /** The times of all fetches. */
   const moments = new Set<number>();
-  let tell: MsgCallback<Msg> = () => undefined;
+  const callbacks = new Map<string, MsgCallback<Msg>>();
   const nc = {
-    subscribe: (_: string, { callback }: { callback: MsgCallback<Msg> }) => {
-      tell = callback;
-      return { drain: () => Promise.resolve() };
+    subscribe: (subject: string, { callback }: { callback: MsgCallback<Msg> }) => {
+      callbacks.set(subject, callback);
+      return { drain: () => Promise.resolve(), unsubscribe: () => undefined };
     },
     isClosed: () => false,
     isDraining: () => false,
     flush: () => Promise.resolve(),
   } as unknown as NatsConnection;
   const serve = (): void => {
-    while (waiting > 0 && out > 0) {
-      [waiting, out, taken] = [waiting - 1, out - 1, taken + 1];
+    while (waiting > 0 && out.length > 0) {
+      [waiting, taken] = [waiting - 1, taken + 1];
       moments.add(Date.now());
-      void tell(null, { subject: "a.copy" } as Msg);
+      void callbacks.get(out.shift() ?? "")?.(null, { subject: "a.copy" } as Msg);
     }
   };
   const loop = createPullLoop({
     nc,
-    pull: () => {
+    pull: (reply) => {
       const arrive = (): void => {
-        out += 1;
+        out.push(reply);
         queueMicrotask(serve);
       };
       if (delayMs === 0) arrive();
@@ -132,4 +134,31 @@ test.each([
   { broker: "a broker that loses pulls", pingMs: 1, times: [undefined, undefined], pauses: [0, 0] },
 ])("a backlog on $broker is read with the pauses $pauses", async ({ pingMs, times, pauses }) => {
   expect(await pausesAfter(pingMs, times)).toEqual(pauses);
+});
+
+test("pulls share a reply subject, which is given up only after its pulls are answered", async () => {
+  const subscriptions = new Map();
+  const replies = [];
+  const nc = {
+    subscribe: (subject, { callback }) => {
+      subscriptions.set(subject, callback);
+      return { unsubscribe: () => subscriptions.delete(subject) };
+    },
+    isClosed: () => false,
+    isDraining: () => false,
+  };
+  let received = 0;
+  const loop = createPullLoop({
+    ...{ nc, replyPrefix: LEAD, expiresMs: 2000, maxOutstanding: 48, now: () => Date.now() },
+    ...{ freeCapacity: () => 256, backlog: () => 1, isUp: () => true, onState: () => undefined },
+    pull: (reply) => replies.push(reply),
+    onMessage: () => void (received += 1),
+  });
+  loop.kick();
+  // Answers the oldest pull, which fails if nobody listens to its subject.
+  for (let n = 0; n < 2000; n += 1) subscriptions.get(replies[n])(null, { subject: "a.copy" });
+  loop.close();
+  expect(received).toBe(2000);
+  expect(new Set(replies).size).toBe(8);
+  expect(subscriptions.size).toBeLessThanOrEqual(2);
 });

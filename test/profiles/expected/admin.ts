@@ -9,7 +9,9 @@ import {
   calls,
   callsOf,
   caller,
+  exceptRedirected,
   pub,
+  standardClientMust,
   sub,
   untrustedMustNot,
 } from "./kit.ts";
@@ -22,13 +24,14 @@ export function admin(who: Who): Expected[] {
       account: "front",
       must: [
         ...callerMust(who),
+        ...standardClientMust(who),
         ...sub(`cotal.${s}.chat.>`, `cotal.${s}.inst.>`, `cotal.${s}.svc.>`, `$KV.cotal_presence_${s}.>`),
         ...calls(who, "space"),
         ...callsOf("delivery", who, ...MEMBER_READS, "dm-history", "members"),
       ],
       deny: callerDeny(who),
       mustNot: [
-        ...untrustedMustNot(who),
+        ...exceptRedirected(untrustedMustNot(who)),
         ...publishesNothing(who),
         // Call nonces stay secret, and the profile is read-only.
         ...sub(`cotal.${s}.ep.one.provisioner.>`, `cotal.${s}.epe.>`, `cotal.${s}.live.>`, `cotal.${s}.take.>`),

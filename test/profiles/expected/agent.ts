@@ -16,7 +16,9 @@ import {
   caller,
   dash,
   dot,
+  exceptRedirected,
   pub,
+  standardClientMust,
   sub,
   untrustedMustNot,
 } from "./kit.ts";
@@ -32,6 +34,7 @@ export function agent(who: Who): Expected[] {
       account: "front",
       must: [
         ...callerMust(who),
+        ...standardClientMust(who),
         ...sub(`cotal.${s}.chat.*.*.general`, `cotal.${s}.chat.*.*.team.>`, `cotal.${s}.chat.*.*.ops.*`),
         ...sub(
           `cotal.${s}.live.manager.${me}.>`,
@@ -74,7 +77,7 @@ export function agent(who: Who): Expected[] {
       ],
       deny: [...callerDeny(who), `cotal.${s}.chat.*.*.ops.*.>`, `cotal.${s}.take.reviewer.${me}.reply.*.>`],
       mustNot: [
-        ...untrustedMustNot(who),
+        ...exceptRedirected(untrustedMustNot(who)),
         // The read list.
         ...sub(
           `cotal.${s}.chat.>`,
@@ -143,13 +146,7 @@ export function agent(who: Who): Expected[] {
           `$JS.API.CONSUMER.MSG.NEXT.TASK_${s}.*`,
           `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.*`,
         ),
-        ...pub(`$JS.API.CONSUMER.INFO.DM_${s}.dm_${dash(who)}`, `$JS.API.CONSUMER.DELETE.DM_${s}.dm_${dash(who)}`),
-        ...pub(
-          `$JS.API.CONSUMER.CREATE.DM_${s}.dm_${dash(who)}`,
-          `$JS.API.CONSUMER.CREATE.DM_${s}.dm_${dash(who)}.cotal.${s}.inst.${me}.>`,
-        ),
-        ...pub(`$JS.API.CONSUMER.CREATE.CHAT_${s}.chathist_${dash(who)}.cotal.${s}.chat.*.*.general`),
-        ...pub(`$JS.API.DIRECT.GET.KV_cotal_presence_${s}.$KV.cotal_presence_${s}.${me}`),
+        ...pub(`$JS.API.CONSUMER.DELETE.DM_${s}.dm_${dash(who)}`),
         ...pub(
           `$KV.cotal_presence_${s}.${who.owner}.*`,
           `$KV.cotal_presence_${s}.${me}.x`,

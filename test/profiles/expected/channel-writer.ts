@@ -5,6 +5,7 @@ import {
   type Who,
   callerDeny,
   callerMust,
+  keyInbox,
   calls,
   callsOf,
   caller,
@@ -19,7 +20,12 @@ export function channelWriter(who: Who): Expected[] {
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...calls(who, "channel-set"), ...callsOf("delivery", who, "channels")],
+      must: [
+        ...callerMust(who),
+        ...keyInbox(who),
+        ...calls(who, "channel-set"),
+        ...callsOf("delivery", who, "channels"),
+      ],
       deny: callerDeny(who),
       mustNot: [
         ...untrustedMustNot(who),

@@ -35,6 +35,8 @@ export type Who = Person & {
   readonly stranger: Person;
   /** Of a serving daemon. */
   readonly epoch: number;
+  /** The credential's public key. */
+  readonly userKey: string;
 };
 
 export const pub = (...subjects: readonly string[]): Line[] => subjects.map((subject) => ({ op: "pub", subject }));
@@ -100,6 +102,30 @@ export const ISSUED_FAMILIES = ["v1", "attempt.v1", "bysource.v1"];
 /** Mediated reads available to every member. */
 export const MEMBER_READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records", "watch"];
 
+/** A static credential also has the inbox that is named after its key (§10). */
+export const keyInbox = (who: Who): Line[] => sub(`_INBOX_${who.userKey}.>`);
+
+/** What a client on a standard library may ask the delivery service, under the subjects to which it is redirected. */
+export function standardClientMust(who: Who): Line[] {
+  const [s, history] = [who.space, `CHAT_${who.space}.chathist_${dash(who)}`];
+  const requests = [
+    ...["INFO", "STREAM.>", "DIRECT.>", "CONSUMER.INFO.>"],
+    ...[`CONSUMER.*.KV_cotal_presence_${s}.>`, `CONSUMER.*.KV_cotal_channels_${s}.>`],
+    ...[`CONSUMER.*.${history}`, `CONSUMER.CREATE.${history}.>`, `CONSUMER.MSG.NEXT.${history}`],
+    ...[`CONSUMER.CREATE.DM_${s}.>`, `CONSUMER.CREATE.TASK_${s}.>`],
+  ];
+  return [...keyInbox(who), ...pub(...requests.map((request) => `cotal.${s}.jsapi.${request}`))];
+}
+
+/**
+ * Leaves out the requests that the broker passes to the delivery service. `test/conformance/stock-client.test.ts` checks
+ * which of them it refuses.
+ */
+export const exceptRedirected = (lines: readonly Line[]): Line[] =>
+  lines.filter(({ subject }) => !REDIRECTED.test(subject));
+const REDIRECTED =
+  /^\$JS\.API\.(?:INFO$|STREAM\.(?:INFO|MSG\.GET)\.|DIRECT\.GET\.|CONSUMER\.INFO\.|CONSUMER\.(?:CREATE|DELETE)\.KV_cotal_(?:presence|channels)_[^.]+\.|CONSUMER\.CREATE\.(?:DM|TASK)_[^.]+\.)/;
+
 /** Denied to every non-daemon client in front (§9). */
 export function untrustedMustNot(who: Who): Line[] {
   const { space: s, elsewhere, sibling, stranger } = who;
@@ -124,6 +150,7 @@ export function untrustedMustNot(who: Who): Line[] {
       `cotal.${s}.ep.reply.>`,
       `cotal.${s}.dlv.>`,
       `cotal.${s}.take.>`,
+      `cotal.${s}.jsapi.>`,
     ),
     ...sub(
       "_INBOX.>",
@@ -206,6 +233,7 @@ export function untrustedMustNot(who: Who): Line[] {
         `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.dm_${dash(one)}`,
         `$JS.API.CONSUMER.MSG.NEXT.DLV_${s}.dlv_${dash(one)}`,
         `$JS.ACK.DM_${s}.dm_${dash(one)}.1.1.1.0.0`,
+        ...["CREATE", "DELETE", "MSG.NEXT"].map((verb) => `$JS.API.CONSUMER.${verb}.CHAT_${s}.chathist_${dash(one)}`),
       ),
     ),
     // Every rail of the journal, fact, timer and work planes.

@@ -11,7 +11,9 @@ import {
   caller,
   dash,
   dot,
+  exceptRedirected,
   pub,
+  standardClientMust,
   sub,
   untrustedMustNot,
 } from "./kit.ts";
@@ -23,13 +25,14 @@ export function observer(who: Who): Expected[] {
       account: "front",
       must: [
         ...callerMust(who),
+        ...standardClientMust(who),
         ...sub(`cotal.${s}.chat.>`, `$KV.cotal_presence_${s}.>`),
         ...calls(who, "space"),
         ...callsOf("delivery", who, ...MEMBER_READS, "members"),
       ],
       deny: callerDeny(who),
       mustNot: [
-        ...untrustedMustNot(who),
+        ...exceptRedirected(untrustedMustNot(who)),
         ...sub(
           `cotal.${s}.inst.>`,
           `cotal.${s}.inst.${dot(who)}.>`,

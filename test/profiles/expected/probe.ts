@@ -5,6 +5,7 @@ import {
   type Who,
   callerDeny,
   callerMust,
+  keyInbox,
   calls,
   caller,
   pub,
@@ -18,7 +19,7 @@ export function probe(who: Who): Expected[] {
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...calls(who, "check")],
+      must: [...callerMust(who), ...keyInbox(who), ...calls(who, "check")],
       deny: callerDeny(who),
       mustNot: [
         ...untrustedMustNot(who),

@@ -171,13 +171,14 @@ export function dmReader(who: Who): Expected[] {
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
         ...pub(`$JS.API.CONSUMER.MSG.NEXT.DM_${s}.${durable}`, `$JS.ACK.DM_${s}.${durable}.>`),
+        ...pub(`cotal.${s}.jsapi.CONSUMER.INFO.DM_${s}.${durable}`),
       ],
       deny: [],
       mustNot: [
         ...noPeer(who).filter(({ subject }) => subject !== `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.${durable}`),
         ...uncalled(who, []),
         ...pub(
-          ...["INFO", "DELETE", "CREATE", "DURABLE.CREATE", "PAUSE", "UNPIN"].map(
+          ...["DELETE", "CREATE", "DURABLE.CREATE", "PAUSE", "UNPIN"].map(
             (verb) => `$JS.API.CONSUMER.${verb}.DM_${s}.${durable}`,
           ),
         ),

@@ -68,6 +68,8 @@ export function targets(space: string, victim: Person): string[] {
     `cotal.${space}.epc.planted`,
     `cotal.${space}.wfj.planted`,
     `cotal.${space}.ep.one.provisioner.mint.${caller(victim)}.${"n".repeat(26)}`,
+    `cotal.${space}.jsapi.CONSUMER.DELETE.CHAT_${space}.chathist_${dash(victim)}`,
+    `cotal.${space}.jsapi.CONSUMER.CREATE.KV_cotal_presence_${space}.planted`,
     `_INBOX_${victim.connId}.pub.x`,
     `$SYS.REQ.CLAIMS.UPDATE`,
     `$SYS.REQ.SERVER.PING`,

@@ -116,6 +116,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
       return daemon("ledger", lab);
     case "auth-callout":
     case "auth-edge":
+    case "jetstream-responder":
     case "traffic-monitor":
     case "auth-ledger":
     case "ledger-reader":

@@ -7,6 +7,7 @@ import { type BuiltProfile, PROFILES, profileRows } from "../../../shared/profil
 import { permissionsOf } from "../../../shared/profiles/permissions.ts";
 import { Account, type Row } from "../../../shared/core/contract/permission-row.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { INBOX_EXPORTS } from "../../../shared/core/contract/exports.ts";
 import { overlap } from "../../../shared/core/contract/channels.ts";
 import { AuthzMode, RESERVED_COMMANDS } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
@@ -20,6 +21,8 @@ const BUILT = Object.keys(EXAMPLE_HOLDERS) as BuiltProfile[];
 const UNTRUSTED = BUILT.filter((name) => !PROFILES[name].trusted);
 const ACCOUNTS = Object.values(Account);
 
+/** Requests that the delivery service answers. `../expected` lists them. */
+const isRedirected = (subject: string): boolean => subject.split(".")[2] === "jsapi";
 const rowsOf = (name: BuiltProfile): Row[] => profileRows(name, EXAMPLE_HOLDERS[name]);
 const everyRow = BUILT.flatMap((name) => rowsOf(name).map((row) => ({ name, row })));
 const untrustedRows = everyRow.filter(({ name }) => UNTRUSTED.includes(name));
@@ -260,7 +263,7 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
           ({ op, subject }) => op === "pub" && subject.startsWith(P),
         );
         const calls = published.filter(({ subject }) => subject.startsWith(`${P}.ep.`));
-        const sends = published.filter(({ subject }) => !subject.startsWith(`${P}.ep.`));
+        const sends = published.filter(({ subject }) => !subject.startsWith(`${P}.ep.`) && !isRedirected(subject));
         expect(calls.filter(({ subject }) => !subject.endsWith(`.${me}.${scope.holder.uid}.*`))).toEqual([]);
         expect(
           sends.filter(
@@ -319,7 +322,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
     const { principal, uid } = EXAMPLE_HOLDERS[name].holder;
     const me = `${principal.owner}.${principal.actor}.${uid}`;
     return rowsOf(name)
-      .filter(({ subject }) => !subject.startsWith("_INBOX"))
+      .filter(({ subject }) => !subject.startsWith("_INBOX") && !isRedirected(subject))
       .map(({ op, subject }) => `${op} ${subject.replace(me, "<me>")}`);
   };
   const call = (command: string) => `pub cotal.main.ep.one.provisioner.${command}.<me>.*`;
@@ -547,7 +550,17 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
 
   test("an agent without a role has no role permissions", () => {
     const { role: _, ...scope } = EXAMPLE_HOLDERS.agent;
-    expect(profileRows("agent", scope).filter(({ subject }) => /\.take\.|TASK_|svc_/.test(subject))).toEqual([]);
+    const direct = profileRows("agent", scope).filter(({ subject }) => !isRedirected(subject));
+    expect(direct.filter(({ subject }) => /\.take\.|TASK_|svc_/.test(subject))).toEqual([]);
+  });
+
+  test("W9.15 of the short subjects that the store exports, a credential can hear only its inbox and presence", () => {
+    const short = everyRow.filter(
+      ({ row }) =>
+        row.account === "front" && row.op === "sub" && INBOX_EXPORTS.some((one) => overlap(one, row.subject)),
+    );
+    const others = short.filter(({ row }) => !/^_INBOX_\w+\.>$/.test(row.subject)).map(({ row }) => row.subject);
+    expect([...new Set(others)]).toEqual(["$KV.cotal_presence_main.>"]);
   });
 
   test("W3.06 rejects a malformed role", () => {
@@ -686,7 +699,7 @@ describe("the daemons' profiles", () => {
     expect(rowsOf("auth-callout").at(-1)).toMatchObject({ queue: "callout" });
     expect(PROFILES["auth-callout"].replyWithinSeconds).toBe(10);
     const others = BUILT.filter((name) => "replyWithinSeconds" in PROFILES[name]);
-    expect(others).toEqual(["auth-callout"]);
+    expect(others).toEqual(["auth-callout", "jetstream-responder"]);
   });
 
   test.each(["provisioner", "auth-server"] as const)(

@@ -4,9 +4,8 @@
  *
  * Invariants
  * 1. All are pull consumers with explicit acks and unlimited redelivery, so no message is abandoned.
- * 2. Client durables have `max_batch` 1, because clients pull through a service import from the store account, which
- *    passes one reply per request. `max_expires` limits a pull to 30 s, because a pull can stay pending at the broker
- *    after its client has disconnected.
+ * 2. A pull can stay pending at the broker after its client has disconnected. `max_expires` therefore limits it to 30 s,
+ *    and `max_batch` limits how many of a role's requests it can take.
  * 3. A lifecycle receives only messages stored after its activation, when it became the actor's current lifecycle.
  */
 import { badRequest } from "../../contract/errors.ts";
@@ -26,6 +25,7 @@ export type ConsumerConfig = {
   readonly max_deliver: number;
   readonly max_ack_pending: number;
   readonly max_waiting: number;
+  /** 0 means no limit. */
   readonly max_batch: number;
   readonly max_expires: number;
   readonly replay_policy: "instant";
@@ -34,6 +34,9 @@ export type ConsumerConfig = {
 export type ConsumerSpec = { readonly stream: string; readonly name: string; readonly config: ConsumerConfig };
 
 const SECOND_NS = 1e9;
+export const MAX_PULL_NS = 30 * SECOND_NS;
+/** Admits the default batch sizes of nats.js (100) and nats.go (500). */
+export const MAX_ROLE_BATCH = 500;
 /** Bounds the messages that a slow reader can hold. */
 const MAX_ACK_PENDING = 256;
 /** `max_waiting` for one reader: room for its outstanding pulls, plus some from a lost connection. */
@@ -53,15 +56,15 @@ function startingAt(startSeq: number): Start {
   return { deliver_policy: "by_start_sequence", opt_start_seq: startSeq };
 }
 
+const withBatch = (limit: number, spec: ConsumerSpec): ConsumerSpec => ({
+  ...spec,
+  config: { ...spec.config, max_batch: limit },
+});
+
 /** An actor's direct messages (§8). */
 export function dmConsumer(space: string, p: Principal, uid: string, startSeq: number): ConsumerSpec {
-  return durable(
-    spaceNames(space).dm,
-    dmDurable(p, uid),
-    spaceSubjects(space).instTo(p),
-    startingAt(startSeq),
-    DEFAULT_WAITING,
-  );
+  const filter = spaceSubjects(space).instTo(p);
+  return withBatch(0, durable(spaceNames(space).dm, dmDurable(p, uid), filter, startingAt(startSeq), DEFAULT_WAITING));
 }
 
 /**
@@ -69,18 +72,14 @@ export function dmConsumer(space: string, p: Principal, uid: string, startSeq: n
  * restore needs `startSeq`.
  */
 export function dlvConsumer(space: string, p: Principal, uid: string, startSeq?: number): ConsumerSpec {
-  return durable(
-    spaceNames(space).dlv,
-    dlvDurable(p, uid),
-    spaceSubjects(space).dlv(p, uid),
-    startSeq === undefined ? ALL : startingAt(startSeq),
-    DEFAULT_WAITING,
-  );
+  const [filter, start] = [spaceSubjects(space).dlv(p, uid), startSeq === undefined ? ALL : startingAt(startSeq)];
+  return withBatch(0, durable(spaceNames(space).dlv, dlvDurable(p, uid), filter, start, DEFAULT_WAITING));
 }
 
 /** A role's request queue, shared by all of its holders (§8). */
 export function roleConsumer(space: string, role: string): ConsumerSpec {
-  return durable(spaceNames(space).task, roleDurable(role), spaceSubjects(space).svcTo(role), ALL, ROLE_WAITING);
+  const filter = spaceSubjects(space).svcTo(role);
+  return withBatch(MAX_ROLE_BATCH, durable(spaceNames(space).task, roleDurable(role), filter, ALL, ROLE_WAITING));
 }
 
 /** A durable that a daemon reads in batches, from the start of the stream. */
@@ -108,7 +107,7 @@ export function durable(stream: string, name: string, filter: string, start: Sta
       max_ack_pending: MAX_ACK_PENDING,
       max_waiting: maxWaiting,
       max_batch: 1,
-      max_expires: 30 * SECOND_NS,
+      max_expires: MAX_PULL_NS,
       replay_policy: "instant",
     },
   };

@@ -157,7 +157,7 @@ export async function ensureConsumer(nc: NatsConnection, spec: ConsumerSpec): Pr
     }
   }
   const drift = found === undefined ? await verifyConsumer(nc, spec) : consumerDrift(spec, found);
-  const [first] = drift;
+  const first = drift.find((difference) => !isOldBatchLimit(difference));
   if (first === undefined) return { created: false };
   throw new CotalError(
     ErrorCode.Conflict,
@@ -168,6 +168,9 @@ export async function ensureConsumer(nc: NatsConnection, spec: ConsumerSpec): Pr
     },
   );
 }
+
+/** Earlier versions allowed one message per pull. The SDK needs no more, and a starting provisioner raises the limit. */
+export const isOldBatchLimit = ({ field, found }: Drift): boolean => field === "max_batch" && found === 1;
 
 /** Reports a consumer's drift. `field` is "consumer" if it is missing. */
 export async function verifyConsumer(nc: NatsConnection, spec: ConsumerSpec): Promise<readonly Drift[]> {

@@ -1,6 +1,6 @@
 /**
- * Keeps several single-message pulls outstanding on one durable; their target number is the "window". Batch pulls do
- * not work, because clients reach JetStream through a service import, which passes only one reply per request.
+ * Keeps several single-message pulls outstanding on one durable; their target number is the "window". A pull is
+ * usually sent together with an ack (`ack-batcher.ts`), and the store account passes only one reply to that.
  *
  * Invariants
  * 1. The loop has its own unguessable subscription. Pulled messages keep their stored subject, so the shared request
@@ -16,6 +16,8 @@
  *    pulls. Resubscribing to the old subjects would make those pulls look alive, and their messages would be lost until
  *    the ack wait ends.
  * 7. With `isPaced`, a large backlog is read more slowly while the broker is slow (`pacing.ts`).
+ * 8. Pulls share a reply subject, which changes regularly. The broker keeps the route of an answered pull until its
+ *    subject loses its subscriber, and scans the subjects of all routes whenever any client ends a call.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
@@ -65,6 +67,18 @@ export type PullLoop = {
   readonly close: () => void;
 };
 
+/** A reply subject, and the numbers of its unanswered pulls. Its first pull followed the pull `after`, at `since`. */
+type PullInbox = {
+  readonly subject: string;
+  readonly subscription: Subscription;
+  readonly pulls: number[];
+  readonly after: number;
+  readonly since: number;
+};
+
+/** A reply subject is used for at most this many pulls, and for this long (invariant 8). */
+const INBOX_PULLS = 256;
+const INBOX_MS = 10_000;
 /** A pull counts as lost if it has no response this long after its expiry. */
 const GRACE_MS = 2000;
 /** The window grows beyond this only while messages are waiting (invariant 3). */
@@ -98,21 +112,29 @@ export function createPullLoop(options: PullOptions): PullLoop {
   const pacer = createPacer(() => nc.flush());
   const isCatchingUp = (): boolean => options.isPaced === true && options.backlog() > PACED_BACKLOG;
 
-  let generation = 0;
-  let subscription: Subscription | undefined;
+  /** Oldest first. New pulls use the last. */
+  let inboxes: PullInbox[] = [];
 
-  const subscribe = (): Subscription =>
-    nc.subscribe(`${options.replyPrefix}${generation}.*`, {
+  const currentInbox = (): PullInbox => {
+    const last = inboxes.at(-1);
+    if (last !== undefined && pullNumber - last.after < INBOX_PULLS && now() - last.since < INBOX_MS) return last;
+    // The last one stays for now, in case the broker still holds a pull that was counted as lost.
+    const unused = inboxes.filter((inbox) => inbox !== last && !inbox.pulls.some((pull) => outstanding.has(pull)));
+    for (const { subscription } of unused) subscription.unsubscribe();
+    const [subject, pulls] = [`${options.replyPrefix}${pullNumber}`, new Array<number>()];
+    const subscription = nc.subscribe(subject, {
       callback: (error, message) => {
-        if (error === null) receive(message);
+        if (error === null) receive(message, pulls);
       },
     });
+    const inbox = { subject, subscription, pulls, after: pullNumber, since: now() };
+    inboxes = [...inboxes.filter((other) => !unused.includes(other)), inbox];
+    return inbox;
+  };
 
   /** Must run before nats.js restores its subscriptions on the next connection (invariant 6). */
   const abandonPulls = (): void => {
-    subscription?.unsubscribe();
-    subscription = undefined;
-    generation += 1;
+    for (const { subscription } of inboxes.splice(0)) subscription.unsubscribe();
     outstanding.clear();
   };
 
@@ -161,25 +183,26 @@ export function createPullLoop(options: PullOptions): PullLoop {
   const sendPulls = (): void => {
     if (stopping || !options.isUp() || resumeTimer !== undefined) return;
     if (nc.isClosed() || nc.isDraining()) return;
-    subscription ??= subscribe();
     const want = Math.min(window, options.freeCapacity());
     while (outstanding.size < want) {
+      const inbox = currentInbox();
       pullNumber += 1;
+      inbox.pulls.push(pullNumber);
       if (isCatchingUp()) pacer.onPull(pullNumber);
       outstanding.set(pullNumber, now() + options.expiresMs + GRACE_MS);
-      options.pull(`${options.replyPrefix}${generation}.${pullNumber}`);
+      options.pull(inbox.subject);
     }
   };
-  const receive = (message: Msg): void => {
+  const receive = (message: Msg, pulls: number[]): void => {
+    // A response does not say which pull it answers, but the broker serves and expires the oldest first.
+    let oldest = pulls.shift();
+    while (oldest !== undefined && !outstanding.has(oldest)) oldest = pulls.shift();
+    if (oldest !== undefined) outstanding.delete(oldest);
     // Only status messages arrive on the reply subject.
     const code = message.subject.startsWith(options.replyPrefix) ? statusOf(message) : undefined;
     if (code !== undefined) {
-      outstanding.delete(Number(message.subject.slice(message.subject.lastIndexOf(".") + 1)));
       onStatus(code);
     } else {
-      // A message does not say which pull it answers, but the broker serves the oldest first.
-      const [oldest] = outstanding.keys();
-      if (oldest !== undefined) outstanding.delete(oldest);
       markResponsive();
       const backlog = options.onMessage(message);
       if (backlog === undefined) growWindow();
@@ -259,7 +282,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       const isLive = (deadline: number): boolean => deadline - GRACE_MS + STOP_MARGIN_MS > now();
       while (options.isUp() && [...outstanding.values()].some(isLive)) await sleep(STOP_POLL_MS);
       clearTimeout(timer);
-      await subscription?.drain();
+      await Promise.all(inboxes.splice(0).map(({ subscription }) => subscription.drain()));
     },
   };
 }

@@ -17,7 +17,8 @@ const keys = {
 };
 const gone = newKey("user").publicKey;
 const system = newKey("account").publicKey;
-const subjects = storeExports("main").map(({ subject }) => subject);
+const inboxes = ["*.*", "*.*.*"];
+const subjects = [...storeExports("main").map(({ subject }) => subject), "cotal.main.jsapi.>", ...inboxes];
 
 const made = async () => {
   const { front, store, auth } = await spaceAccounts(operator, "main", keys, {
@@ -80,11 +81,13 @@ describe("W2.01 the three accounts of a space", () => {
     }
   });
 
-  test("W9.19 the store has exactly the listed exports, each private with a single response", async () => {
+  test("W9.19 the store has exactly the listed exports, each private", async () => {
     const { store } = await made();
     expect(store.nats.exports?.map(({ subject }) => subject).toSorted()).toEqual(subjects.toSorted());
     for (const one of store.nats.exports ?? []) {
-      expect(one).toMatchObject({ type: "service", token_req: true, response_type: "Singleton" });
+      const isBatched = /^\$JS\.API\.CONSUMER\.MSG\.NEXT\.(?:DM|DLV|TASK)_main\.\*$/.test(one.subject);
+      const service = { type: "service", response_type: isBatched ? "Stream" : "Singleton" };
+      expect(one).toMatchObject({ token_req: true, ...(inboxes.includes(one.subject) ? { type: "stream" } : service) });
     }
     // The only import is the system account's single export.
     const { name, subject } = SYSTEM_EXPORT;
@@ -96,13 +99,15 @@ describe("W2.01 the three accounts of a space", () => {
     expect(front.nats.exports ?? []).toEqual([]);
     expect(front.nats.imports?.map(({ subject }) => subject).toSorted()).toEqual(subjects.toSorted());
     for (const one of front.nats.imports ?? []) {
-      expect(one).toMatchObject({ type: "service", account: keys.store.publicKey, local_subject: one.subject });
+      const type = inboxes.includes(one.subject) ? "stream" : "service";
+      expect(one).toMatchObject({ type, account: keys.store.publicKey });
+      expect(one.local_subject ?? one.subject).toBe(one.subject);
       const activation = decode<Activation>(one.token ?? "");
       expect(activation.sub).toBe(keys.front.publicKey);
       expect(activation.iss).toBe(keys.storeSigner.publicKey);
       expect(activation.nats).toMatchObject({
         subject: one.subject,
-        kind: "service",
+        kind: type,
         issuer_account: keys.store.publicKey,
       });
     }

@@ -1,0 +1,2 @@
+/** Runs the misuse of valid credentials on three brokers. */
+await import("./attacks.slow.test.ts?cluster");
