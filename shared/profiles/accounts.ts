@@ -131,9 +131,6 @@ export async function spaceAccounts(
       ),
     })),
   );
-  const mappings = Object.fromEntries(
-    redirectedApi(space).map((subject) => [subject, [{ subject: redirected(space, subject), weight: 100 }]]),
-  );
   const base = { ...UNLIMITED, conn: -1 };
   const signingOptions = { signer: operator.pair };
   const revocations = { revocations: Object.fromEntries(options.revoked.map((user) => [user, REVOKE_ALL_BEFORE])) };
@@ -144,8 +141,7 @@ export async function spaceAccounts(
       {
         limits: { ...base, conn: options.connections, ...NO_JETSTREAM },
         imports,
-        // The library's type lacks this field.
-        ...{ mappings },
+        ...redirects(space),
         signing_keys: [keys.frontSigner.publicKey, ...(options.moreSigners?.front ?? [])],
         ...revocations,
       },
@@ -194,6 +190,15 @@ function exportsOf(space: string): Export[] {
     { name: "api-senders", subject: apiRequests(space), ...service, response_threshold: ROUTE_NS.unanswered },
     ...INBOX_EXPORTS.map((subject, n): Export => ({ name: `inbox-${n}`, subject, type: "stream", token_req: true })),
   ];
+}
+
+/** The library's account type lacks `mappings`. */
+function redirects(space: string): object {
+  const entries = redirectedApi(space).map((subject) => [
+    subject,
+    [{ subject: redirected(space, subject), weight: 100 }],
+  ]);
+  return { mappings: Object.fromEntries(entries) as unknown };
 }
 
 function calloutClaims(callout: CalloutAccount | undefined, front: string): Partial<Account> {

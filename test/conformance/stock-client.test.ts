@@ -54,7 +54,7 @@ describe.each(cluster ? ["user"] : ["open", "static", "user"])("auth mode %s", (
     await bob.dm(carol.me.id, "to carol");
     await bob.ask("tester", "to a tester");
     const items = (await take(carol, 4)).map(({ kind, text, historical }) => [kind, text, historical]);
-    expect(items.toSorted()).toEqual([
+    expect(items.toSorted((a, b) => a.join().localeCompare(b.join()))).toEqual([
       ["ask", "to a tester", false],
       ["chat", "from bob", true],
       ["chat", "to the channel", true],
@@ -139,7 +139,7 @@ function describeAuthenticated(getSpace, mode) {
       const page = { next_by_subj: "$KV.cotal_channels_main.>", batch: 1, seq: (paged.at(-1)?.seq ?? 0) + 1 };
       paged.push(...(await all(member.jsm.direct.getBatch(CHANNELS, page))));
     }
-    expect(paged.map(keyOf).toSorted()).toEqual(visible);
+    expect(paged.map(keyOf).toSorted((a, b) => (a < b ? -1 : 1))).toEqual(visible);
     const { state } = await member.jsm.streams.info(CHANNELS, { subjects_filter: ">" });
     expect(Object.keys(state.subjects)).toHaveLength(visible.length);
 

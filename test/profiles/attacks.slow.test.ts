@@ -103,18 +103,7 @@ describe("W9.19 replies of the broker, aimed at every API subject, bucket, strea
     everything = await tap(await frontRoot(space, S), ">");
     senders = await tap(store, `cotal.${S}.jsapi.>`);
   });
-  afterAll(async () => {
-    everything.stop();
-    nc.publish("$JS.API.INFO");
-    await until("a true request arrives", () => senders.messages.some(({ subject }) => subject.endsWith(".INFO")));
-    senders.stop();
-    // A message trace can arrive, but the broker sends it, so it names no client.
-    const named = senders.messages.filter((message) => senderOf(message) !== undefined);
-    expect(named.map(({ subject }) => subject)).toEqual([`cotal.${S}.jsapi.INFO`]);
-    for (const message of senders.messages.filter((one) => !named.includes(one))) {
-      expect(message.json()).toHaveProperty("events");
-    }
-  });
+  afterAll(() => everything.stop());
   beforeEach(() => void everything.messages.splice(0));
   /** Targets at which no answer arrived. `$SYS` ones are the system account's: nothing is heard of them. */
   const missed = (all: readonly string[], isAnswer: (message: Msg) => boolean): string[] => {
@@ -231,6 +220,18 @@ describe("W9.19 replies of the broker, aimed at every API subject, bucket, strea
     }
     await expectQuiet();
     expectUnmoved(await changes());
+  });
+
+  test("none of them passes for a client's JetStream API request", async () => {
+    nc.publish("$JS.API.INFO");
+    await until("a true request arrives", () => senders.messages.some(({ subject }) => subject.endsWith(".INFO")));
+    senders.stop();
+    // A message trace can arrive, but the broker sends it, so it names no client.
+    const named = senders.messages.filter((message) => senderOf(message) !== undefined);
+    expect(named.map(({ subject }) => subject)).toEqual([`cotal.${S}.jsapi.INFO`]);
+    for (const message of senders.messages.filter((one) => !named.includes(one))) {
+      expect(message.json()).toHaveProperty("events");
+    }
   });
 });
 

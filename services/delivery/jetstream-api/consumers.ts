@@ -88,8 +88,14 @@ export async function consumerCreate(request: ApiRequest): Promise<Reply[]> {
   const filters = asked.filter_subject ? [asked.filter_subject] : (asked.filter_subjects ?? []);
   const { deliver_policy, opt_start_seq, opt_start_time, headers_only } = asked;
   const config = {
-    ...{ deliver_policy, opt_start_seq, opt_start_time, headers_only },
-    ...{ name: stored, ack_policy: "none", mem_storage: true, num_replicas: 1 },
+    deliver_policy,
+    opt_start_seq,
+    opt_start_time,
+    headers_only,
+    name: stored,
+    ack_policy: "none",
+    mem_storage: true,
+    num_replicas: 1,
     ...(stream === names.chat
       ? historyConfig(request, asked, filters)
       : await watchConfig(request, asked, filters, stored)),

@@ -149,8 +149,15 @@ test("pulls share a reply subject, which is given up only after its pulls are an
   };
   let received = 0;
   const loop = createPullLoop({
-    ...{ nc, replyPrefix: LEAD, expiresMs: 2000, maxOutstanding: 48, now: () => Date.now() },
-    ...{ freeCapacity: () => 256, backlog: () => 1, isUp: () => true, onState: () => undefined },
+    nc,
+    replyPrefix: LEAD,
+    expiresMs: 2000,
+    maxOutstanding: 48,
+    now: () => Date.now(),
+    freeCapacity: () => 256,
+    backlog: () => 1,
+    isUp: () => true,
+    onState: () => undefined,
     pull: (reply) => replies.push(reply),
     onMessage: () => void (received += 1),
   });

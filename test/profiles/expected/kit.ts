@@ -109,10 +109,17 @@ export const keyInbox = (who: Who): Line[] => sub(`_INBOX_${who.userKey}.>`);
 export function standardClientMust(who: Who): Line[] {
   const [s, history] = [who.space, `CHAT_${who.space}.chathist_${dash(who)}`];
   const requests = [
-    ...["INFO", "STREAM.>", "DIRECT.>", "CONSUMER.INFO.>"],
-    ...[`CONSUMER.*.KV_cotal_presence_${s}.>`, `CONSUMER.*.KV_cotal_channels_${s}.>`],
-    ...[`CONSUMER.*.${history}`, `CONSUMER.CREATE.${history}.>`, `CONSUMER.MSG.NEXT.${history}`],
-    ...[`CONSUMER.CREATE.DM_${s}.>`, `CONSUMER.CREATE.TASK_${s}.>`],
+    "INFO",
+    "STREAM.>",
+    "DIRECT.>",
+    "CONSUMER.INFO.>",
+    `CONSUMER.*.KV_cotal_presence_${s}.>`,
+    `CONSUMER.*.KV_cotal_channels_${s}.>`,
+    `CONSUMER.*.${history}`,
+    `CONSUMER.CREATE.${history}.>`,
+    `CONSUMER.MSG.NEXT.${history}`,
+    `CONSUMER.CREATE.DM_${s}.>`,
+    `CONSUMER.CREATE.TASK_${s}.>`,
   ];
   return [...keyInbox(who), ...pub(...requests.map((request) => `cotal.${s}.jsapi.${request}`))];
 }
