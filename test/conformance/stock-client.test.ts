@@ -25,7 +25,7 @@ describe.each(cluster ? ["user"] : ["open", "static", "user"])("auth mode %s", (
   }, 180_000);
   afterAll(() => space.stop());
 
-  test("W12.04 W10.02 the interoperability scenario passes between the SDK and stock nats.js", async () => {
+  test("W12.04 W10.02 W9.06 the interoperability scenario passes between the SDK and stock nats.js", async () => {
     const [alice, bob] = [await space.sdk("alice"), await space.stock("bob", { role: "reviewer" })];
     const [inbox, queue] = [await bob.inbox(), await bob.queue("reviewer")];
     await bob.heartbeat();
@@ -78,7 +78,7 @@ describe.each(cluster ? ["user"] : ["open", "static", "user"])("auth mode %s", (
     await expect.poll(async () => (await (await bob.bucket("presence")).get(from))?.json().card.id).toBe(from);
   });
 
-  test("W8.07 batch pulls deliver every message once, in order", async () => {
+  test("W8.05 batch pulls deliver every message once, in order", async () => {
     const [reader, writer] = [await space.stock("reader"), await space.stock("writer")];
     const inbox = await reader.inbox();
     const sent = Array.from({ length: 310 }, (_, n) => String(n));
@@ -87,7 +87,7 @@ describe.each(cluster ? ["user"] : ["open", "static", "user"])("auth mode %s", (
     expect(texts([...first, ...(await consumed(inbox.consume(), 300))])).toEqual(sent);
   });
 
-  test("W6.14 a watch of presence gets the current records and later ones", async () => {
+  test("W9.05 a watch of presence gets the current records and later ones", async () => {
     const [watcher, first, second] = await Promise.all(["watcher", "first", "second"].map((one) => space.stock(one)));
     const seen = new Set();
     await first.heartbeat();
@@ -154,7 +154,7 @@ function describeAuthenticated(getSpace, mode) {
     await expect((await member.bucket("channels")).watch({ key: "secret" })).rejects.toThrow(/may not read those keys/);
   });
 
-  test("W9.17 W8.09 history and its counts are limited to the read list", async () => {
+  test("W8.07 W9.17 history and its counts are limited to the read list", async () => {
     expect(texts(await insider.history("secret"))).toEqual(["a secret"]);
     expect(texts(await member.history("general"))).toEqual(["no secret"]);
     for (const channel of ["secret", "*", ">", "team"]) {
@@ -190,7 +190,7 @@ function describeAuthenticated(getSpace, mode) {
     expect(copies).toMatchObject([{ kind: "channel", from: sender.me.id, text: "a mention" }]);
   });
 
-  test("W9.06 W9.19 every other stream and consumer is refused, with advice", async () => {
+  test("W9.06 W9.16 W9.19 every other stream and consumer is refused, with advice", async () => {
     const readable = ["CHAT_main", PRESENCE, CHANNELS];
     for (const stream of allStreams("main")) {
       const requests = [
@@ -215,7 +215,7 @@ function describeAuthenticated(getSpace, mode) {
     await expect(mallory.queue("reviewer")).rejects.toThrow(/a credential with a role/);
   });
 
-  test("W9.19 a consumer is temporary, and delivers only to its creator's inbox", async () => {
+  test("W9.16 W9.17 W9.19 a consumer is temporary, and delivers only to its creator's inbox", async () => {
     const create = async (stream, name, config) =>
       (await ask(mallory, `CONSUMER.CREATE.${stream}.${name}`, { stream_name: stream, config })).json();
     const [history, filter_subject] = [mallory.consumerName("chathist"), "cotal.main.chat.*.*.general"];

@@ -196,7 +196,15 @@ describe("admin", () => {
     const page = HistoryAnswer.parse(await admin.call("dm-history", {}));
     expect(page.messages.filter(({ data }) => data.includes(text))).toHaveLength(1);
     for (const stop of [heard, asked, posted]) stop.stop();
-    await expectNothingMore(admin, ["space", "history", "dm-history", "cotal.main.chat.>", "cotal.main.inst.>"]);
+    await expectNothingMore(admin, [
+      "space",
+      "history",
+      "dm-history",
+      "cotal.main.chat.>",
+      "cotal.main.inst.>",
+      jsApi.info,
+      jsApi.streamInfo(names.chat),
+    ]);
   });
 
   test("W10.09 removing the scope denies the view but not ordinary sign-in", async () => {
@@ -508,14 +516,17 @@ describe("dm-reader", () => {
     expect(rest.toSorted()).toEqual(["three", "two"]);
   });
 
-  test("W9.11 the connection asks for nothing else: no account, stream or consumer information, no chat, no presence", async () => {
+  test("W8.09 W9.11 the connection gets its consumer's info, but no account or stream info, chat or presence", async () => {
     const { token } = await mailbox("probed");
     const viewed = await asView({ ...signedIn("probed", { view: "dm-reader" }), idToken: () => token() });
     const durable = dmDurable(viewed.me.principal, viewed.me.uid);
+    await expect
+      .poll(() => api(viewed.nc, `CONSUMER.INFO.${names.dm}.${durable}`), { timeout: 60_000 })
+      .toMatchObject({ name: durable });
     const wrong: Probe[] = [
       jsApi.info,
       jsApi.streamInfo(names.dm),
-      jsApi.consumerInfo(names.dm, durable),
+      jsApi.consumerInfo(names.dm, `${durable}x`),
       jsApi.consumerDelete(names.dm, durable),
       jsApi.consumerCreate(names.dm, durable),
       jsApi.next(names.dm, `${durable.slice(0, -1)}${durable.endsWith("x") ? "y" : "x"}`),

@@ -307,7 +307,11 @@ describe("W10.19 dm-reader", () => {
     const jwt = minted(await auth.connect(bearer));
     const durable = `dm_${auth.owner}-cli-${lifecycleUid}`;
     expect(jwt.profile).toBe("dm-reader");
-    expect(jwt.pub).toEqual([`$JS.API.CONSUMER.MSG.NEXT.DM_main.${durable}`, `$JS.ACK.DM_main.${durable}.>`]);
+    expect(jwt.pub).toEqual([
+      `cotal.main.jsapi.CONSUMER.INFO.DM_main.${durable}`,
+      `$JS.API.CONSUMER.MSG.NEXT.DM_main.${durable}`,
+      `$JS.ACK.DM_main.${durable}.>`,
+    ]);
     expect(jwt.sub).toHaveLength(1);
   });
 

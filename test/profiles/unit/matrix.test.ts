@@ -178,7 +178,7 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
     expect(untrustedRows.filter(({ row }) => row.account !== "front")).toEqual([]);
   });
 
-  test("W9.06 the only JetStream subjects are single pulls and acks of the holder's own durables", () => {
+  test("W9.06 the only direct JetStream subjects are pulls and acks of the holder's own durables", () => {
     const api = untrustedRows.filter(({ row }) => row.subject.startsWith("$JS."));
     const own = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa-alice-alicealicealicealicealicea";
     expect(api.map(({ name, row }) => `${name} ${row.op} ${row.subject}`).toSorted()).toEqual(
