@@ -197,7 +197,7 @@ test("an issue starts the work of cotal do, the person is notified, and their ap
   await cotal(["run", "trigger", "do", "Fix this issue", "--coder", "scripted", "--check", "true", ...terms], SECRET);
   const { runId } = await deliverAsGitHub(`${url}/do`, SECRET, issueOpened("Greet people"));
   const { body, raw } = await notified("approval.requested", "runId", runId);
-  expect(body.text).toContain("A run of do.js is waiting for your approval.");
+  expect(body.text).toContain("A run of do.js is waiting for your approval. Step: accept.");
   expect(raw).not.toContain("Greet");
   await until(
     "the desktop shows it",

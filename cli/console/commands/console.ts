@@ -55,7 +55,7 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
     (options.as ?? options.creds) === undefined && existsSync(trustPaths(target.state).operatorCreds(target.space));
   const server = url === undefined ? await startServerProcess(target, options.port ?? 0) : { url, stop: undefined };
   try {
-    if (server.stop !== undefined) recordConsole(target, server.url);
+    if (url === undefined && credentials.kind === "user") recordConsole(target, server.url);
     const login = await logIn(server.url, target, credentials, isOperator ? () => operatorReport(target) : undefined);
     if (options.browser && process.stdout.isTTY) openPrivately(await login.newLink());
     await serveUntilStopped(login, out);

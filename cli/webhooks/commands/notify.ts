@@ -1,6 +1,6 @@
 /** `cotal notify`: chooses where notifications go, tests them, and sends them. */
 import { existsSync, rmSync } from "node:fs";
-import { createInterface } from "node:readline/promises";
+import { createInterface } from "node:readline";
 import { Argument, type Command, Option } from "commander";
 import { changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/notifier.ts";
 import { runningPlane } from "../../../launcher/plane-record.ts";
@@ -67,7 +67,10 @@ async function readUrl(): Promise<URL> {
   let text: string;
   if (process.stdin.isTTY) {
     const terminal = createInterface({ input: process.stdin, output: process.stderr });
-    text = await terminal.question("The webhook's URL: ").finally(() => terminal.close());
+    text = await new Promise<string>((resolve) =>
+      terminal.once("close", () => resolve("")).question("The webhook's URL: ", resolve),
+    );
+    terminal.close();
   } else text = await readStdinText(MAX_URL_BYTES);
   if (!/^https?:\/\/\S+$/i.test(text.trim()) || !URL.canParse(text.trim())) {
     throw new UsageError("standard input must have one http or https URL", { next: "run cotal notify set < FILE" });

@@ -24,11 +24,9 @@ import type { AgentOptions } from "../../workflows/do/agents.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
-import { startClientProcess } from "../process.ts";
 import type { Scheme } from "../signatures.ts";
 import { assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { EVENT_TYPE } from "../triggers/delivery.ts";
-import { listen } from "../triggers/listener.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 
 type TriggerOptions = {
@@ -192,6 +190,11 @@ async function serve(invocation: Invocation<{ host: string; port: number }>): Pr
     );
   }
   const names = readTriggers(target).map(({ name }) => name);
+  // Imported on demand, because every `cotal run` command loads this file.
+  const [{ startClientProcess }, { listen }] = await Promise.all([
+    import("../process.ts"),
+    import("../triggers/listener.ts"),
+  ]);
   const host = await startClientProcess("triggers", out);
   const { url, close } = await listen(target, { host: options.host, port: options.port }, host, out);
   out.item(

@@ -36,18 +36,19 @@ export function plain(text: string): string {
 
 export function approvalEvent({ id, endpoint, token, createdAt, approval }: Approval): Event {
   // Only built-in endpoints are trusted to say which run or agent asks.
-  const { runId, workflow } = endpoint === EndpointName.Workflow && isObject(approval.details) ? approval.details : {};
+  const { runId, workflow, step } =
+    endpoint === EndpointName.Workflow && isObject(approval.details) ? approval.details : {};
   const agent = endpoint === EndpointName.Manager ? /^agent (\w+)$/.exec(approval.source ?? "")?.[1] : undefined;
   const run =
-    typeof runId === "string" && typeof workflow === "string"
-      ? { runId: plain(runId), workflow: plain(workflow) }
+    typeof runId === "string" && typeof workflow === "string" && typeof step === "string"
+      ? { runId: plain(runId), workflow: plain(workflow), step: plain(step) }
       : undefined;
   const byEndpoint = agent === undefined ? `The endpoint ${plain(endpoint)}` : `Agent ${agent}`;
   return {
     type: "approval.requested",
     key: `approval/${endpoint}/${token}`,
     at: createdAt,
-    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`} is waiting for your approval.`,
+    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}`,
     command: `approvals ${id}`,
     path: "/approvals",
     data: { approvalId: id, endpoint, owner: approval.owner, ...run, ...(agent !== undefined && { agent }) },

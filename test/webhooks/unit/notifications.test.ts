@@ -53,7 +53,12 @@ const never = () => false;
 
 test("names cannot mention anyone or add markup, and prompts and errors are left out", () => {
   const name = "<!channel> @here *b* `c` [d](https://e) &lt; \\n \u202e\n#f";
-  const approval = { prompt: "hunter2", owner: "o", source: "agent hunter2", details: { runId: "r", workflow: name } };
+  const approval = {
+    prompt: "hunter2",
+    owner: "o",
+    source: "agent hunter2",
+    details: { runId: "r", workflow: name, step: name },
+  };
   const events = [
     run({ name, state: "failed", error: { code: name, message: "hunter2" } }),
     agentEvent(agent({ detail: "provider error (quota): key hunter2" }), 0),
