@@ -142,7 +142,8 @@ async function readSettings(nc: NatsConnection, space: string) {
 
 async function* consumerLines(nc: NatsConnection, space: string): AsyncGenerator<ConsumerLine> {
   const names = spaceNames(space);
-  for (const part of CONTENT) {
+  // The chat stream has only temporary consumers.
+  for (const part of CONTENT.filter((one) => one !== "chat")) {
     for await (const consumer of consumersOf(nc, partStream(names, part))) yield consumerLine(part, consumer);
   }
 }

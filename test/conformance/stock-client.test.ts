@@ -328,6 +328,19 @@ function describeAuthenticated(getSpace, mode) {
 
   if (mode !== "user") return;
 
+  test("a narrower read list ends a watch, and a history read that has begun", async () => {
+    const login = await space.login("narrowed", { subscribe: ["general", "secret"] });
+    const before = await space.connectStock({ ...login, options: { ...login.options, reconnect: false } });
+    const history = { name: before.consumerName("chathist"), filter_subject: "cotal.main.chat.*.*.secret" };
+    expect(await before.jsm.consumers.add("CHAT_main", history)).toMatchObject({ num_pending: 1 });
+    await (await before.bucket("channels")).watch({ key: "secret" });
+
+    const after = await space.stock("narrowed", { subscribe: ["general"] });
+    await before.nc.closed();
+    const consumer = await after.js.consumers.get("CHAT_main", history.name);
+    await expect(all(consumer.fetch())).rejects.toThrow(/may not read #secret/);
+  });
+
   test("W9.15 W2.06 a plain nonce belongs to the first actor that uses it", async () => {
     const [nonce, signIn] = [randomUUID(), (actor) => space.auth.signIn(actor)];
     const connectAs = async (actor, name) => {
