@@ -1,4 +1,4 @@
-/** In a static space the broker accepts an instance's credential for ten minutes, even after a takeover. */
+/** Takeovers without an auth callout. A static space accepts an instance's credential for ten minutes even after one. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
@@ -62,6 +62,21 @@ test.each(["cut off", "still connected"])(
     expect(await now()).toEqual({ by: "new" });
   },
 );
+
+test("W131.07 in an open space, a replaced process stops by itself", async () => {
+  const open = await startSpace({ auth: "open" });
+  onTestFinished(open.stop);
+  const serve = (by: string, options?: Partial<HostedEndpoint>) =>
+    hostEndpoint(
+      { servers: [open.url], space: "main", credentials: { kind: "open", actor: "clock" } },
+      { endpoint: ENDPOINT, clusters: [CLOCK], handlers: handlersOf(CLOCK, { now: async () => ({ by }) }), ...options },
+    );
+  const old = await serve("old");
+  const next = await serve("new", { instanceId: old.instanceId });
+  onTestFinished(next.drain);
+  expect(await old.closed).toMatchObject({ code: "expired" });
+  expect((await next.session.endpoints.call(ENDPOINT, "now", undefined)).data).toEqual({ by: "new" });
+});
 
 test("W131.07 after a lost connection, an instance confirms its epoch before it serves, and answers a running call", async () => {
   const link = await startLink(space.broker.port);

@@ -9,7 +9,8 @@
  *    retried with backoff.
  */
 import { randomBytes } from "node:crypto";
-import { retry } from "../../core/async/retry.ts";
+import { repeat, retry } from "../../core/async/retry.ts";
+import { pollInterval } from "../../core/async/timings.ts";
 import { backoffDelay } from "../../core/async/backoff.ts";
 import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { type Session, type SessionOptions, connect } from "../index.ts";
@@ -102,6 +103,7 @@ export type Host = {
 /** Long enough for the provisioner to verify that a previous process has disconnected. */
 const REGISTER_MS = 25_000;
 const RENEW_MS = 5_000;
+const EPOCH_CHECK_MS = pollInterval(5000);
 /** How long registration waits for daemons that are still starting. */
 const STARTUP_WAIT_MS = 60_000;
 const DEFAULTS = { concurrency: 256, perCaller: 32 } as const;
@@ -271,7 +273,14 @@ async function registerAndServe(
       }
     }
   };
-  void renewUntilStopped();
+  const stopIfReplaced = async (): Promise<void> => {
+    const error = await requestRenewal().then(() => undefined, toCotalError);
+    // Serving in an open space does not depend on the provisioner, so other failures only delay the check.
+    if (error?.code === ErrorCode.Expired) await stop(error, false);
+  };
+  // An open space cannot disconnect a replaced process, which must therefore find out by itself.
+  if (credential === undefined) void repeat({ delay: EPOCH_CHECK_MS, signal: stopping.signal }, stopIfReplaced);
+  else void renewUntilStopped();
   void session.closed.then((error) => stop(error, false));
   return {
     session,
