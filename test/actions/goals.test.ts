@@ -177,6 +177,27 @@ describe.concurrent("a checkpoint", () => {
     await until("it is withdrawn", async () => (await approvalsOf(boss).list()).length === 0);
   });
 
+  test("W136A.06 a readiness deadline passes while no instance runs, and other goals wait", async ({
+    expect,
+    onTestFinished,
+  }) => {
+    const { endpoint, host, caller, close } = await jobsEndpoint(space, "overdue");
+    onTestFinished(close);
+    const started: string[] = [];
+    const job: Job = async (args) => (started.push(args.text), args);
+    const first = await host(job);
+    const erin = await caller("erin");
+    await (await erin.submit(endpoint, "run", { text: "before" })).result();
+    await first.drain();
+    const patient = await erin.submit(endpoint, "run", { text: "patient" });
+    const overdue = await erin.submit(endpoint, "boot", { text: "overdue" });
+    expect(await overdue.outcome()).toMatchObject({ state: "uncertain", error: { code: "deadline-exceeded" } });
+    expect((await patient.status()).state).toBe("accepted");
+    await host(job);
+    await patient.result();
+    expect(started).toEqual(["before", "patient"]);
+  }, 60_000);
+
   test("W136A.07 goals are submitted, answered and cancelled while no instance runs", async ({
     expect,
     onTestFinished,

@@ -19,6 +19,7 @@ import { resumeCheckpoint } from "../checkpoints/resume.ts";
 import type { SpaceContext } from "../context.ts";
 import { CommitLog } from "../endpoints/commit-log.ts";
 import { type Journal, createJournal } from "./context.ts";
+import { deadlineSweep } from "./deadlines.ts";
 import { decide } from "./decide.ts";
 import { serveRequests } from "./requests.ts";
 import type { JournalHooks } from "./telemetry.ts";
@@ -54,6 +55,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
   const { store, names, hooks } = journal;
   const stopping = new AbortController();
   const canonicalizers = new Map<string, Draining>();
+  const endOverdueGoals = deadlineSweep(journal);
 
   const ensureCanonicalizer = async (endpoint: string): Promise<void> => {
     if (stopping.signal.aborted) return;
@@ -69,6 +71,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
       if (endpoint === undefined) continue;
       undecided += pending + unacknowledged;
       await ensureCanonicalizer(endpoint).catch(hooks.onFault);
+      await endOverdueGoals(endpoint).catch(hooks.onFault);
     }
     hooks.onBacklog(undecided);
     await journal.commits.sweep().catch(hooks.onFault);
