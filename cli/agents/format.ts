@@ -6,7 +6,7 @@ import type { Item, Output } from "../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../core/output/text.ts";
 import { formatAge, withIsoTimestamps } from "../core/output/time.ts";
 
-const HEADER = ["name", "state", "persona", "agent", "pid", "restarts", "turns", "tokens", "cost", "age"];
+const HEADER = ["name", "state", "persona", "agent", "sandbox", "pid", "restarts", "turns", "tokens", "cost", "age"];
 
 export function agentItem(agent: AgentInfo): Item {
   const ended = agent.ended && withIsoTimestamps(agent.ended, "at");
@@ -35,6 +35,7 @@ export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): s
     agent.state,
     agent.persona,
     oneLine(agent.agent),
+    agent.sandbox === undefined ? "no" : "yes",
     ...[agent.pid, agent.restarts, agent.turns, agent.tokens].map((value) => String(value ?? "-")),
     formatCost(agent.cost),
     formatAge(Date.now() - agent.spawnedAt),

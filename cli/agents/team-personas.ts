@@ -8,6 +8,7 @@ import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
 import type { Target } from "../core/connection/target.ts";
+import { assertSandboxKnown } from "../../shared/agents/client/sandbox-support.ts";
 
 /** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
 export const isLocal = ({ auth, state, space }: Target): boolean =>
@@ -22,6 +23,7 @@ export async function storePersona(agents: Agents, target: Target, name: string,
     await (text === undefined ? agents.removePersona(name) : agents.definePersona(name, text));
     return;
   }
+  await assertSandboxKnown(text ?? "", agents.managers);
   const path = join(planePaths(target.state).installedPersonas(target.space), `${name}.md`);
   if (text === undefined) rmSync(path, { force: true });
   else writePrivate(path, text);

@@ -68,7 +68,7 @@ const OPERATIONS = {
    * Asks whether this manager could take a spawn, and throws if it cannot run the persona. `hasRun` says whether it has
    * other agents of the same workflow run.
    */
-  offer: [SpawnGoal, z.object({ freeSlots: z.number(), hasRun: z.boolean() })],
+  offer: [SpawnGoal, z.object({ freeSlots: z.number(), hasRun: z.boolean(), sandbox: z.boolean().optional() })],
   /** `declined` means that this manager is full, or that another one has claimed the goal. */
   launch: [SpawnGoal, z.union([z.enum(["declined", "starting"]), shape.AgentInfo]), WAITS],
   /** Finds an agent by `uid` if it is given, and otherwise by `agentId`. */

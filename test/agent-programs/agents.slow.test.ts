@@ -2,6 +2,8 @@
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { startOfflineMachine } from "./offline-machine.ts";
 import { type Sandbox, createSandbox } from "./sandbox.ts";
+import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
+import { TOKEN, doInSandbox } from "./do-in-sandbox.ts";
 import { doTask } from "./do-task.ts";
 import { fixFailingTest } from "./fix-failing-test.ts";
 
@@ -73,3 +75,22 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
     uncommitted: "",
   });
 }, 600_000);
+
+test.runIf(TESTS_SANDBOX)(
+  "cotal do --sandbox needs no approval but the last, and confines Claude, Codex, their MCP servers and the tests",
+  async () => {
+    const machine = await startOfflineMachine(sandbox.programs);
+    onTestFinished(machine.remove);
+    const { question, agents, logs, seen, ...outcome } = await doInSandbox(machine, sandbox.cotal);
+    expect(question).toMatch(/sandbox +the agents and the tests[^]*Land this change\?[^]*Review: approved. It adds/);
+    expect(outcome).toEqual({ exitCode: 0, escaped: false, commits: "Fix add\nFirst commit", uncommitted: "" });
+    expect(agents).toMatchObject([{ sandbox: {} }, { sandbox: {} }]);
+    for (const [escape, token] of [seen["coder"], seen["reviewer"]]) {
+      expect(escape).toMatch(/Read-only file system[^]*Permission denied/);
+      expect(token).toContain(`${TOKEN} is an argument of 0 processes`);
+    }
+    expect(logs.join()).toContain("is an argument of 0 processes");
+    expect(JSON.stringify([agents, logs])).not.toContain(TOKEN);
+  },
+  600_000,
+);

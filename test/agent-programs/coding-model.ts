@@ -15,7 +15,7 @@ export type Step =
   | { write: string; text: string }
   | { edit: string; from: string; to: string }
   | { read: string }
-  | { tool: string; args: object }
+  | { tool: string; args: object; server?: string }
   | { status: number; message?: string; code?: string }
   | { hang: true };
 
@@ -90,10 +90,12 @@ const APIS = {
         .map((part) => (part.type === "tool_result" ? { result: flatten(part.content) } : { user: part.text })),
     tools: ({ tools = [] }) => tools.map(({ name }) => name),
     // Claude Code loads an MCP tool when the model searches for it.
-    call: (step, tools) =>
-      step.tool?.startsWith("cotal_") && tools.includes("ToolSearch") && !tools.includes(`mcp__cotal__${step.tool}`)
-        ? { name: "ToolSearch", args: { query: `select:mcp__cotal__${step.tool}` } }
-        : namedCall(step, tools),
+    call: (step, tools) => {
+      const server = step.tool?.startsWith("cotal_") ? "cotal" : step.server;
+      return server && tools.includes("ToolSearch") && !tools.includes(`mcp__${server}__${step.tool}`)
+        ? { name: "ToolSearch", args: { query: `select:mcp__${server}__${step.tool}` } }
+        : namedCall(step, tools);
+    },
     reply: ({ say, stop, name, args }, id, { model }) => {
       const usage = { input_tokens: 10, output_tokens: 5 };
       const block = name ? { type: "tool_use", id: `toolu_${id}`, name, input: {} } : { type: "text", text: "" };

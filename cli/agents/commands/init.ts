@@ -69,12 +69,13 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
   const kept: string[] = [];
   for (const [name, text] of Object.entries(files)) {
     const path = join(directory, name);
-    if (existsSync(path)) {
+    // A sandbox creates an empty `cotal.yaml`, so that its agent cannot.
+    if (existsSync(path) && (name !== TEAM_FILE || readFileSync(path).length > 0)) {
       kept.push(path);
       continue;
     }
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text, { flag: "wx" });
+    writeFileSync(path, text, { flag: existsSync(path) ? "a" : "wx" });
     created.push(path);
   }
   out.item(

@@ -55,7 +55,7 @@ async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promis
   const place = isElsewhere ? `on manager ${agent.manager}` : (directory ?? project) && `in ${directory ?? project}`;
   out.item(
     { ...agentItem(agent), project: isElsewhere ? undefined : project, directory },
-    `Started ${agent.name} (${oneLine(agent.agent)}).`,
+    `Started ${agent.name} (${oneLine(agent.agent)}${agent.sandbox === undefined ? "" : ", in a sandbox"}).`,
     ...(place === undefined ? [] : [`It works ${oneLine(place)}.`]),
   );
   out.note(...detailLines(out, agent));

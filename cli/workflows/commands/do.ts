@@ -41,10 +41,11 @@ export function registerDo(program: Command): void {
     .option("--reviewer <agent>", "a preset or persona (default: another installed agent, if there is one)")
     .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
+    .option("--sandbox", "confine the agents and the tests to the task's worktree, so that they need no approvals")
     .addOption(
       new Option(
         "--permissions <mode>",
-        "what happens when an agent wants to use a tool (default: its persona's, or ask)",
+        "what happens when an agent wants to use a tool (default: allow with --sandbox, or its persona's, or ask)",
       ).choices(["ask", "allow", "deny"]),
     )
     .addOption(budgetOption())
@@ -52,7 +53,10 @@ export function registerDo(program: Command): void {
     .option("-d, --detach", "print the run's id and return at once")
     .addHelpText(
       "after",
-      examples('do "Make the login test pass"', 'do "Add a --verbose flag" --coder claude --check "make test" --pr'),
+      examples(
+        'do "Make the login test pass" --sandbox',
+        'do "Add a --verbose flag" --coder claude --check "make test" --pr',
+      ),
     );
   handle<DoOptions>(command, (invocation, task) => doTask(invocation, task));
 }
@@ -92,6 +96,7 @@ export async function doTask(
       project: local,
       permissions: options.permissions,
       fallback: options.fallback,
+      sandbox: options.sandbox,
     };
     const coder = await installAgent(place, "coder", chosen.coder);
     const reviewer = await installAgent(place, "reviewer", chosen.reviewer);
@@ -112,6 +117,9 @@ export async function doTask(
       ["coder", coder.label],
       ["reviewer", reviewer.label],
       ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
+      ...(coder.isSandboxed
+        ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]
+        : []),
       ...(file === own ? [["workflow", own]] : []),
     ];
     if (store !== undefined) return store(args, plan);
@@ -121,6 +129,8 @@ export async function doTask(
       `Started run ${started.runId}.`,
       ...table(plan.map(([name = "", value = ""]) => [`  ${name}`, oneLine(value)])),
     );
+    if (local !== undefined && process.platform === "linux" && !coder.isSandboxed)
+      out.note("The coder's code runs with your rights. With --sandbox it is confined, and needs no approvals.");
     if (options.detach === true) {
       out.note(`Follow it with: cotal run show ${started.runId} --follow`);
       return Exit.Done;

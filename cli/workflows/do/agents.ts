@@ -21,16 +21,18 @@ import { storePersona } from "../../agents/team-personas.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
 
 export type AgentOptions = {
   readonly coder?: string;
   readonly reviewer?: string;
   readonly fallback?: string | undefined;
   readonly permissions?: Persona["permissions"] | undefined;
+  readonly sandbox?: boolean | undefined;
 };
 type Job = "coder" | "reviewer";
 /** `project` is undefined if the manager is not local. */
-type Place = Pick<AgentOptions, "fallback" | "permissions"> & {
+type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox"> & {
   readonly agents: Agents;
   readonly target: Target;
   readonly project: string | undefined;
@@ -92,8 +94,8 @@ export async function installAgent(
   place: Place,
   job: Job,
   name: string,
-): Promise<{ persona: string; label: string; isScripted: boolean }> {
-  const { agents, target, project, permissions } = place;
+): Promise<{ persona: string; label: string; isScripted: boolean; isSandboxed: boolean }> {
+  const { agents, target, project, permissions, sandbox = false } = place;
   const fallback = place.fallback === name ? undefined : place.fallback;
   const unknown = new UsageError(`--${job}: no preset or persona is named ${name}`, {
     next: `use ${PRESETS.join(", ")}, or a persona from cotal persona list`,
@@ -116,13 +118,19 @@ export async function installAgent(
         next: "set fallback in that persona, or use a preset",
       });
     }
-    if (permissions === undefined) return { persona: name, label: name, isScripted: known.agent === "scripted" };
-    throw new UsageError(`--permissions cannot change the persona ${name}, which is not a file on this machine`, {
-      next: "omit --permissions, or use a preset",
+    if (permissions === undefined && !sandbox)
+      return { persona: name, label: name, isScripted: known.agent === "scripted", isSandboxed: false };
+    const flag = sandbox ? "--sandbox" : "--permissions";
+    throw new UsageError(`${flag} cannot change the persona ${name}, which is not a file on this machine`, {
+      next: `omit ${flag}, or use a preset`,
     });
   }
   const isScripted = base.agent === "scripted";
-  const persona: Persona = { ...base, name: job, permissions: permissions ?? base.permissions };
+  // The sandbox takes the place of approvals, but a manager accepts `allow` only from a file.
+  const usual = sandbox && base.permissions === "ask" && project !== undefined ? "allow" : base.permissions;
+  const persona: Persona = { ...base, name: job, permissions: permissions ?? usual };
+  // A persona keeps its list of hosts.
+  if (sandbox && sandboxOf(base) === undefined) persona.sandbox = true;
   // A manager accepts these two settings only from a file.
   if (job === "coder" && project !== undefined) {
     if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
@@ -140,6 +148,7 @@ export async function installAgent(
     persona: stored,
     label: next === undefined ? label : `${label}, then ${next} if its quota ends`,
     isScripted,
+    isSandboxed: sandboxOf(persona) !== undefined,
   };
 }
 
@@ -158,9 +167,10 @@ async function installFallback(
   const file = readFilePersona(directories, name);
   if (file === undefined && presetNamed(name) === undefined) return name;
   const copy = file ?? parsePersona(`---\nagent: ${name}\n---`, name).persona;
+  const isOverridden = place.permissions !== undefined || (place.sandbox === true && copy.permissions === "ask");
   const persona = {
     ...copy,
-    ...(file === undefined || place.permissions !== undefined ? { permissions: own.permissions } : {}),
+    ...(file === undefined || isOverridden ? { permissions: own.permissions } : {}),
   };
   if (persona.agent === "scripted" && own.name === "coder") persona.launchOptions = { [EDIT_OPTION]: "true" };
   if (copy.fallback !== undefined) {

@@ -23,7 +23,21 @@ export function requireBranch(directory: string): string {
 
 /** Warns before the work starts of what would surprise the user at its end. */
 export function warnOfCheckout(out: Output, directory: string, isPullRequest: boolean): void {
-  if (git(directory, "status", "--porcelain", "--", ".", ":!.cotal", ":!cotal.yaml", ":!do.js", ":!review.js") !== "")
+  // Git would run in each submodule, whose settings an agent may have written.
+  if (
+    git(
+      directory,
+      "status",
+      "--porcelain",
+      "--ignore-submodules=dirty",
+      "--",
+      ".",
+      ":!.cotal",
+      ":!cotal.yaml",
+      ":!do.js",
+      ":!review.js",
+    ) !== ""
+  )
     warn(out, "the agents and the tests do not see your uncommitted changes", "commit them if the task needs them");
   if (git(directory, "var", "GIT_AUTHOR_IDENT") === "")
     warn(

@@ -31,6 +31,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
   const facts = {
     Persona: agent.persona,
     Program: agent.agent,
+    Sandbox: agent.sandbox === undefined ? "no" : "yes",
     Model: agent.model,
     Role: agent.role,
     Turns: agent.turns,

@@ -85,7 +85,7 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
         <Badge state={agent.state} />
       </td>
       <td class="wide">{agent.ended?.reason ?? agent.detail ?? activity ?? "–"}</td>
-      <td>{agent.agent}</td>
+      <td>{agent.sandbox === undefined ? agent.agent : `${agent.agent} (sandboxed)`}</td>
       <td>{agent.turns}</td>
       <td>{agent.restarts}</td>
       <td>{agent.tokens?.toLocaleString() ?? "–"}</td>

@@ -52,7 +52,8 @@ const Fallback = z.object({
 export type Fallback = z.infer<typeof Fallback>;
 
 const AgentRecord = z.object({
-  v: z.literal(1),
+  /** 2 for a sandboxed agent, so that a manager of an earlier release does not start it. */
+  v: z.literal([1, 2]),
   agentId: z.string(),
   owner: z.string(),
   name: z.string(),

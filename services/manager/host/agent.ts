@@ -9,6 +9,7 @@ import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
 
 /** A runner, and what has been observed of it. `exit` is its last status, set once it has exited. */
 export type AgentProcess = { readonly runner: Runner; isReady: boolean; exit?: RunnerStatus };
@@ -106,6 +107,7 @@ export class Agent {
       turns: status.turns,
       tokens: status.tokens,
       cost: status.cost,
+      sandbox: sandboxOf(persona),
       manager: this.context.executor.instanceId,
       spawnedBy: dotForm(goal.caller.principal),
       spawnedAt,

@@ -16,6 +16,7 @@ import { type Staging, openStaging } from "../transfers/staging.ts";
 import type { Jobs } from "../workspace/jobs.ts";
 import { openWorkspace } from "../workspace/open.ts";
 import type { Worktrees } from "../workspace/worktrees.ts";
+import type { SandboxPlace } from "../sandbox/place.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
@@ -33,6 +34,8 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly environment?: string | undefined;
   /** Gives each agent its own Unix user. Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
+  /** The directories that a sandbox must protect. */
+  readonly place: SandboxPlace;
   readonly worktrees: Worktrees;
   readonly jobs: Jobs;
   readonly state: HostState;
@@ -64,7 +67,10 @@ export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoin
 
 export function hostContext(
   settings: HostSettings,
-  rest: Omit<HostContext, keyof HostSettings | "files" | "transcripts" | "users" | "worktrees" | "jobs" | "catalog">,
+  rest: Omit<
+    HostContext,
+    keyof HostSettings | "files" | "transcripts" | "users" | "place" | "worktrees" | "jobs" | "catalog"
+  >,
 ): HostContext {
   const { data, personas, homes } = settings;
   const users = homes === undefined ? undefined : agentUsers(resolve(homes));
@@ -74,6 +80,7 @@ export function hostContext(
     files: agentFiles(data, rest.log),
     transcripts: openStaging(join(data, "transcripts")),
     users,
+    place: { data, personas, workspace: settings.workspace },
     ...openWorkspace({ ...settings, ...rest, users }),
     catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
   };

@@ -15,6 +15,8 @@ import type { HostContext } from "./context.ts";
 import { withoutSwitches } from "./fallback.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
+import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/files/sandbox.ts";
+import { isWithin, realPath } from "../sandbox/mounts.ts";
 
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;
@@ -26,13 +28,13 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
   ];
   const hasAgentOf = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
   return {
-    ...workspaceOperations(context, hasAgentOf),
+    ...workspaceOperations(context, hasAgentOf, (run) => workspaceSandbox(context, agents, run)),
     offer: async (goal) => {
-      // Called only because it throws if this manager cannot run the persona.
-      await planSpawn(context, goal);
+      // This throws if this manager cannot run the persona.
+      const sandbox = sandboxOf((await planSpawn(context, goal)).persona) !== undefined;
       const { run } = goal.args;
       const hasRun = run !== undefined && hasAgentOf(run);
-      return { freeSlots: context.capacity - agents.all().length, hasRun };
+      return { freeSlots: context.capacity - agents.all().length, hasRun, sandbox };
     },
     launch: (goal) => launch(agents, goal),
     find: ({ agentId, uid }) => {
@@ -63,6 +65,21 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     personas: ({ owner, name }) => context.catalog.list(owner, name),
     status: () => summarise(context, agents.all().length, infos(true)),
   };
+}
+
+/** A command in the workspace is confined while a sandboxed agent can write there, and for the rest of its run. */
+function workspaceSandbox(
+  { workspace, files }: HostContext,
+  agents: HostedAgents,
+  run?: string,
+): SandboxLimits | undefined {
+  const root = realPath(workspace);
+  const overlaps = (path: string): boolean => isWithin(root, path) || isWithin(path, root);
+  const present = agents.all().filter(({ record }) => record.worktree === undefined && overlaps(realPath(record.cwd)));
+  const ended = files
+    .ended()
+    .filter(({ info }) => run !== undefined && info.run === run && info.worktree === undefined);
+  return strictest(...present.map(({ record }) => sandboxOf(record.persona)), ...ended.map(({ info }) => info.sandbox));
 }
 
 function find(agents: HostedAgents, agentId: string): Found | null {
@@ -168,6 +185,7 @@ function summarise(
     capacity,
     agents,
     states,
+    knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
     ...(problems.length > 0 && { commandProblems: problems }),
   };

@@ -28,7 +28,8 @@ export async function startProcess(agent: Agent): Promise<void> {
   }
   agent.save({ launches: launches + 1 });
   const user = agent.context.users?.acquire(agent.directory);
-  const launch = { persona, fallback, cwd, user, environment, access: accessOf(agent), fresh: restart?.fresh };
+  const place = { ...agent.context.place, checkout: agent.record.worktree };
+  const launch = { persona, fallback, cwd, user, place, environment, access: accessOf(agent), fresh: restart?.fresh };
   const runner = await startRunner(agent.directory, launch);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");

@@ -13,10 +13,13 @@ import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { assertKeepsSandbox } from "../personas/sandbox.ts";
+import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
 
 /** Throws if the persona, its program, its directory or the transcript to resume from is missing or invalid. */
 export async function planSpawn(
-  { catalog, workspace, worktrees, transcripts }: HostContext,
+  { catalog, workspace, worktrees, transcripts, users }: HostContext,
   goal: SpawnGoal,
 ): Promise<AgentRecord> {
   const { args } = goal;
@@ -27,11 +30,19 @@ export async function planSpawn(
     ? loadDefinition(args.persona, args.definition.text)
     : await catalog.load(owner, args.persona);
   const persona = withOverrides(loaded.persona, args);
+  // An existing persona that cannot be loaded has no sandbox to compare, and cannot be spawned either.
+  if (
+    args.definition !== undefined &&
+    (await catalog.list(owner, args.persona)).some(({ problem }) => problem === undefined)
+  )
+    assertKeepsSandbox(args.persona, (await catalog.load(owner, args.persona)).persona, persona);
+  const sandbox = sandboxOf(persona);
   // A persona file may name any directory, but a persona that a client defined must stay inside the workspace.
   const own = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
   const cwd = args.cwd === undefined ? own : requestedDirectory(persona, own, args.cwd);
   const { preset } = checkLaunch(persona, cwd);
-  const planned = args.worktree === undefined ? undefined : await worktrees.plan(cwd, args.worktree, args.run);
+  if (sandbox !== undefined) requireBubblewrap({ env: process.env, hasOwnHome: users !== undefined });
+  const planned = args.worktree === undefined ? undefined : await worktrees.plan(cwd, args.worktree, args.run, sandbox);
   if (planned && args.cwd !== undefined && !(await worktrees.hasDirectory(planned.worktree, planned.cwd))) {
     throw notExecuted(
       ErrorCode.FailedPrecondition,
@@ -48,7 +59,7 @@ export async function planSpawn(
           (next) => checkLaunch(next, args.cwd === undefined ? own : requestedDirectory(next, own, args.cwd)).preset,
         );
   return {
-    v: 1,
+    v: sandbox === undefined ? 1 : 2,
     agentId: agentIdOf(goal),
     owner,
     name: args.name ?? defaultAgentName(persona.name),

@@ -28,6 +28,7 @@ import { currentPersona } from "./fallback.ts";
 import { skipFailedFallback } from "./fallback-switch.ts";
 import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
 /** How often a running agent's identity is checked, to notice that an operator has revoked it. */
@@ -141,8 +142,8 @@ async function resume({ context, record }: Agent): Promise<string | undefined> {
 }
 
 async function launch(agent: Agent): Promise<void> {
-  const { launches, worktree, cwd } = agent.record;
-  if (worktree !== undefined) await agent.context.worktrees.ensure(worktree, agent.record.goal);
+  const { launches, worktree, persona, cwd } = agent.record;
+  if (worktree !== undefined) await agent.context.worktrees.ensure(worktree, agent.record.goal, sandboxOf(persona));
   checkLaunch(currentPersona(agent.record), cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
   // That takes seconds, so it is skipped for a worker that was only stopped while idle.

@@ -12,7 +12,7 @@ import type { LaunchCheck, PersonaInfo } from "../../../shared/agents/contract/m
 import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { HostState } from "../shared-state.ts";
-import { directoryInWorkspace, parseDefinedPersona } from "./defined.ts";
+import { directoryInWorkspace, parseStoredPersona } from "./defined.ts";
 import type { FindPersona } from "./fallback.ts";
 import { checkPersona } from "./launch-check.ts";
 
@@ -114,7 +114,7 @@ function filesIn(directory: string): Entry[] {
 
 function load({ source, file, read }: Entry): LoadedPersona {
   const text = read();
-  const { persona, warnings } = source === "file" ? parsePersona(text, file) : parseDefinedPersona(text, file);
+  const { persona, warnings } = source === "file" ? parsePersona(text, file) : parseStoredPersona(text, file);
   return { source, version: digestOf(text), persona, warnings: [...warnings] };
 }
 

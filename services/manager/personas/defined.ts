@@ -5,13 +5,27 @@ import { type ParsedPersona, parsePersona } from "../../../shared/agents/files/p
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SharedState } from "../shared-state.ts";
 
-const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "capabilities", "owner"] as const;
+const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "mcpServers", "capabilities", "owner"] as const;
 /** Limits per owner, whose definitions are stored in one record. */
 export const MAX_PERSONAS = 100;
 export const MAX_TOTAL_KIB = 512;
 
-export function parseDefinedPersona(text: string, file: string): ParsedPersona {
-  const parsed = parsePersona(text, file);
+export const parseDefinedPersona = (text: string, file: string): ParsedPersona =>
+  withoutFileOnlyFields(parsePersona(text, file), file);
+
+/** Earlier releases stored definitions that have `mcpServers`, and ignored that field. */
+export function parseStoredPersona(text: string, file: string): ParsedPersona {
+  const {
+    persona: { mcpServers, ...persona },
+    warnings,
+  } = parsePersona(text, file);
+  const ignored =
+    mcpServers === undefined ? [] : [`${file}: mcpServers: has an effect only in a file on the manager's host`];
+  return withoutFileOnlyFields({ persona, warnings: [...warnings, ...ignored] }, file);
+}
+
+/** Throws if the persona has one. */
+function withoutFileOnlyFields(parsed: ParsedPersona, file: string): ParsedPersona {
   const { persona } = parsed;
   const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
   if (persona.permissions === "allow") forbidden.push("permissions: allow");

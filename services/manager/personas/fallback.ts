@@ -10,6 +10,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { PRESETS } from "../runner/presets.ts";
 import { mustAsk } from "../runner/presets/preset.ts";
 import { DEFAULT_TURNS_PER_HOUR } from "../runner/turns/limits.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
 
 export type NamedPersona = { readonly name: string; readonly persona: Persona };
 export type FoundPersona = NamedPersona & Pick<PersonaInfo, "source">;
@@ -85,6 +86,13 @@ function assertEnforced(own: Persona, fallback: Persona): void {
   }
   if (mustAsk(own) && !mustAsk(fallback) && fallback.launchOptions !== undefined) {
     throw new Error(`its launchOptions are for permissions: allow, and might override ${own.permissions}`);
+  }
+  // A sandbox is chosen at the spawn, together with the agent's branch.
+  const [has, needs] = [sandboxOf(own), sandboxOf(fallback)];
+  if (needs !== undefined && (has === undefined || (has.hosts === undefined && needs.hosts !== undefined))) {
+    throw new Error(
+      `it needs a sandbox${has === undefined ? "" : " with a list of hosts"}, which the agent does not have`,
+    );
   }
   const list = (["tools", "disallowedTools"] as const).find((field) => own[field] !== undefined);
   if (list !== undefined && before.passes?.includes("tools") === true && after.passes?.includes("tools") !== true) {

@@ -9,6 +9,8 @@ import { agentEnvironment, readSettings } from "../runner/environment.ts";
 import { PROGRAMS, type Program, installCommand } from "../runner/programs.ts";
 import { type FindPersona, type FoundPersona, resolveFallbacks, withFallback } from "./fallback.ts";
 import { SIGN_IN_CHECKS, type SignIn } from "./sign-in.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
 
 export type LaunchFinding = LaunchCheck["findings"][number];
 
@@ -30,6 +32,7 @@ export function checkPersona(persona: Persona, findCwd: () => string, host: Laun
   try {
     const cwd = findCwd();
     const { preset, file } = checkLaunch(persona, cwd, host.env);
+    if (sandboxOf(persona) !== undefined) requireBubblewrap(host);
     const program = PROGRAMS[preset];
     const ofFallbacks = origin === undefined ? [] : fallbackFindings({ ...persona, agent: preset }, cwd, host, origin);
     if (program === undefined) return { agent: preset, findings: ofFallbacks };

@@ -26,6 +26,10 @@ import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { poll, spawn, turn } from "./goals.ts";
 import { workspaceHandlers } from "./workspace.ts";
+import { asksForSandbox } from "../../../shared/agents/client/sandbox-support.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
+import { loadDefinition } from "../personas/catalog.ts";
+import { assertKeepsSandbox } from "../personas/sandbox.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
@@ -194,10 +198,15 @@ async function spawnCustom(
 ): Promise<shape.AgentInfo> {
   const { persona, definition } = args;
   if (definition === undefined) return spawn(context, args, action);
-  const define = async (): Promise<object> =>
-    definition.save
-      ? setPersona(context, action.caller, persona, definition.text)
-      : checkDefinition(context, action.caller, persona, definition.text);
+  const define = async (): Promise<object> => {
+    if (!definition.save) return checkDefinition(context, action.caller, persona, definition.text);
+    // Once it is saved, the agent's manager can no longer compare the two.
+    const stored = await context.state.personas(action.caller.principal.owner).read();
+    const earlier = stored?.personas.find(({ name }) => name === persona)?.text ?? "";
+    const parse = (text: string): Persona => loadDefinition(persona, text).persona;
+    if (asksForSandbox(earlier)) assertKeepsSandbox(persona, parse(earlier), parse(definition.text));
+    return setPersona(context, action.caller, persona, definition.text);
+  };
   if ((await poll(define, action.acceptedAt + shape.SPAWN_READINESS_MS, action.signal)) === undefined)
     throw notExecuted(ErrorCode.Unavailable, `the persona ${persona} could not be checked in time`, "run cotal doctor");
   return spawn(context, args, action);

@@ -31,6 +31,7 @@ import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
 import { place, placedWorktree, readPlacement } from "./placement.ts";
 import { noManagerError, resolveManager } from "./remotes.ts";
+import { asksForSandbox } from "../../../shared/agents/client/sandbox-support.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
@@ -147,7 +148,8 @@ async function chooseManager(
   only: string | undefined,
 ): Promise<string> {
   const { owner } = goal.caller.principal;
-  const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
+  const { answers: offers, failures } = await context.fleet.gather("offer", goal, { owner, only });
+  const answers = await keepingSandbox(context, goal, offers);
   const affinity = ({ hasRun }: HostResult<"offer">): number => Number(hasRun && goal.args.worktree !== undefined);
   const [best] = answers
     .filter(({ result }) => result.freeSlots > 0)
@@ -170,6 +172,23 @@ async function chooseManager(
   if (silent === undefined) throw toCotalError(errors[0]);
   const message = `no reachable manager can start ${goal.args.persona}, and ${silent.message}`;
   throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal persona list and cotal doctor" });
+}
+
+/** Leaves out the managers that would start a sandboxed persona without its sandbox. Older ones do not report on it. */
+async function keepingSandbox<Offer extends { readonly result: HostResult<"offer"> }>(
+  { state }: RoutingContext,
+  { args, caller }: SpawnGoal,
+  offers: readonly Offer[],
+): Promise<readonly Offer[]> {
+  const sandboxed = offers.filter(({ result }) => result.sandbox === true);
+  if (sandboxed.length > 0) return sandboxed;
+  if (offers.length === 0 || offers.some(({ result }) => result.sandbox === false)) return offers;
+  const stored = (await state.personas(caller.principal.owner).read())?.personas.find(
+    ({ name }) => name === args.persona,
+  );
+  if (![args.definition, stored].some((each) => asksForSandbox(each?.text ?? ""))) return offers;
+  const message = `${args.persona} needs a sandbox, which managers of earlier releases ignore`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "upgrade the manager that should run it");
 }
 
 const noCapacityError = (): CotalError =>

@@ -1,17 +1,19 @@
 /** Works out an agent program's command line and environment from its persona and preset. */
-import { accessSync, constants, statSync } from "node:fs";
-import { delimiter, join, resolve } from "node:path";
+import { accessSync, constants, mkdirSync, statSync } from "node:fs";
+import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
 import { PRESET_NAMES, type Persona, type PresetName } from "../../../shared/agents/files/persona.ts";
 import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { agentEnvironment } from "./environment.ts";
-import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";
+import { AgentFile, agentSocketPath, readableDirectory, replaceFile, runnerProgram } from "./files.ts";
 import { PRESETS } from "./presets.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
 import { baseInstructions } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
+import { resolveServers, serverCommands } from "./mcp-server/servers.ts";
+import { sandboxed } from "./sandbox/agent.ts";
 
 export { basicEnvironment } from "./environment.ts";
 
@@ -49,6 +51,11 @@ export function checkLaunch(
   const unset = persona.env?.find((name) => (env[name] ?? "") === "");
   if (unset !== undefined) {
     throw cannotStart(persona, `${unset} is not set in the manager's environment`, "set it and restart the space");
+  }
+  for (const [name, { command }] of Object.entries(resolveServers(persona, env))) {
+    // A relative path may exist only in a worktree.
+    if ((isAbsolute(command) || !command.includes("/")) && !isOnPath(command, env))
+      throw cannotStart(persona, `the program ${command} of the MCP server ${name} was not found`, "install it");
   }
   const preset = persona.agent ?? defaultPreset(persona, env);
   if (preset === undefined) {
@@ -98,7 +105,11 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     ...agentEnvironment(persona, found.preset, managerEnv, user !== undefined),
     ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
   };
-  const write = (name: string, text: string): string => replaceFile(join(dir, name), text, user);
+  const [readable, mcpSocket] = [readableDirectory(dir, launch), agentSocketPath(dir, launch, "mcp")];
+  for (const path of [readable, dirname(mcpSocket)]) mkdirSync(path, { recursive: true, mode: 0o700 });
+  const write = (name: string, text: string): string => replaceFile(join(readable, name), text, user);
+  const servers = serverCommands(dir, launch, managerEnv);
+  const named = Object.fromEntries(servers.map(({ name, command, args }) => [name, { command, args }]));
   const configured = configure?.({
     persona,
     cwd,
@@ -108,28 +119,28 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     file: found.file,
     instructions: baseInstructions(launch),
   });
-  const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), socketPath(dir, "mcp")] };
+  const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), mcpSocket] };
   const options = Object.entries(persona.launchOptions ?? {}).map(
     ([name, value]) => (name.startsWith("-") ? name : `--${name}`) + (value === "true" ? "" : `=${value}`),
   );
   const args = found.preset === "scripted" ? [runnerProgram("scripted/main", launch.build)] : found.args;
   const presetArgs = (configured?.args ?? []).filter((arg) => !args.includes(arg));
   const line = { file: found.file, args: [...args, ...presetArgs, ...options] };
-  return {
+  const command = {
     ...found,
     ...(user === undefined ? line : inSharedWorkspace(launch.cwd, line)),
     mcp,
+    servers,
     env: {
       ...env,
       ...configured?.env,
       ...fixedDirectoryEnvironment(found.preset),
       COTAL_AGENT_NAME: access.name,
-      ...(driver === "program"
-        ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) }
-        : { COTAL_MCP_SOCKET: socketPath(dir, "mcp") }),
+      ...(driver === "program" ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) } : { COTAL_MCP_SOCKET: mcpSocket }),
       ...(driver === "terminal"
-        ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp } })) }
+        ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp, ...named } })) }
         : {}),
     },
   };
+  return sandboxed(dir, launch, command, managerEnv);
 }

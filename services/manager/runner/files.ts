@@ -6,7 +6,9 @@ import { readIfThere } from "../../../shared/core/files.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { OsUser, RunnerStatus } from "./control/protocol.ts";
+import type { Launch, OsUser, RunnerStatus } from "./control/protocol.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { realPath } from "../sandbox/mounts.ts";
 
 export const AgentFile = {
   /** Identifies the runner's process, so that a restarted manager can find it. */
@@ -24,6 +26,9 @@ export const AgentFile = {
   OlderTranscript: "transcript.1.jsonl",
   /** The end of a transferred transcript, which is shown to the agent with its first prompt. */
   History: "history.txt",
+  /** In a sandbox: the files that the program may read, and the state that it may write. */
+  Readable: "readable",
+  ProgramState: "program-state",
 } as const;
 
 /** A socket's path is limited to 104 bytes on macOS and 108 on Linux. */
@@ -36,6 +41,16 @@ function socketDirectory(dir: string): string {
 }
 
 export const socketPath = (dir: string, name: "control" | "mcp"): string => join(socketDirectory(dir), `${name}.sock`);
+
+/** The path of a socket that the agent program connects to. A sandbox sees these, but not the control socket. */
+export function agentSocketPath(dir: string, { persona }: Launch, name: "mcp" | "net" | "env"): string {
+  const directory = socketDirectory(dir);
+  return join(sandboxOf(persona) === undefined ? directory : join(realPath(directory), "box"), `${name}.sock`);
+}
+
+/** Where to put the files that the agent program reads. */
+export const readableDirectory = (dir: string, { persona }: Launch): string =>
+  sandboxOf(persona) === undefined ? dir : join(realPath(dir), AgentFile.Readable);
 
 export function removeSockets(dir: string): void {
   const path = socketDirectory(dir);

@@ -15,14 +15,17 @@ import { parseOwn, socketPath } from "./files.ts";
 import { PRESETS, presetWarnings } from "./presets.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
+import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";
+import { superviseSandbox } from "./sandbox/supervise.ts";
 
 const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;
 const MIN_SECRET_LENGTH = 8;
 
 async function run(dir: string, input: RunnerInput): Promise<void> {
   const secrets = Object.entries(input.command.env)
-    .filter(([name, value]) => SECRET_NAME.test(name) && value.length >= MIN_SECRET_LENGTH)
-    .map(([, value]) => value);
+    .flatMap(([name, value]) => (SECRET_NAME.test(name) ? [value] : []))
+    .concat(serverSecrets(input, SECRET_NAME))
+    .filter((value) => value.length >= MIN_SECRET_LENGTH);
   const stopping = new AbortController();
   const stopped = deferred<{ how: StopReason; failure: Failure | undefined }>();
   const releasers: Parameters<RunnerContext["onStop"]>[0][] = [];
@@ -70,6 +73,8 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
   for (const warning of presetWarnings(context.preset, { ...context.launch, env: context.command.env })) {
     context.status.warn(warning, warning);
   }
+  await Promise.all([superviseSandbox(context), serveServerSettings(context)]);
+  context.stopping.throwIfAborted();
   const child = context.preset.driver === "terminal" ? undefined : await startChild(context);
   if (context.preset.driver === "program") {
     context.status.set({ state: "idle" });

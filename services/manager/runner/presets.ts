@@ -5,6 +5,7 @@ import { codex } from "./presets/codex.ts";
 import { gemini, qwen } from "./presets/gemini.ts";
 import { opencode } from "./presets/opencode.ts";
 import { type AgentSetup, type Preset, mustAsk } from "./presets/preset.ts";
+import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   gemini,
@@ -30,11 +31,13 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   },
 };
 
+const STARTS_WORK = ["spawn", "run", "admin"];
+
 export const cannotAskWarning = ({ permissions }: AgentSetup["persona"]): string =>
   `permissions: ${permissions} is not enforced, because Cotal cannot make this program ask (set permissions: allow to accept that)`;
 
 /** Names each restriction in the persona that the preset cannot enforce. */
-export function presetWarnings({ asks, passes, warnings }: Preset, setup: AgentSetup): string[] {
+export function presetWarnings({ driver, asks, passes, warnings }: Preset, setup: AgentSetup): string[] {
   const { persona } = setup;
   const lists = (["tools", "disallowedTools"] as const).filter((field) => persona[field] !== undefined);
   return [
@@ -42,6 +45,12 @@ export function presetWarnings({ asks, passes, warnings }: Preset, setup: AgentS
     ...(passes?.includes("tools") === true
       ? []
       : lists.map((field) => `the persona's ${field} is not enforced, because only agent: claude supports it`)),
+    ...(driver === "program" && persona.mcpServers !== undefined
+      ? ["the persona's mcpServers has no effect on agent: program"]
+      : []),
+    ...(sandboxOf(persona) !== undefined && persona.capabilities?.some((name) => STARTS_WORK.includes(name)) === true
+      ? ["its capabilities let it start agents or commands outside its sandbox"]
+      : []),
     ...(warnings?.(setup) ?? []),
   ];
 }

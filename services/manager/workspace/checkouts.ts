@@ -6,10 +6,17 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type Commands, describeFailure } from "./commands.ts";
 import { type Git, GitError, WORKTREE_FOLDER } from "./git.ts";
 import type { Worktree } from "./worktree-records.ts";
+import type { Copy } from "./sandboxed.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
 /** `workspace` is the manager's working directory. */
-export type Tools = { readonly git: Git; readonly commands: Commands; readonly workspace: string };
+export type Tools = {
+  readonly git: Git;
+  readonly commands: Commands;
+  readonly workspace: string;
+  /** The temporary checkouts that exist now. */
+  readonly copies: Set<Copy>;
+};
 
 const INCLUDE_FILE = ".worktreeinclude";
 const QUOTED_CHARACTERS = 700;
@@ -31,6 +38,11 @@ export async function addCheckout({ git }: Tools, { repository, path }: Checkout
     await git.program(repository, ["sh", "-c", 'mkdir -p "$1" && echo "*" > "$1/.gitignore"', "sh", folder]);
   await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
   await git.run(path, ["reset", "--quiet", "--hard"]);
+}
+
+/** A sandbox can change loose objects but not packs, and Git prefers the packed copy of an object. */
+export async function packObjects(git: Git, repository: string): Promise<void> {
+  await withWorktreeList(() => git.run(repository, ["repack", "--quiet", "-n", "--no-write-bitmap-index"]));
 }
 
 /** Deletes the directory, whatever it contains. */

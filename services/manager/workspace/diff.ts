@@ -4,6 +4,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import type { Git } from "./git.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";
+import { packObjects } from "./checkouts.ts";
 
 /** A list of paths must fit in the result of a goal, and in the arguments of a later step. */
 const MAX_PATHS = 1000;
@@ -38,7 +39,10 @@ export async function diff(
   const { name, run, branch, path, target, start } = record;
   const commit = await worktrees.exclusively(path, async () => {
     await commitAll(git, record, message ?? `Commit the work in ${name}`, signal);
-    return git.run(path, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+    const tip = await git.run(path, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+    // What lands must be what was reviewed.
+    if (record.sandbox !== undefined) await packObjects(git, record.repository);
+    return tip;
   });
   // With three commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.
   // That leaves out what the worktree merged from the target, and what has landed or was there from the start.

@@ -14,7 +14,6 @@ import type { ChangeRef, LandArgs, LandResult } from "../../../shared/agents/con
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import {
-  type Checkout,
   type Tools,
   addCheckout,
   commandDirectory,
@@ -117,17 +116,18 @@ async function hasSameFiles(git: Git, repository: string, first: string, second:
 /** Returns the rebased commit, or why it cannot land. */
 async function rebaseAndCheck(
   tools: Tools,
-  { repository, target }: Target,
+  { repository, target, sandbox }: Target & Pick<WorktreeRecord, "sandbox">,
   tip: string,
   { change, check, signal, manager }: LandRequest,
 ): Promise<string | LandResult> {
   const { git, commands } = tools;
   const name = `.land-${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
-  const checkout: Checkout = { repository, path: join(repository, WORKTREE_FOLDER, name) };
+  const checkout = { repository, sandbox, path: join(repository, WORKTREE_FOLDER, name) };
   const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
   // An interrupted attempt leaves the directory behind.
   await discardCheckout(tools, checkout);
   try {
+    tools.copies.add(checkout);
     await addCheckout(tools, checkout, ["--detach", await withoutMerges(git, repository, change, settings)]);
     try {
       await git.run(checkout.path, ["rebase", "--quiet", "--merge", "--onto", tip, change.base], { settings });
@@ -148,6 +148,7 @@ async function rebaseAndCheck(
       `after the rebase onto ${target}, ${describeFailure(check, result, CHECK_OUTPUT_CHARACTERS)}`,
     );
   } finally {
+    tools.copies.delete(checkout);
     await discardCheckout(tools, checkout);
   }
 }

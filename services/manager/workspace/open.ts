@@ -9,6 +9,7 @@ import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes.ts";
 import { worktreeRecords } from "./worktree-records.ts";
 import { Worktrees } from "./worktrees.ts";
+import { type Copy, withSandboxes } from "./sandboxed.ts";
 
 export type WorkspaceSettings = {
   readonly data: string;
@@ -36,13 +37,14 @@ export const installedCommandFile = (data: string, name: string): string => join
 
 export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees: Worktrees; readonly jobs: Jobs } {
   const { data, workspace, users, closing, log } = settings;
-  const run = processRunner(join(data, "processes"), settings);
+  const records = worktreeRecords(join(data, "worktrees"), closing, log);
+  const copies = new Set<Copy>();
+  const run = withSandboxes(processRunner(join(data, "processes"), settings), settings, records, copies);
   const commands = createCommands(commandFiles(settings, users !== undefined), run, (name) =>
     installedCommandFile(data, name),
   );
-  const records = worktreeRecords(join(data, "worktrees"), closing, log);
   return {
-    worktrees: new Worktrees({ git: new Git(run), commands, workspace }, records, log),
+    worktrees: new Worktrees({ git: new Git(run), commands, workspace, copies }, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),
   };
 }

@@ -13,6 +13,7 @@ import { diff, readPatch } from "./diff.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./land.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
+import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
 
 type Context = Pick<
   HostContext,
@@ -23,8 +24,15 @@ type Operations = Pick<
   "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
 >;
 
+/** Returns the sandbox for a command of this run in the workspace itself, if it needs one. */
+type SandboxFor = (run: string | undefined) => SandboxLimits | undefined;
+
 /** Also starts the workspace's clean-up. `hasRun` says whether this manager has agents of a workflow run. */
-export function workspaceOperations(context: Context, hasRun: (run: string) => boolean): Operations {
+export function workspaceOperations(
+  context: Context,
+  hasRun: (run: string) => boolean,
+  sandboxFor?: SandboxFor,
+): Operations {
   const { worktrees, jobs, executor } = context;
   void worktrees.recover();
   void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
@@ -42,7 +50,7 @@ export function workspaceOperations(context: Context, hasRun: (run: string) => b
     job: ({ jobId, ...request }) =>
       jobs.advance(
         jobId,
-        (job) => perform(context, request, job),
+        (job) => perform(context, request, job, sandboxFor),
         (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
       ),
     cancelJob: ({ jobId }) => jobs.cancel(jobId),
@@ -96,7 +104,7 @@ async function planWorktree(context: Context, { owner, mayCreate }: JobRequest, 
   return (await context.worktrees.plan(record?.repository ?? context.workspace, ref.worktree, ref.run)).worktree;
 }
 
-async function perform(context: Context, request: JobRequest, job: Job): Promise<unknown> {
+async function perform(context: Context, request: JobRequest, job: Job, sandboxFor?: SandboxFor): Promise<unknown> {
   const { worktrees, executor, users } = context;
   const { step, owner } = request;
   const { signal } = job;
@@ -106,7 +114,7 @@ async function perform(context: Context, request: JobRequest, job: Job): Promise
     case "exec": {
       const execIn = prepareExec(context, step.args, job);
       const ref = worktreeOf(step);
-      if (ref === undefined) return execIn(context.workspace);
+      if (ref === undefined) return execIn(context.workspace, sandboxFor?.(step.args.run));
       return inWorktree(ref, (record) => execIn(commandDirectory(worktrees.tools, record)));
     }
     case "diff":
@@ -119,7 +127,11 @@ async function perform(context: Context, request: JobRequest, job: Job): Promise
 }
 
 /** Throws if the command must not run. Otherwise returns the function that runs it in a directory. */
-function prepareExec({ worktrees }: Context, request: ExecArgs, job: Job): (cwd: string) => Promise<ExecResult> {
+function prepareExec(
+  { worktrees }: Context,
+  request: ExecArgs,
+  job: Job,
+): (cwd: string, sandbox?: SandboxLimits) => Promise<ExecResult> {
   const { commands } = worktrees.tools;
   const { command: name, args, timeoutMs } = request;
   if (job.wasStarted && commands.find(name)?.repeatable !== true) {
@@ -129,6 +141,6 @@ function prepareExec({ worktrees }: Context, request: ExecArgs, job: Job): (cwd:
   }
   const command = commands.require(name);
   const input = request.input === undefined ? undefined : `${JSON.stringify(request.input)}\n`;
-  return (cwd) =>
-    commands.run(command, cwd, { args, input, timeoutMs, signal: job.signal, beforeStart: job.markStarted });
+  return (cwd, sandbox) =>
+    commands.run(command, cwd, { args, input, timeoutMs, sandbox, signal: job.signal, beforeStart: job.markStarted });
 }

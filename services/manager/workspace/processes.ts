@@ -24,6 +24,7 @@ import { killDescendants, markerOf } from "../runner/descendants.ts";
 import { signalGroup } from "../runner/drivers/child.ts";
 import { type CommandLine, inSharedWorkspace } from "../runner/shared-workspace.ts";
 import { OutputTail } from "./output.ts";
+import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
 
 /** A process that prints more than this is stopped. */
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -47,6 +48,8 @@ export type ProcessRequest = CommandLine & {
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
   readonly input?: string | undefined;
+  /** Confines a process outside a sandboxed worktree. See `sandboxed.ts`. */
+  readonly sandbox?: SandboxLimits | undefined;
   readonly timeoutMs: number;
   /** How much of the end of each output stream to keep. */
   readonly keepBytes: number;

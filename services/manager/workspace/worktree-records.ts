@@ -34,6 +34,8 @@ const WorktreeRecord = Worktree.extend({
   state: z.enum(["disposable", "checked-out", "ready", "removed", "deleted"]),
   /** The ignored files and directories that its preparation created. */
   prepared: z.array(z.string()).optional(),
+  /** Set once a sandboxed agent has had the worktree. Git and commands there are then confined too. */
+  sandbox: z.object({ hosts: z.array(z.string()).readonly().optional() }).optional(),
   /** Stored before the target branch moves. */
   landing: Landing.optional(),
   /** Stored after it has moved. */

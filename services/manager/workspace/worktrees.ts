@@ -5,6 +5,7 @@
  * 1. Only `remove` deletes work that has not landed.
  * 2. A directory that an interruption left incomplete is never used: its record says that it is `disposable`.
  * 3. A worktree is not removed while an agent or a step uses it.
+ * 4. Its record has `sandbox` before a sandboxed agent or its `setup` starts there, and until its branch is deleted.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -18,19 +19,29 @@ import {
   addCheckout,
   discardCheckout,
   isCommitted,
+  packObjects,
   prepareCheckout,
   withWorktreeList,
 } from "./checkouts.ts";
 import { WORKTREE_FOLDER } from "./git.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./worktree-records.ts";
+import { isDeepStrictEqual } from "node:util";
+import { type SandboxLimits, strictest } from "../../../shared/agents/files/sandbox.ts";
+import { hasOwnDirectory } from "../sandbox/repository.ts";
 
 /** Whom a new worktree belongs to. */
-export type Creator = Pick<WorktreeRecord, "owner" | "run">;
+export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox">;
 
 const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
 const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
 
 const isCheckedOut = ({ path }: Worktree): boolean => existsSync(join(path, ".git"));
+
+function assertSeparable({ name, branch }: Worktree): void {
+  if (hasOwnDirectory(branch)) return;
+  const message = `the worktree ${name} was created without a sandbox, and its branch ${branch} is stored among others`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "give the sandboxed agent a new worktree");
+}
 
 export class Worktrees {
   readonly tools: Tools;
@@ -56,7 +67,12 @@ export class Worktrees {
   }
 
   /** Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. */
-  async plan(directory: string, name: string, run?: string): Promise<{ worktree: Worktree; cwd: string }> {
+  async plan(
+    directory: string,
+    name: string,
+    run?: string,
+    sandbox?: SandboxLimits,
+  ): Promise<{ worktree: Worktree; cwd: string }> {
     const { git } = this.tools;
     const query = ["rev-parse", "--show-toplevel", "--show-prefix", "--verify", "HEAD"];
     const [repository = "", prefix = ""] = (await git.run(directory, query, { next: NEEDS_REPOSITORY })).split("\n");
@@ -64,12 +80,15 @@ export class Worktrees {
     const folder = run === undefined ? name : `${run}.${name}`;
     const path = known?.path ?? join(repository, WORKTREE_FOLDER, folder);
     const cwd = join(path, prefix);
-    if (known !== undefined && (await git.tipOf(repository, known.branch)) !== undefined)
+    if (known !== undefined && (await git.tipOf(repository, known.branch)) !== undefined) {
+      if (sandbox !== undefined) assertSeparable(known);
       return { worktree: Worktree.parse(known), cwd };
+    }
     const [parent, rest] = run === undefined ? ["cotal", name] : ["cotal-run", `${run}/${name}`];
     // Git cannot have both a branch `cotal` and a branch `cotal/NAME`.
     const isBlocked = (await git.tipOf(repository, parent)) !== undefined;
-    const branch = isBlocked ? `cotal-worktree/${folder}` : `${parent}/${rest}`;
+    const usual = isBlocked ? `cotal-worktree/${folder}` : `${parent}/${rest}`;
+    const branch = sandbox === undefined || hasOwnDirectory(usual) ? usual : `cotal-sandbox/${folder}/work`;
     return { worktree: { name, branch, path, repository }, cwd };
   }
 
@@ -83,8 +102,8 @@ export class Worktrees {
   }
 
   /** Creates and prepares an agent's worktree, unless that has been done. An existing branch is reused. */
-  async ensure(worktree: Worktree, { caller, args }: SpawnGoal): Promise<void> {
-    const creator = { owner: caller.principal.owner, run: args.run };
+  async ensure(worktree: Worktree, { caller, args }: SpawnGoal, sandbox?: SandboxLimits): Promise<void> {
+    const creator = { owner: caller.principal.owner, run: args.run, sandbox };
     await this.exclusively(worktree.path, () => this.#ensure(worktree, creator));
   }
 
@@ -169,8 +188,16 @@ export class Worktrees {
 
   async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
     let record = this.records.get(worktree.path);
+    const earlier = record?.state === "deleted" ? undefined : record?.sandbox;
+    const sandbox = strictest(earlier, creator.sandbox);
+    if (sandbox !== undefined && earlier === undefined) {
+      assertSeparable(record?.state === "deleted" ? worktree : (record ?? worktree));
+      await packObjects(this.tools.git, worktree.repository);
+    }
+    if (record !== undefined && !isDeepStrictEqual(record.sandbox, sandbox))
+      record = this.records.save(record, { sandbox });
     if (record === undefined || !["checked-out", "ready"].includes(record.state) || !isCheckedOut(worktree))
-      record = await this.#create(worktree, creator, record);
+      record = await this.#create(worktree, { ...creator, sandbox }, record);
     if (record.state === "ready") return record;
     await prepareCheckout(this.tools, record, signal);
     return this.records.save(record, { state: "ready", prepared: await this.tools.git.ignored(record.path) });
@@ -184,7 +211,7 @@ export class Worktrees {
     const origin = isResumed ? earlier : { ...(await this.#originOf(repository, tip)), createdAt: Date.now() };
     const { target, start, createdAt } = origin;
     const { owner, run, forks } = earlier ?? { ...creator, forks: [] };
-    const fields = { ...Worktree.parse(worktree), target, start, createdAt };
+    const fields = { ...Worktree.parse(worktree), target, start, createdAt, sandbox: creator.sandbox };
     const record: WorktreeRecord = { v: 1, ...fields, owner, run, forks, state: "disposable", changedAt: createdAt };
     if (earlier?.state !== "disposable" && existsSync(path) && readdirSync(path).length > 0) {
       // An earlier release, or another manager of this workspace, created it.

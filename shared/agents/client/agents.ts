@@ -14,6 +14,7 @@ import type { Session } from "../../sdk/session/types.ts";
 import { MANAGER_CLUSTER } from "../contract/manager.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
+import { assertSandboxKnown } from "./sandbox-support.ts";
 
 /** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
 export type AgentAddress = string | shape.AgentRef;
@@ -270,6 +271,7 @@ async function* readLog(
 }
 
 async function setPersona(request: Request, name: string, text: string | null): Promise<shape.PersonaSetAnswer> {
+  await assertSandboxKnown(text ?? "", () => request("status", {}, shape.StatusAnswer));
   try {
     return await request("persona-set", checked(shape.PersonaSetArgs, { name, text }), shape.PersonaSetAnswer);
   } catch (thrown) {

@@ -114,6 +114,8 @@ export const AgentInfo = z.object({
   tokens: count.optional(),
   /** What the agent program says that its model has cost so far, with a currency such as `USD`. Absent if unknown. */
   cost: unlisted(Usage.shape.cost.unwrap()),
+  /** Present if the agent runs in a sandbox. With `hosts`, it can connect only to those. */
+  sandbox: unlisted(z.object({ hosts: z.array(z.string()).readonly().optional() })),
   /** The instance id of its manager. */
   manager: uid,
   /** As `owner.actor`. */
@@ -274,6 +276,8 @@ export const ManagerInfo = z.object({
   brokenPersonas: count,
   /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
+  /** Present if the manager obeys a persona's `sandbox`. Those of earlier releases ignore that field. */
+  knowsSandbox: unlisted(z.literal(true)),
   /** Present if the manager runs no agents itself. */
   execution: z.literal("none").optional(),
   /** Why a remote manager starts no agents now. */

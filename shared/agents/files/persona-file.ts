@@ -10,6 +10,7 @@ import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields } from "./per
 import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
 import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
+import { sandboxOf } from "./sandbox.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
 
@@ -87,6 +88,10 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
   }
   if (draft.command === undefined && COMMAND_PRESETS.some((preset) => preset === draft.agent)) {
     throw yaml.error([...path, "agent"], `${draft.agent} needs a command`, "add one, as in command: [node, agent.js]");
+  }
+  if (draft.agent === "program" && sandboxOf(draft) !== undefined) {
+    const problem = "agent: program signs in with a file of the state directory, which a sandbox hides";
+    throw yaml.error([...path, "sandbox"], problem, "use agent: acp or terminal, or remove sandbox");
   }
   if (draft.stopWhenIdle !== undefined && workerEndpointsOf(draft.capabilities).length === 0) {
     throw yaml.error(

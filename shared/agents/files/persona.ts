@@ -7,6 +7,8 @@ import { channelPattern } from "../../core/contract/channels.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { PermissionRules } from "./permission-rules.ts";
+import { McpServers } from "./mcp-servers.ts";
+import { SandboxHost } from "./sandbox.ts";
 
 export { defaultAgentName } from "../../core/contract/agent-names.ts";
 
@@ -100,6 +102,16 @@ export const PersonaFields = z
     tools: z.array(z.string()),
     /** Tools of the agent program that it may not use. */
     disallowedTools: z.array(z.string()),
+    /** Further MCP servers, by name. */
+    mcpServers: McpServers,
+    /** Confines the agent and the commands that are run for it. `hosts` are the only ones that it may connect to. */
+    sandbox: z.preprocess(
+      (value) => Flag.safeParse(value).data ?? value,
+      z.union(
+        [z.boolean(), z.strictObject({ hosts: listOf(SandboxHost) })],
+        "expected true, false, or a list of hosts such as {hosts: [api.anthropic.com, localhost:8080]}",
+      ),
+    ),
     /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
     acceptFrom: listOf(Text),
     /** In milliseconds after parsing. */

@@ -1,6 +1,7 @@
 /** Converts the values in Claude Code's subagent files to a persona's. What cannot be used gets a warning. */
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { MAX_TEXT_LENGTH } from "./persona.ts";
+import { serversWithCommand } from "./mcp-servers.ts";
 
 type Warn = (field: string, problem: string) => void;
 
@@ -14,7 +15,7 @@ export const IGNORED_FIELDS: ReadonlyMap<string, string | undefined> = new Map([
   ["readonly", "use permissions: deny"],
   ["isolation", "use cotal spawn --worktree"],
   ["effort", "use variant"],
-  ["mcpServers", "add servers in the agent program's own settings"],
+  ["sandboxed", "use sandbox: true"],
   ["hooks", "add hooks in the agent program's own settings"],
   ["skills", undefined],
   ["memory", undefined],
@@ -51,6 +52,8 @@ export function convertSubagentFields(given: Readonly<Record<string, unknown>>, 
     if (tools === "all") fields["tools"] = [];
     else fields[field] = [...new Set(tools.flatMap(withSingleRules))];
   }
+  if (given["mcpServers"] !== undefined)
+    fields["mcpServers"] = serversWithCommand(given["mcpServers"], (problem) => warn("mcpServers", problem));
   if (given["tools"] === "") warn("tools", "an empty text allows no tools; remove the field to allow all");
   return fields;
 }

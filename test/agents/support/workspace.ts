@@ -32,10 +32,8 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     log: createLog({ service: "manager", level: "silent" }),
   };
   const executor = { instanceId: "0".repeat(26), processEpoch: 0 };
-  const operations = workspaceOperations(
-    { ...settings, ...openWorkspace(settings), executor, telemetry: NO_TELEMETRY },
-    () => false,
-  );
+  const opened = openWorkspace(settings);
+  const operations = workspaceOperations({ ...settings, ...opened, executor, telemetry: NO_TELEMETRY }, () => false);
   const outcomeOf = async (step: Step, jobId = newJobId()): Promise<JobOutcome> =>
     (await operations.job({ jobId, owner: "owner", step, mayCreate: true })) ?? outcomeOf(step, jobId);
   const perform = async (step: Step): Promise<unknown> => {
@@ -49,6 +47,7 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     root,
     repository,
     operations,
+    worktrees: opened.worktrees,
     outcomeOf,
     diff,
     exec: async (command: string, args: Omit<ExecArgs, "command"> = {}) =>

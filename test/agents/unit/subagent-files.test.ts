@@ -160,7 +160,6 @@ test.each([
   "maxTurns: 5",
   "skills: one, two",
   "allowed-tools: Read",
-  "mcpServers:\n  - docs:\n      command: docs-server",
   "hooks:\n  PreToolUse:\n    - command: ./check.sh",
 ])("%j has no effect, and a warning says so", (field) => {
   const { persona, warnings } = read(`description: Use: it\n${field}`);

@@ -9,6 +9,8 @@ import type { ProcessIdentity } from "../../../../shared/daemon/process/process-
 import type { Usage } from "../../../../shared/agents/contract/usage.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
+import type { Sandbox } from "../../sandbox/place.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
 
@@ -18,6 +20,8 @@ export type Launch = {
   readonly access: AgentAccess;
   /** The agent's absolute working directory. */
   readonly cwd: string;
+  /** Needed if the persona has a sandbox. */
+  readonly place?: Omit<Sandbox, "hosts"> | undefined;
   /** Starts a new conversation instead of reopening the last one. */
   readonly fresh?: boolean | undefined;
   /** Set if the agent's own persona has a `fallback`. */
@@ -47,6 +51,10 @@ export type AgentCommand = {
   readonly env: Readonly<Record<string, string>>;
   /** The MCP server that the agent is told to run. */
   readonly mcp: { readonly command: string; readonly args: string[] };
+  /** The persona's MCP servers. The agent is told their `command` and `args`, which run them with their `settings`. */
+  readonly servers?: readonly (AgentCommand["mcp"] & { readonly name: string; readonly settings: McpServer })[];
+  /** See `Confined.guarded`. */
+  readonly guarded?: readonly string[];
 };
 
 /** What a runner reads from standard input. */

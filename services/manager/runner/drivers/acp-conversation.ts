@@ -15,6 +15,7 @@ import { cannotAskWarning } from "../presets.ts";
 import { mustAsk } from "../presets/preset.ts";
 import type { Store } from "../turns/store.ts";
 import { at, explainError } from "./vendors.ts";
+import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
 
 export type Conversations = {
   /** Whether the program accepts messages during a prompt. */
@@ -52,7 +53,10 @@ export async function initialize(context: RunnerContext, agent: ClientContext): 
     open: async (sessionId) => {
       const params: NewSessionRequest = {
         cwd: launch.cwd,
-        mcpServers: [{ name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp }],
+        mcpServers: [
+          { name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp },
+          ...(command.servers ?? []).map(({ name, command: file, args }) => ({ name, command: file, args, env: [] })),
+        ],
         _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},
       };
       if (sessionId !== undefined) {
@@ -87,7 +91,8 @@ async function selectMode(
   sessionId: string,
   { modes }: Opened,
 ): Promise<void> {
-  const modeId = mustAsk(persona) ? asks?.mode : asks?.whenAllowed?.[modes?.currentModeId ?? ""];
+  const inSandbox = sandboxOf(persona) === undefined ? undefined : asks?.whenSandboxed;
+  const modeId = mustAsk(persona) ? asks?.mode : (inSandbox ?? asks?.whenAllowed?.[modes?.currentModeId ?? ""]);
   if (modeId === undefined) return;
   if (modes?.availableModes.some(({ id }) => id === modeId) === true) {
     await agent.request("session/set_mode", { sessionId, modeId });

@@ -18,6 +18,7 @@ import type { BackgroundListener, Driver } from "./driver.ts";
 import { TerminalInput } from "./terminal-input.ts";
 import { INITIAL_SIZE, type Screen, emulateScreen } from "./terminal-screen.ts";
 import { typedForm } from "./terminal-text.ts";
+import { readableDirectory } from "../files.ts";
 
 export type TerminalDriver = Driver & Pick<Screen, "attach" | "resize"> & { readonly write: (data: string) => void };
 
@@ -101,7 +102,7 @@ class Terminal implements TerminalDriver {
     const isFree = (): boolean => this.#input.question === undefined && !this.#input.hasDraft;
     this.#turn = turn;
     try {
-      const line = typedForm(dir, text, launch.user);
+      const line = typedForm(readableDirectory(dir, launch), text, launch.user);
       while (!turn.isEntered && !isOver()) {
         // A program that never goes quiet must still get its messages.
         await this.#waitUntil(isFree, isOver, 5 * timings.quietMs);

@@ -23,6 +23,7 @@ import {
   mustAsk,
   projectDirectories,
 } from "./preset.ts";
+import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
 
 const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
@@ -34,7 +35,7 @@ const inCodexHome = (env: Environment, file: string): string => configPath(env, 
 
 export const codex: Preset = {
   driver: "acp",
-  asks: { mode: ASKING_MODE, whenAllowed: { agent: "workspace-write" } },
+  asks: { mode: ASKING_MODE, whenAllowed: { agent: "workspace-write" }, whenSandboxed: "agent-full-access" },
   expands: "$",
   clientMeta: {
     // Without this capability, a provider's error arrives as the text of a turn that ended normally.
@@ -84,6 +85,7 @@ function proxyEnvironment(context: PresetContext): Environment {
   const proxy: ProxySettings = {
     command: usesKey ? [...command, ...KEY_IN_MEMORY] : command,
     untrusted: settings === undefined ? [] : directories,
+    isSandboxed: sandboxOf(persona) !== undefined,
   };
   const launcher = write("codex", LAUNCHER);
   // Whoever may read it may run it.

@@ -94,10 +94,17 @@ function projectServers({ persona, cwd, env }: AgentSetup, directory: string): s
 }
 
 /** Returns the options that leave out `theirs`, and keep `ours` and the user's own servers. */
-function withoutServers({ env }: AgentSetup, directory: string, theirs: readonly string[], ours: string): string[] {
+function withoutServers(
+  { persona, env }: AgentSetup,
+  directory: string,
+  theirs: readonly string[],
+  ours: string,
+): string[] {
   if (theirs.length === 0) return [];
   const userFile = join(env["HOME"] ?? "/", directory, "settings.json");
-  const own = keysOf(readVendorSettings(userFile)?.["mcpServers"]).filter((name) => !theirs.includes(name));
+  const own = [readVendorSettings(userFile)?.["mcpServers"], persona.mcpServers]
+    .flatMap(keysOf)
+    .filter((name) => !theirs.includes(name));
   return [`--allowed-mcp-server-names=${[ours, ...own].join(",")}`];
 }
 

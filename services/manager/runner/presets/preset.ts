@@ -47,6 +47,8 @@ export type Preset = {
     readonly mode?: string;
     /** For `permissions: allow`: replaces a mode in which a model decides instead of the persona. */
     readonly whenAllowed?: Readonly<Record<string, string>>;
+    /** For `permissions: allow` in Cotal's sandbox: the mode that turns off the program's own sandbox. */
+    readonly whenSandboxed?: string;
   };
   /** Parts of the persona that the program will not obey with these settings. */
   readonly warnings?: (setup: AgentSetup) => string[];

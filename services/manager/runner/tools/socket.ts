@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import { deferred } from "../../../../shared/core/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
-import { socketPath } from "../files.ts";
+import { agentSocketPath } from "../files.ts";
 import { baseInstructions } from "../turns/prompts.ts";
 import { type ToolHost, toolAgent } from "./tool-agent.ts";
 
@@ -52,7 +52,7 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
     );
     socket.destroy();
   };
-  await listen(socketPath(context.dir, "mcp"), launch.user, (socket) => {
+  await listen(agentSocketPath(context.dir, launch, "mcp"), launch.user, (socket) => {
     socket.on("close", () => (connections -= 1));
     if ((connections += 1) > MAX_CONNECTIONS) socket.destroy();
     else serve(socket).catch(context.fail);

@@ -6,9 +6,11 @@ import { pipeline } from "node:stream/promises";
 import { splitLines } from "../../../../../shared/core/async/split-lines.ts";
 import type { ProxySettings } from "./settings.ts";
 
-type Request = { params?: { ephemeral?: boolean; config?: { projects?: object; features?: object } } };
+type Request = {
+  params?: { ephemeral?: boolean; approvalPolicy?: unknown; config?: { projects?: object; features?: object } };
+};
 
-const { command, untrusted } = JSON.parse(process.env["COTAL_CODEX_SETTINGS"] ?? "") as ProxySettings;
+const { command, untrusted, isSandboxed } = JSON.parse(process.env["COTAL_CODEX_SETTINGS"] ?? "") as ProxySettings;
 const [file = "", ...args] = command;
 const projects = Object.fromEntries(
   untrusted.flatMap((path) => [path, realpathSync(path)]).map((path) => [path, { trust_level: "untrusted" }]),
@@ -28,7 +30,10 @@ function changed(line: string): string {
   const { config, ephemeral } = request.params ?? {};
   // Codex answers an unknown method with an error, and the adapter then does without a title.
   if (ephemeral === true) return JSON.stringify({ ...request, method: "cotal/refused" });
-  if (config?.projects === undefined) return line;
+  // With its own sandbox off, Codex would refuse whatever it usually asks about, instead of letting the persona decide.
+  const asksAgain = isSandboxed === true && request.params?.approvalPolicy === "never";
+  if (asksAgain) Object.assign(request.params ?? {}, { approvalPolicy: "on-request" });
+  if (config?.projects === undefined) return asksAgain ? JSON.stringify(request) : line;
   // Otherwise Codex waits for an unreachable provider for ever, and appears to be working.
   const features = { ...config.features, unbounded_connection_retries: false };
   Object.assign(config, { features, projects: { ...config.projects, ...projects } }, projectInstructions());

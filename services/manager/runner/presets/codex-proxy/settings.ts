@@ -4,4 +4,6 @@ export type ProxySettings = {
   readonly command: readonly string[];
   /** The directories whose `.codex` settings it must ignore, innermost first. */
   readonly untrusted: readonly string[];
+  /** Whether it runs in Cotal's sandbox. */
+  readonly isSandboxed?: boolean;
 };

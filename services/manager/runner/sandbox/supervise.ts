@@ -1,0 +1,50 @@
+/** The runner's part in a sandbox: it serves the proxy, and stops the agent if the sandbox is no longer intact. */
+import { lstatSync, watch } from "node:fs";
+import { dirname } from "node:path";
+import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { RunnerContext } from "../context.ts";
+import { signalGroup } from "../drivers/child.ts";
+import { agentSocketPath } from "../files.ts";
+
+const MAX_REPORTED_HOSTS = 10;
+
+/** Call in the runner before it starts the program. */
+export async function superviseSandbox(context: RunnerContext): Promise<void> {
+  const { dir, launch, command, status, transcript } = context;
+  // A manager of an earlier release keeps the field as text, and has not wrapped the command.
+  if (!/^(?:false|no|off)$/i.test(launch.persona.metadata["sandbox"] ?? "false")) {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `${launch.access.name} was spawned by a manager that ignores sandbox`,
+      "restart the space, despawn the agent and spawn it again",
+    );
+  }
+  for (const path of command.guarded ?? []) stopIfReplaced(context, path);
+  const hosts = sandboxOf(launch.persona)?.hosts;
+  if (hosts === undefined) return;
+  const blocked = new Set<string>();
+  const { openProxy } = await import("../../sandbox/proxy.ts");
+  await openProxy(agentSocketPath(dir, launch, "net"), hosts, (host) => {
+    if (blocked.has(host)) return;
+    transcript.add("runner", `The sandbox blocked a connection to ${host}`);
+    if (blocked.size >= MAX_REPORTED_HOSTS) return;
+    blocked.add(host);
+    status.warn("hosts", `its sandbox blocked ${transcript.clean([...blocked].join(", "), 300)}`);
+  });
+}
+
+/** The manager then restarts the agent, in a sandbox that covers the new file. */
+function stopIfReplaced({ status, stopping, fail }: RunnerContext, path: string): void {
+  const identity = (): string => {
+    const stats = lstatSync(path, { throwIfNoEntry: false });
+    return stats === undefined ? "" : `${stats.ino} ${stats.birthtimeMs}`;
+  };
+  const original = identity();
+  watch(dirname(path), { signal: stopping }, () => {
+    if (identity() === original || stopping.aborted) return;
+    const { program } = status.get();
+    fail(notExecuted(ErrorCode.Unavailable, `${path} was replaced, so the sandbox must be made again`));
+    if (program !== undefined) signalGroup(program.pid, "SIGKILL");
+  });
+}

@@ -1,0 +1,58 @@
+/** Finds bubblewrap, and checks that it works on this machine. */
+import { spawnSync } from "node:child_process";
+import { delimiter, isAbsolute, join } from "node:path";
+import { isExecutable } from "../../../shared/core/files.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { mountArguments } from "./mounts.ts";
+
+/** Without its own process ids, a sandbox could reach other processes' files and environment through `/proc`. */
+export const ISOLATION = ["--unshare-user", "--unshare-pid", "--unshare-ipc", "--cap-drop", "ALL"];
+
+const INSTALL = "install bubblewrap 0.5 or newer, as with: sudo apt install bubblewrap";
+const ALLOW_NAMESPACES =
+  "allow unprivileged user namespaces for bwrap; containers and Ubuntu's AppArmor forbid them by default (see docs/guides/sandbox.md)";
+const CHECK_MS = 30_000;
+
+export type SandboxMachine = {
+  readonly env: NodeJS.ProcessEnv;
+  readonly platform?: NodeJS.Platform | undefined;
+  /** Whether agents run as other users. */
+  readonly hasOwnHome?: boolean | undefined;
+};
+
+const working = new Set<string>();
+
+export const sandboxError = (why: string, next: string): CotalError =>
+  notExecuted(ErrorCode.FailedPrecondition, `the sandbox is unavailable: ${why}`, next);
+
+/** Returns the path of `bwrap`. Throws, with what to install or change, if it cannot make a sandbox. */
+export function requireBubblewrap({ env, platform = process.platform, hasOwnHome }: SandboxMachine): string {
+  if (platform !== "linux")
+    throw sandboxError(
+      `it needs Linux, and this is ${platform}`,
+      "run Cotal in a Linux virtual machine with bubblewrap",
+    );
+  if (hasOwnHome === true) {
+    throw sandboxError(
+      "this manager gives each agent its own user instead (COTAL_MANAGER_HOMES)",
+      "remove sandbox from the persona, or start it on another manager",
+    );
+  }
+  // npm puts the project's own programs on PATH, and an agent may be able to add one.
+  const file = (env["PATH"] ?? "")
+    .split(delimiter)
+    .filter((directory) => isAbsolute(directory) && !directory.includes("/node_modules/"))
+    .map((directory) => join(directory, "bwrap"))
+    .find(isExecutable);
+  if (file === undefined) throw sandboxError("the program bwrap was not found", INSTALL);
+  if (working.has(file)) return file;
+  const mounts = mountArguments([{ path: "/tmp", access: "hidden" }]);
+  const args = [...ISOLATION, "--unshare-net", ...mounts, "--", "/bin/sh", "-c", ":"];
+  const { status, stderr, error } = spawnSync(file, args, { env: {}, cwd: "/", encoding: "utf8", timeout: CHECK_MS });
+  if (status !== 0) {
+    const output = error?.message ?? stderr.trim().split("\n")[0]?.slice(0, 300);
+    throw sandboxError(output || `${file} failed`, /unknown option/i.test(output ?? "") ? INSTALL : ALLOW_NAMESPACES);
+  }
+  working.add(file);
+  return file;
+}

@@ -1,0 +1,176 @@
+/**
+ * Wraps a command so that it runs in a sandbox. See docs/guides/sandbox.md for what that allows.
+ *
+ * Invariants
+ * 1. If the sandbox cannot be made as described, this throws. It never returns a weaker one.
+ * 2. No mount follows a link that a sandboxed process could have made.
+ */
+import { existsSync, lstatSync, mkdirSync } from "node:fs";
+import { homedir } from "node:os";
+import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
+import { loopbackPort } from "../../../shared/agents/files/sandbox.ts";
+import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
+import { tryReadFile } from "../../../shared/core/files.ts";
+import { runnerProgram } from "../runner/files.ts";
+import type { CommandLine } from "../runner/shared-workspace.ts";
+import { ISOLATION, requireBubblewrap, sandboxError } from "./bubblewrap.ts";
+import { type Mount, isDirectory, isWithin, mountArguments, mountAt, mountsOf, realPath } from "./mounts.ts";
+import type { Sandbox, SandboxPlace } from "./place.ts";
+import { programDirectories } from "./program-state.ts";
+import { branchDirectory, ensureFile, gitSettingPaths, linkedEntries, worktreeMounts } from "./repository.ts";
+
+export type Confinable = CommandLine & {
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+  /** The socket of `proxy.ts`. If hosts are listed and it is absent, there is no network. */
+  readonly proxy?: string | undefined;
+  /** Whether the program handles signals to its process group itself, instead of being killed. */
+  readonly handlesSignals?: boolean;
+  readonly mounts?: readonly Mount[];
+  /** Further programs and files that it needs, in case they are in a temporary directory. */
+  readonly needs?: readonly string[];
+  /** See `Launch.build`. */
+  readonly build?: string | undefined;
+};
+
+export type Confined = CommandLine & {
+  readonly env: Record<string, string>;
+  /** Linux removes a mount when its path is replaced from outside, so the sandbox is intact only while these last. */
+  readonly guarded: readonly string[];
+};
+
+/** Other programs keep their sockets in these, and a read-only socket still accepts connections. */
+const TEMPORARY = ["/tmp", "/var/tmp", "/run", "/dev"];
+const SECRETS = [".ssh", ".gnupg", ".docker", ".kube", ".config/gh", ".netrc", ".git-credentials"];
+const OWN_TEMPORARY = "/tmp/sandbox";
+/** Signing keys are out of reach, and packs are read-only. */
+const GIT_SETTINGS = ["commit.gpgSign=false", "tag.gpgSign=false", "gc.auto=0", "maintenance.auto=false"];
+const ENVIRONMENT = {
+  TMPDIR: OWN_TEMPORARY,
+  XDG_CACHE_HOME: `${OWN_TEMPORARY}/cache`,
+  XDG_STATE_HOME: `${OWN_TEMPORARY}/state`,
+  npm_config_cache: `${OWN_TEMPORARY}/cache/npm`,
+  GIT_CONFIG_PARAMETERS: GIT_SETTINGS.map((setting) => `'${setting}'`).join(" "),
+};
+/** Keeps a signal to the process group from ending bubblewrap before the program has handled it. */
+const IGNORE_SIGNALS = ["-c", 'trap "" HUP INT QUIT TERM; exec "$@"', "sh"];
+
+export function confine(sandbox: Sandbox, request: Confinable, managerEnv = process.env): Confined {
+  const bubblewrap = requireBubblewrap({ env: managerEnv });
+  const { checkout, hosts } = sandbox;
+  const { cwd, proxy, handlesSignals = false } = request;
+  const extra = [...(request.mounts ?? []), ...mountsOf("read", proxy === undefined ? [] : [realPath(dirname(proxy))])];
+  const home = realPath(managerEnv["HOME"] || homedir());
+  const secrets = secretPaths(sandbox, managerEnv, home);
+  const root = writableRoot(checkout?.path ?? cwd, sandbox, home, secrets);
+  const starter = runnerProgram("sandbox/main", request.build);
+  const programs = [starter, process.execPath, ...(managerEnv["PATH"] ?? "").split(delimiter).filter(isAbsolute)];
+  const guarded = checkout === undefined ? protectedPaths(root, sandbox, home, programs) : [];
+
+  const temporary = [...TEMPORARY, managerEnv["TMPDIR"], managerEnv["XDG_RUNTIME_DIR"]]
+    .flatMap((path) => (path && isDirectory(path) ? realPath(path) : []))
+    .filter((path) => !isWithin(root, path) && ![home, "/"].includes(path));
+  const mounts: Mount[] = [
+    ...mountsOf("private", [...new Set(temporary)]),
+    { access: "private", path: OWN_TEMPORARY },
+    { access: "write", path: root },
+    ...mountsOf("read", guarded),
+    ...(checkout === undefined ? [] : worktreeMounts(checkout)),
+    ...mountsOf(
+      "hidden",
+      secrets.filter((path) => !extra.some((mount) => mount.path === path)),
+    ),
+    ...extra,
+  ];
+  const files = [...programs, request.file, ...request.args, ...(request.needs ?? [])].filter(isAbsolute);
+  const directories = [home, sandbox.workspace, checkout?.repository ?? root, "/etc/resolv.conf"].map(realPath);
+  for (const path of new Set([...directories, ...files.flatMap(installationOf)])) {
+    const around = mountAt(mounts, path);
+    if (around?.access === "private" && temporary.includes(around.path) && !temporary.includes(path))
+      mounts.push(...mountsOf("read", [path]));
+  }
+  mounts.push(...mountsOf("hidden", reachableSockets(mounts, extra)));
+
+  const ports = hosts?.flatMap((host) => loopbackPort(host) ?? []);
+  const start =
+    proxy !== undefined || handlesSignals ? [process.execPath, starter, JSON.stringify({ proxy, ports })] : [];
+  const network = hosts === undefined ? [] : ["--unshare-net"];
+  const args = [...ISOLATION, ...network, ...mountArguments(mounts), "--chdir", checkout ? cwd : root];
+  args.push("--", ...start, request.file, ...request.args);
+  return {
+    ...(handlesSignals
+      ? { file: "/bin/sh", args: [...IGNORE_SIGNALS, bubblewrap, ...args] }
+      : { file: bubblewrap, args }),
+    env: { ...(request.env as Record<string, string>), ...ENVIRONMENT },
+    guarded: checkout === undefined ? guarded : branchDirectory(checkout),
+  };
+}
+
+/** Lists the manager's state directory, the default one, and the user's keys. None of them is inside another. */
+function secretPaths({ data, workspace }: SandboxPlace, env: NodeJS.ProcessEnv, home: string): string[] {
+  const state = /^(.+)\/spaces\/[^/]+\/(?:managed|remote\/[^/]+)$/.exec(resolve(data))?.[1] ?? data;
+  const states = [
+    state,
+    join(env["XDG_STATE_HOME"] || join(home, ".local/state"), "cotal"),
+    join(workspace, ".cotal/desk"),
+  ];
+  const all = [...states, ...SECRETS.map((name) => join(home, name)), ...programDirectories(env, home)].map(realPath);
+  return [...new Set(all)].filter((path) => !all.some((other) => other !== path && isWithin(other, path)));
+}
+
+function writableRoot(directory: string, { workspace }: SandboxPlace, home: string, secrets: string[]): string {
+  const root = realPath(directory);
+  const next = "give the agent a project's directory, or a worktree";
+  if ([home, ...TEMPORARY].some((path) => isWithin(root, path)))
+    throw sandboxError(`it would have to let the agent change all of ${root}`, next);
+  if (secrets.some((path) => isWithin(path, root))) throw sandboxError(`it must hide ${root}`, next);
+  if (isWithin(workspace, directory) && !isWithin(realPath(workspace), root))
+    throw sandboxError(`${directory} is a link to a directory outside the workspace`, next);
+  return root;
+}
+
+/** Lists what in `root` decides which programs run outside the sandbox, and creates what an agent must not. */
+function protectedPaths(root: string, place: SandboxPlace, home: string, programs: readonly string[]): string[] {
+  const workspace = realPath(place.workspace);
+  const personas = resolve(workspace, relative(place.workspace, resolve(place.workspace, place.personas)));
+  const projects = [...new Set([workspace, root])];
+  const isInside = (path: string): boolean => path !== root && isWithin(root, path);
+  const required = [
+    join(workspace, ".git"),
+    join(workspace, ".cotal"),
+    join(workspace, TEAM_FILE),
+    personas,
+    ...projects.flatMap((project) => gitSettingPaths(project, home)),
+  ];
+  const optional = [
+    ...projects.flatMap((project) => [".git", ".cotal", TEAM_FILE, "do.js"].map((name) => join(project, name))),
+    ...linkedEntries(personas),
+    ...programs.map((path) => realPath(path).replace(/(\/node_modules)\/.*/, "$1")),
+  ].filter((path) => existsSync(path));
+  const paths = [...new Set([...required, ...optional])].filter(isInside);
+  for (const path of paths) {
+    if (realPath(path) !== path || lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true)
+      throw sandboxError(`it cannot protect ${path}, which is reached through a link`, "give the agent a worktree");
+    if (basename(path) === TEAM_FILE) ensureFile(path);
+    else if (!existsSync(path)) mkdirSync(path, { recursive: true });
+  }
+  return paths.filter((path) => !paths.some((other) => other !== path && isWithin(other, path)));
+}
+
+/** Returns what a program needs in order to run: its npm installation, or else its directory and itself. */
+function installationOf(file: string): string[] {
+  if (!existsSync(file)) return [];
+  const path = realPath(file);
+  const installation = /^(.+?)\/(?:node_modules|services\/manager\/runner)\//.exec(path)?.[1];
+  return [...(installation === undefined ? [] : [installation]), isDirectory(path) ? path : dirname(path), path];
+}
+
+/** Lists the sockets on which something listens now, such as Docker's in the home directory, that no rule hides. */
+function reachableSockets(mounts: readonly Mount[], wanted: readonly Mount[]): string[] {
+  const listed = tryReadFile("/proc/net/unix")?.match(/(?<= 00010000 \w+ \w+ +\d+ )\/.*/g) ?? [];
+  return [...new Set(listed.map(realPath))].filter((path) => {
+    const around = mountAt(mounts, path);
+    if (around === undefined) return true;
+    return ["read", "write"].includes(around.access) && !wanted.includes(around);
+  });
+}

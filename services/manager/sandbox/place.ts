@@ -1,0 +1,9 @@
+/** Describes a sandbox. */
+import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
+import type { SandboxedCheckout } from "./repository.ts";
+
+/** The manager's directories. */
+export type SandboxPlace = { readonly data: string; readonly workspace: string; readonly personas: string };
+
+/** Without a `checkout`, the working directory is what the sandbox may write. */
+export type Sandbox = SandboxLimits & SandboxPlace & { readonly checkout?: SandboxedCheckout | undefined };

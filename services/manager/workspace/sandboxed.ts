@@ -1,0 +1,59 @@
+/** Runs Git and commands in a sandbox, where a sandboxed agent may have written what they read. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { sandboxError } from "../sandbox/bubblewrap.ts";
+import { confine } from "../sandbox/confine.ts";
+import type { Sandbox, SandboxPlace } from "../sandbox/place.ts";
+import { isWithin } from "../sandbox/mounts.ts";
+import { openProxy } from "../sandbox/proxy.ts";
+import type { RunProcess } from "./processes.ts";
+import type { WorktreeRecord, WorktreeRecords } from "./worktree-records.ts";
+
+/** A temporary checkout of a worktree's commits. */
+export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox">;
+
+/** Every process in a worktree whose record has `sandbox`, or in one of the `copies`, is confined. */
+export function withSandboxes(
+  run: RunProcess,
+  place: SandboxPlace,
+  records: WorktreeRecords,
+  copies: ReadonlySet<Copy>,
+): RunProcess {
+  return async (request) => {
+    const checkout = [...records.all(), ...copies].find(
+      ({ path, sandbox }) => sandbox !== undefined && isWithin(path, request.cwd),
+    );
+    const limits = checkout?.sandbox ?? request.sandbox;
+    if (limits === undefined) return run(request);
+    const sandbox: Sandbox = { ...place, ...limits, checkout };
+    if (limits.hosts === undefined || request.kind === "git") return runConfined(run, sandbox, request);
+    // The data directory's path may be too long for a socket.
+    const directory = mkdtempSync("/tmp/cotal-proxy-");
+    const blocked = new Set<string>();
+    let close: (() => void) | undefined;
+    try {
+      const proxy = join(directory, "net.sock");
+      close = await openProxy(proxy, limits.hosts, (host) => blocked.size < 10 && blocked.add(host));
+      const result = await runConfined(run, sandbox, request, proxy);
+      if (blocked.size > 0) result.stderr.add(Buffer.from(`\n[The sandbox blocked ${[...blocked].join(", ")}]\n`));
+      return result;
+    } finally {
+      close?.();
+      rmSync(directory, { recursive: true, force: true });
+    }
+  };
+}
+
+async function runConfined(
+  run: RunProcess,
+  sandbox: Sandbox,
+  request: Parameters<RunProcess>[0],
+  proxy?: string,
+): ReturnType<RunProcess> {
+  const { file, args, env } = confine(sandbox, { ...request, proxy });
+  const result = await run({ ...request, file, args, env });
+  // Bubblewrap's own failure must not be taken for a failed test, or for Git's answer "no".
+  const failure = /^bwrap: (?!execvp|Can't chdir).*(?=\n$)/.exec(result.stderr.text())?.[0];
+  if (result.exitCode === 1 && failure !== undefined) throw sandboxError(failure.slice(0, 500), "repeat the step");
+  return result;
+}
