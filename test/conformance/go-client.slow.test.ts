@@ -1,0 +1,191 @@
+/** The interoperability scenario of §12 between the SDK and examples/go-client, which uses only stock nats.go. */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { execa } from "execa";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { signedIn } from "../../cli/signed-in.ts";
+import type { InboxItem, SessionOptions } from "../../shared/sdk/index.ts";
+import { type LocalSpace, createLocalSpace } from "../support/local-space.ts";
+import { printed } from "../support/printed.ts";
+import { until } from "../support/until.ts";
+
+/** `scripts/debian-go.sh` makes one for a machine without the Go module proxy. */
+const GO = process.env["GO_BIN"] ?? "go";
+const hasGo = spawnSync(GO, ["version"]).status === 0;
+const NO_COPIES = "an open space stores no copies for offline members";
+/** Longer than the ack wait, after which a message that went to a closed connection is delivered again. */
+const WAIT_MS = 90_000;
+const CHANNEL = "team.backend";
+
+type Mode = "open" | "static" | "user";
+type GoEvent = Record<string, unknown>;
+type Login = { readonly flags: string[]; readonly sdk: Omit<SessionOptions, "servers"> };
+
+/** Step 1: gives an actor the channel and a role, and returns how each kind of client logs in as it. */
+async function provision(space: LocalSpace, mode: Mode, actor: string, role?: string): Promise<Login> {
+  if (mode === "open") {
+    const flags = ["-actor", actor, ...(role === undefined ? [] : ["-role", role])];
+    return { flags, sdk: { credentials: { kind: "open", actor }, ...(role && { role }) } };
+  }
+  const rights = ["--subscribe", CHANNEL, "--publish", CHANNEL, ...(role === undefined ? [] : ["--role", role])];
+  if (mode === "static") {
+    const file = join(space.state, `${actor}.creds`);
+    await space.json("mint", "--owner", "acme", "--actor", actor, ...rights, "--out", file);
+    return { flags: ["-creds", file], sdk: { credentials: { kind: "static", file } } };
+  }
+  await space.json("actor", "grant", actor, ...rights);
+  const flags = ["-actor", actor, "-exchange", join(space.state, "run", "exchange-main.json")];
+  return { flags, sdk: { credentials: signedIn({ actor, space: "main", state: space.state }), ...(role && { role }) } };
+}
+
+async function startGo(program: string, space: LocalSpace, { flags }: Login) {
+  const child = spawn(program, ["-server", space.url, ...flags]);
+  const closed = once(child, "close");
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const events: GoEvent[] = [];
+  let errors = "";
+  child.stderr.on("data", (chunk: Buffer) => (errors += chunk.toString()));
+  createInterface(child.stdout).on("line", (line) => events.push(JSON.parse(line) as GoEvent));
+  /** Waits for an event that has these fields. */
+  const next = async (fields: GoEvent, from = 0): Promise<GoEvent> => {
+    const find = () =>
+      events.slice(from).find((event) => Object.keys(fields).every((key) => event[key] === fields[key]));
+    await until(JSON.stringify(fields), () => find() !== undefined || `${JSON.stringify(events)} ${errors}`, WAIT_MS);
+    return find() ?? {};
+  };
+  const { id } = await next({ event: "ready" });
+  return {
+    id: String(id),
+    next,
+    messages: (kind: string) => events.filter((event) => event["kind"] === kind),
+    /** Sends a command, and returns the event of that name which follows. */
+    run: (line: string, event: string): Promise<GoEvent> => {
+      child.stdin.write(`${line}\n`);
+      return next({ event }, events.length);
+    },
+    stop: async (): Promise<unknown> => {
+      child.stdin.end();
+      const [code] = await closed;
+      printed("go-client", `${JSON.stringify(events)}\n${errors}`);
+      return code;
+    },
+  };
+}
+
+async function startSdk(space: LocalSpace, { sdk }: Login) {
+  const session = await space.sessions.own(sdk);
+  const items: InboxItem[] = [];
+  await session.listen();
+  session.onItem((item) => void items.push(item));
+  const next = async (text: string): Promise<InboxItem | undefined> => {
+    await until(`the SDK receives ${text}`, () => items.some((item) => item.text === text));
+    return items.find((item) => item.text === text);
+  };
+  return { session, id: session.me.id, items, next };
+}
+
+// In CI, a missing Go fails the build below.
+describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
+  let folder: string;
+  let program: string;
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "cotal-go-"));
+    program = join(folder, "go-client");
+    // The example has no go.sum, so Go must be allowed to write one. Debian's wrapper sets its own flags.
+    const cwd = join(import.meta.dirname, "..", "..", "examples", "go-client");
+    await execa(GO, ["build", "-o", program, "."], { cwd, env: { GOFLAGS: "-mod=mod" } });
+  }, 600_000);
+  afterAll(() => rmSync(folder, { recursive: true }));
+
+  test.each(["open", "static", "user"] as const)(
+    "W12.04: interoperates with the SDK: auth %s",
+    { timeout: 240_000 },
+    async (mode) => {
+      const space = await createLocalSpace();
+      onTestFinished(() => space.stop());
+      await space.up(["--auth", mode]);
+      // `cotal up` returns only when `describe` works.
+      expect(await space.call("describe", undefined, { endpoint: "delivery" })).toMatchObject({ endpoint: "delivery" });
+      await space.audit();
+
+      // Steps 1 to 3: connect, write presence and join.
+      const bobLogin = await provision(space, mode, "bob", "reviewer");
+      const alice = await startSdk(space, await provision(space, mode, "alice", "planner"));
+      const bob = await startGo(program, space, bobLogin);
+      await alice.session.join(CHANNEL);
+      const delivery = mode === "open" ? { delivery: "live", shortfall: NO_COPIES } : { delivery: "durable" };
+      expect(await bob.run(`join ${CHANNEL}`, "joined")).toEqual({ event: "joined", channel: CHANNEL, ...delivery });
+      await until("each sees the other online", async () => {
+        const peers = (await bob.run("who", "roster"))["peers"] as Record<string, string>;
+        const roster = await alice.session.roster();
+        return peers[alice.id] === "idle" && roster.some(({ id, status }) => id === bob.id && status === "idle");
+      });
+
+      // Steps 4 to 6, in both directions.
+      await alice.session.send(CHANNEL, "post from the SDK");
+      await alice.session.dm(bob.id, "dm from the SDK");
+      const asked = await alice.session.ask("reviewer", "request from the SDK");
+      const fromAlice = { from: alice.id, historical: false };
+      expect(await bob.next({ text: "post from the SDK" })).toMatchObject({
+        ...fromAlice,
+        kind: "channel",
+        target: CHANNEL,
+      });
+      expect(await bob.next({ text: "dm from the SDK" })).toMatchObject({ ...fromAlice, kind: "dm" });
+      expect(await bob.next({ text: "request from the SDK" })).toMatchObject({ ...fromAlice, kind: "anycast" });
+      const status = mode === "open" ? undefined : await alice.session.asked.status(asked);
+      expect(status?.state === "taken" && status.taker.id).toBe(mode !== "open" && bob.id);
+      await bob.run(`post ${CHANNEL} post from Go`, "sent");
+      await bob.run(`dm ${alice.id} dm from Go`, "sent");
+      await bob.run("anycast planner request from Go", "sent");
+      const fromBob = { from: { id: bob.id }, historical: false };
+      expect(await alice.next("post from Go")).toMatchObject({ ...fromBob, kind: "chat", channel: CHANNEL });
+      expect(await alice.next("dm from Go")).toMatchObject({ ...fromBob, kind: "dm" });
+      expect(await alice.next("request from Go")).toMatchObject({ ...fromBob, kind: "ask" });
+
+      // Step 6: with a reviewer of each kind, each request reaches exactly one.
+      const carol = await startSdk(space, await provision(space, mode, "carol", "reviewer"));
+      const requests = [asked.id];
+      for (const n of [1, 2, 3, 4]) requests.push((await alice.session.ask("reviewer", `request ${n}`)).id);
+      const store = await space.store();
+      await until("every request is acknowledged", async () => {
+        const info = await store.request("$JS.API.STREAM.INFO.TASK_main", "", { timeout: 20_000 });
+        return info.json<{ state: { messages: number } }>().state.messages === 0;
+      });
+
+      // Step 7: a late joiner of each kind gets history, and then live posts.
+      const dave = await startGo(program, space, await provision(space, mode, "dave"));
+      expect(await dave.run(`join ${CHANNEL}`, "joined")).not.toHaveProperty("historyError");
+      await carol.session.join(CHANNEL);
+      expect(await carol.next("post from Go")).toMatchObject({ from: { id: bob.id }, historical: true });
+      await alice.session.send(CHANNEL, "after the join");
+      await Promise.all([dave, bob].map((client) => client.next({ text: "after the join" })));
+      expect([await dave.stop(), await bob.stop()]).toEqual([0, 0]);
+      expect(dave.messages("channel")).toMatchObject([
+        { text: "post from the SDK", historical: true },
+        { text: "post from Go", historical: true },
+        { text: "after the join", historical: false },
+      ]);
+      expect(bob.messages("channel").filter(({ from }) => from === alice.id)).toHaveLength(2);
+      const taken = [...bob.messages("anycast"), ...carol.items.filter(({ kind }) => kind === "ask")];
+      expect(taken.map(({ id }) => String(id)).toSorted()).toEqual(requests.toSorted());
+      if (mode === "open") return;
+
+      // A post to an offline member arrives as a durable copy, which passes the sender check.
+      await alice.session.send(CHANNEL, "while offline");
+      const returned = await startGo(program, space, bobLogin);
+      expect(await returned.next({ text: "while offline" })).toMatchObject({
+        ...fromAlice,
+        kind: "channel",
+        target: CHANNEL,
+      });
+      // A refused subscription is not reported as a join.
+      expect((await returned.run("join private", "error"))["message"]).toMatch(/permissions violation/i);
+      expect(await returned.stop()).toBe(1);
+    },
+  );
+});
