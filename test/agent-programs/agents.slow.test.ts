@@ -6,6 +6,7 @@ import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { TOKEN, doInSandbox } from "./do-in-sandbox.ts";
 import { doTask } from "./do-task.ts";
 import { fixFailingTest } from "./fix-failing-test.ts";
+import { fixIssue } from "./fix-issue.ts";
 
 let sandbox: Sandbox;
 
@@ -56,6 +57,41 @@ test("a Claude coder and a Codex reviewer fix a failing test under permissions: 
     agents: ["coder claude", "reviewer codex"],
   });
   expect(outcomes).toEqual([outcome("shop", "+"), outcome("blog", "*")]);
+}, 600_000);
+
+test("an issue that is delivered twice lands one commit, through a fallback, a killed host and a notification", async () => {
+  const machine = await startOfflineMachine(sandbox.programs);
+  onTestFinished(machine.remove);
+  const { runId, hosts, waiting, notifications, run, ...outcome } = await fixIssue(machine, sandbox.cotal);
+  expect(outcome).toMatchObject({
+    deliveries: [
+      { status: 202, runId },
+      { status: 200, runId },
+    ],
+    runs: [runId],
+    steps: ["coder", "reviewer", "code", "change", "test", "review", "accept", "land"].map((name) => `${name} ok`),
+    test: { before: 1, after: 0 },
+    commits: [expect.stringContaining("Fix this issue"), "First commit"],
+    uncommitted: "",
+  });
+  expect(new Set([hosts.killed, hosts.now, undefined]).size).toBe(3);
+  expect(machine.model.requests.some(({ body }) => body.includes("You take over from another program"))).toBe(true);
+  expect(waiting).toMatchObject({
+    approvals: [{ prompt: expect.stringMatching(/^Land this change\?\nTests: passed/) }],
+    agents: expect.arrayContaining([expect.objectContaining({ agent: "codex", fallback: "codex" })]),
+    commits: ["First commit"],
+  });
+  // A notification is repeated if the notifier stalls before it has read the receiver's answer.
+  expect([...new Set(notifications.map(({ type, data }) => `${type} ${data.runId}`))]).toEqual([
+    `approval.requested ${runId}`,
+    `run.completed ${runId}`,
+  ]);
+  // The budget has counted every token once, and says that Codex's cost is missing.
+  expect(run.usage.tokens).toBeGreaterThan(0);
+  expect(run.budget).toMatchObject({
+    limits: [{ spent: run.usage.tokens }, { measure: "cost" }],
+    uncounted: expect.arrayContaining([{ persona: "codex", measure: "cost" }]),
+  });
 }, 600_000);
 
 test("cotal do takes a failing test to a commit on main, with a Claude coder and a Codex reviewer", async () => {
