@@ -181,6 +181,8 @@ test.runIf(hasRelease)(
     const release = await installRelease(SECOND_RELEASE);
     const released = cliAt(release, home);
     const stored = await populate(released, await released.up());
+    const budgeted = await cliAt(CHECKOUT, home).run("run", "start", "report.js", "--budget", "1h");
+    expect(budgeted).toMatchObject({ exitCode: 1, stderr: matching(/upgrade the workflow host/) });
     await released.json("backup", "main", join(saved, "backup"));
     await released.json("down");
     // The manual tells operators to save the manager's data with a backup.
