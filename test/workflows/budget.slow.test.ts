@@ -59,6 +59,7 @@ test("a run asks once at its limit, also across a crash; approving adds the budg
   sigkill(space.pid("workflow"));
   await until("the host is back", () => runs.get(runId).then(() => true, String), WAIT_MS);
   expect([await spentBy(runId), await approvalsFor(runId)]).toEqual([[60, 0.5], [first]]);
+  await expect(runs.answer(runId, { value: "no" })).rejects.toMatchObject({ code: "bad-request" });
   await runs.answer(runId);
   const second = await question(runId, "1.00 USD of 0.90 USD");
 
@@ -136,9 +137,9 @@ describe.concurrent("a budget", () => {
     ]);
     const accept = await question(asking, "Accept?");
     const before = await spentBy(asking);
-    const asked = await question(sleeping, "of 1s.\nGo on? Approve to allow another 1s.");
+    await question(sleeping, "of 1s.\nGo on? Approve to allow another 1s.");
     expect(await spentBy(asking)).toEqual(before);
-    await Promise.all([approvals().approve(accept), approvals().approve(asked, { value: { approved: false } })]);
+    await Promise.all([approvals().approve(accept), runs.answer(sleeping, { value: { approved: false } })]);
     expect([(await runs.result(asking)).state, (await runs.result(sleeping)).state]).toEqual([
       "completed",
       "cancelled",

@@ -60,7 +60,10 @@ async function answer(invocation: Invocation<{ value?: string }>, runId = "", st
     if (question !== undefined) await confirmWithoutVerdict(invocation, question);
     return runs.answer(runId, { step: question ?? step, value });
   });
-  invocation.out.item({ kind: "answered", ...answered }, `Answered ${oneLine(answered.step)}. Run ${runId} continues.`);
+  // A checkpoint's key starts with a slash.
+  const isBudgetDenied = answered.step === "budget" && isObject(value) && value["approved"] === false;
+  const effect = isBudgetDenied ? "will be cancelled" : "continues";
+  invocation.out.item({ kind: "answered", ...answered }, `Answered ${oneLine(answered.step)}. Run ${runId} ${effect}.`);
 }
 
 /** Returns the key of the open checkpoint that `step` selects, if that has no schema. */

@@ -83,7 +83,7 @@ async function askIfNeeded(host: HostContext, ref: BudgetRef): Promise<StoredBud
 
 async function cancelDenied(host: HostContext, { id }: BudgetRef, { answer }: Checkpoint): Promise<void> {
   const message = `its budget was not extended${answer?.note === undefined ? "" : `: ${answer.note}`}`;
-  const error = { code: ErrorCode.Cancelled, message, next: "to continue with a new budget, use cotal run fork" };
+  const error = { code: ErrorCode.Cancelled, message };
   const cancelled = await cancelChain(host, id, { by: answer?.by ?? EndpointName.Workflow, error });
   if (cancelled !== undefined) host.telemetry.budgetAnswered(id, "denied");
 }

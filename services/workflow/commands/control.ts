@@ -1,4 +1,5 @@
 /** Answers, cancels and resumes runs. Each changes stored state, and whichever host drives the run then reacts. */
+import { z } from "zod";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { type JournalEntry, foldJournal } from "../../../shared/workflows/language/index.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -19,6 +20,8 @@ export { assertUnfinished };
 /** A checkpoint is journaled just before it is created, so an answer may have to wait for it. */
 const CREATION_WAIT = { attempts: 100, pauseMs: 50 };
 
+const BudgetAnswer = z.strictObject({ approved: z.boolean() });
+
 const takesAnswer = (entry: JournalEntry): boolean =>
   entry.kind === "checkpoint" || entry.hold !== undefined || participantOfTurn(entry) !== undefined;
 
@@ -33,7 +36,12 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   const open = asked.filter(([, { state }]) => state === "pending");
   const budget = step === undefined || step === BUDGET_STEP ? await openQuestion(host, row) : undefined;
   if (budget !== undefined && open.length === 0) {
-    await host.checkpoints.resume(budget, { by: caller, value });
+    const verdict = BudgetAnswer.safeParse(value ?? { approved: true }).data;
+    if (verdict === undefined) {
+      const next = 'to approve, give no value; to deny, give {"approved":false}';
+      throw badRequest(`run ${runId} is asking for more budget, which takes only a yes or a no`, next);
+    }
+    await host.checkpoints.resume(budget, { by: caller, deny: !verdict.approved });
     return { runId, step: BUDGET_STEP, by: dotForm(caller.principal) };
   }
   if (budget !== undefined) {
