@@ -1,14 +1,14 @@
 /** The SDK for workflow runs and their schedules. */
 import type { z } from "zod";
 import { retry } from "../../core/async/retry.ts";
-import { CotalError, ErrorCode, malformedReply } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, malformedReply, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { withBudget } from "../contract/budget.ts";
+import { type BudgetOption, withBudget } from "../contract/budget.ts";
 import { budgetWarnings } from "../contract/budget-text.ts";
 import { WORKFLOW_CLUSTER } from "../contract/commands.ts";
-import { withLanguage } from "../contract/language.ts";
+import { type LanguageOption, withLanguage } from "../contract/language.ts";
 import * as shape from "../contract/shapes.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
@@ -37,8 +37,23 @@ export function runsOf(session: { readonly call: Call }): Runs {
     if (parsed.success) return parsed.data;
     throw malformedReply(`the reply to ${command} is malformed`);
   };
+  const sendProgram = async <S extends z.ZodType>(
+    command: "run-start" | "schedule-set",
+    args: { source: string } & LanguageOption & BudgetOption,
+    reply: S,
+  ): Promise<z.output<S>> =>
+    call(command, withBudget(withLanguage(args)), reply).catch((thrown: unknown) => {
+      // A host of an earlier release reports the line with the budget as a syntax error.
+      const isOldHost = /:1:1: error L1029: unexpected character '@'/.test(toCotalError(thrown).message);
+      if (!isOldHost || args.budget === undefined || args.source.startsWith("@")) throw thrown;
+      throw notExecuted(
+        ErrorCode.Unimplemented,
+        "the workflow host is too old for budgets",
+        "upgrade the workflow host",
+      );
+    });
   const runs: Runs = {
-    start: async (args) => call("run-start", withBudget(withLanguage(args)), shape.Started),
+    start: (args) => sendProgram("run-start", args, shape.Started),
     list: (filter = {}) => call("run-list", filter, shape.RunPage),
     get: (runId, options) => call("run-show", { ...options, runId }, shape.Run, (options?.waitMs ?? 0) + 5000),
     steps: (runId, options) => call("run-steps", { ...options, runId }, shape.StepPage),
@@ -61,7 +76,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
         if (remaining === 0) return total;
       }
     },
-    setSchedule: async (args) => call("schedule-set", withBudget(withLanguage(args)), shape.Schedule),
+    setSchedule: (args) => sendProgram("schedule-set", args, shape.Schedule),
     schedules: async () => (await call("schedule-list", {}, shape.ScheduleList)).schedules,
     deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
   };
