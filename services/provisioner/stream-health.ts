@@ -37,13 +37,14 @@ export function streamHealth({ cluster }: Pick<StreamInfo, "cluster">): StreamHe
 }
 
 /** Never rejects. */
-export function readStreamHealth(store: NatsConnection, space: string): Promise<StreamHealth[]> {
+export function readStreamHealth(store: NatsConnection, space: string): Promise<(StreamHealth & { name: string })[]> {
   return Promise.all(
     // Only the names are used, so the replica count does not matter.
     spaceStreams(space, { replicas: 1 }).map(({ name }) =>
       streamInfo(store, name)
         .then(streamHealth)
-        .catch(() => UNAVAILABLE),
+        .catch(() => UNAVAILABLE)
+        .then((health) => ({ ...health, name })),
     ),
   );
 }

@@ -22,6 +22,9 @@ import { until } from "../support/until.ts";
 import type { Minted } from "../support/clients.ts";
 
 const cluster = import.meta.url.endsWith("?cluster");
+/** This header stops a replicated stream, so on three brokers only the last test sends it. */
+const FATAL_HEADER = "Nats-Expected-Last-Msg-Id";
+const TRICKS = HEADER_TRICKS.filter((headers) => !cluster || !(FATAL_HEADER in headers));
 const S = "main";
 /** Concurrent pulls, below the waiting limit. */
 const WAVE = 40;
@@ -255,7 +258,7 @@ describe("publisher headers", () => {
     before = await pictureOf(store);
     const answers: Answer[] = [];
     for (const subject of [...own().slice(0, 4), presence()]) {
-      for (const headers of HEADER_TRICKS) answers.push(await put(nc, subject, "tricked", headers));
+      for (const headers of TRICKS) answers.push(await put(nc, subject, "tricked", headers));
     }
     await expectQuiet();
     expectUnmoved(await changes());
@@ -364,7 +367,8 @@ describe("pulls", () => {
       (await api(store, `CONSUMER.INFO.TASK_${S}.svc_builder`))["num_waiting"];
     await until("they wait", async () => (await waiting()) === 50);
     await leaver.close();
-    await until("they ended", async () => (await waiting()) === 0);
+    // Another server does not learn that the client has left, and keeps its pulls until they expire.
+    await until("they ended", async () => (await waiting()) === 0, cluster ? 45_000 : undefined);
     await put(nc, `cotal.${S}.svc.builder.${dot(mallory)}`, "job");
     const reply = `_INBOX_${personOf(staying).connId}.role`;
     const inbox = await tap(stayer, reply);
@@ -466,7 +470,7 @@ describe("W9.19 W2.01 an unrestricted front user", () => {
     onTestFinished(async () => void (await api(store, pause)));
     for (const subject of subjects) await put(root, subject, "precious");
     before = await pictureOf(store);
-    for (const subject of subjects) for (const headers of HEADER_TRICKS) await put(root, subject, "tricked", headers);
+    for (const subject of subjects) for (const headers of TRICKS) await put(root, subject, "tricked", headers);
     await new Promise((resolve) => setTimeout(resolve, 300));
     const { added, lost, moved } = await changes();
     expect(lost.filter(({ stream }) => !stream.startsWith("KV_cotal_presence"))).toEqual([]);
@@ -515,3 +519,16 @@ describe("W9.19 wildcard reply subjects", () => {
     expectUnmoved(await changes());
   });
 });
+
+if (cluster) {
+  test("known broker fault: a wrong last message id stops a replicated stream, and the check says so", async () => {
+    const findings = async () => (await space.call("check", {})).findings;
+    const leaderless = expect.objectContaining({
+      level: "error",
+      message: expect.stringMatching(/no leader.*CHAT_main/),
+    });
+    expect(await findings()).not.toContainEqual(leaderless);
+    await put(nc, `cotal.${S}.chat.${dot(mallory)}.general`, "last", { [FATAL_HEADER]: "none" });
+    await expect.poll(findings, { timeout: 60_000 }).toContainEqual(leaderless);
+  });
+}

@@ -142,17 +142,22 @@ async function clockSkew({ store, names, now }: SpaceContext): Promise<number> {
   return atMs - (requestedAt + now()) / 2;
 }
 
-/** Names the broker servers whose replicas of the space's streams are missing. */
+/** Names the streams without a leader, and the broker servers whose replicas are missing. */
 async function missingReplicas({ store, space, settings }: SpaceContext): Promise<Finding[]> {
   if (settings.replicas === 1) return [];
-  const servers = new Set((await readStreamHealth(store, space)).flatMap(({ missing }) => missing));
-  return [...servers].map((server) =>
+  const streams = await readStreamHealth(store, space);
+  const leaderless = streams.filter(({ isAvailable }) => !isAvailable).map(({ name }) => name);
+  const degraded = [...new Set(streams.flatMap(({ missing }) => missing))].map((server) =>
     warning(
       "stream replicas",
       `server ${server} is not storing its replicas of the space's streams`,
       "check that it is running, can reach the other servers and has free disk space; do not stop another server",
     ),
   );
+  if (leaderless.length === 0) return degraded;
+  const message = `these streams have no leader, so writes to them fail: ${leaderless.join(", ")}`;
+  const next = "an election takes seconds, so check again; if it lasts, read the brokers' logs";
+  return [{ check: "stream replicas", level: "error", message, next }, ...degraded];
 }
 
 const MAX_LATE_MS = 60_000;
