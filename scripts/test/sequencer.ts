@@ -5,6 +5,10 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 const START_FIRST = [
   "test/**/cli-*",
   "test/{cli,docs,mcp,package,messaging}/*",
+  "test/container/compose.*",
+  "test/compat/{stored-data,unfinished-work}.*",
+  "test/agent-programs/agents.*",
+  "test/workflows/{retention,full-store}.*",
   "test/identity/trust/*",
   "test/messaging/delivery/{anycast,connection-checker}.*",
   "test/agents/agents.*",

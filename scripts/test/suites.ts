@@ -48,10 +48,10 @@ const PROJECTS = {
     env: LOCAL_ENV,
     ...files(`test/${SLOW}`, `${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`),
   },
-  release: { ...group(3, 3), ...files(`${RELEASE}/${SLOW}`) },
-  browser: { ...group(3, 3), env: shortTimings, ...files(`test/browser/${SLOW}`) },
+  release: { ...group(3, 4), ...files(`${RELEASE}/${SLOW}`) },
+  browser: { ...group(3, 4), env: shortTimings, ...files(`test/browser/${SLOW}`) },
   long: { ...group(4, 3), ...files(`test/${LONG}`, SOLO, `${CONTAINER}/**`) },
-  container: { ...group(5, 1), ...files(`${CONTAINER}/${SLOW}`) },
+  container: { ...group(3, 4), ...files(`${CONTAINER}/${SLOW}`) },
   "container-long": { ...group(5, 1), ...files(`${CONTAINER}/${LONG}`) },
   solo: { ...group(6, 1), ...files(`test/${SOLO}`) },
 };
