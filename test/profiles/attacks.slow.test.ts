@@ -520,7 +520,7 @@ describe("W9.19 wildcard reply subjects", () => {
   });
 });
 
-if (cluster) {
+describe.each(cluster ? ["three brokers"] : [])("on %s", () => {
   test("known broker fault: a wrong last message id stops a replicated stream, and the check says so", async () => {
     const findings = async () => (await space.call("check", {})).findings;
     const leaderless = expect.objectContaining({
@@ -531,4 +531,4 @@ if (cluster) {
     await put(nc, `cotal.${S}.chat.${dot(mallory)}.general`, "last", { [FATAL_HEADER]: "none" });
     await expect.poll(findings, { timeout: 60_000 }).toContainEqual(leaderless);
   });
-}
+});
