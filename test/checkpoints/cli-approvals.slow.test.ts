@@ -44,6 +44,12 @@ async function currentLifecycle({ url, state }: LocalSpace) {
 
 const watch = (...args: string[]) => cli(["watch", DEPLOY, ...args, "--as", "deploy", "--state", space.state]);
 
+test("an answer that says no is not reported as an approval", async () => {
+  const [yes, no] = [await ask("says-yes"), await ask("says-no")];
+  expect((await space.run("approve", yes, "--value", '{"approved":true}')).out).toContain(`Approved ${yes}`);
+  expect((await space.run("approve", no, "--value", '{"approved":false}')).out).toContain(`Answered ${no} with`);
+});
+
 test("the user lists, approves and denies requests, and their other actors cannot", async () => {
   const [first, second] = [await ask("first", { schema: { type: "integer" } }), await ask("second")];
   expect(await space.json("approvals")).toMatchObject([{ id: first }, { id: second }]);

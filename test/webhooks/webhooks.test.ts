@@ -266,3 +266,10 @@ test("the notifier stops when notifications go nowhere", async () => {
   await cotal(["notify", "delete"]);
   await until("the notifier has stopped", () => notifier() === undefined);
 });
+
+test("a trigger for an unknown GitHub event is saved with a warning", async () => {
+  const set = (event: string) =>
+    cotal(["run", "trigger", "set", join(home, "echo.js"), "--name", "typo", "--event", event, "--sender", "alice"]);
+  expect((await set("issue.opened")).err).toContain("does not know the GitHub event issue.opened");
+  expect((await set("issues.opened")).err).not.toContain("does not know");
+});

@@ -109,6 +109,9 @@ async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "
     }
     return approvals[verb](approval, response);
   });
-  out.item({ kind: "answered", id, endpoint, token, state }, `${verb === "approve" ? "Approved" : "Denied"} ${id}.`);
+  // Workflows and budgets take this value as a no, whichever command sends it.
+  const isNo = isObject(response.value) && response.value["approved"] === false;
+  const text = isNo ? `Answered ${id} with "approved": false.` : `${verb === "approve" ? "Approved" : "Denied"} ${id}.`;
+  out.item({ kind: "answered", id, endpoint, token, state }, text);
   return Exit.Done;
 }

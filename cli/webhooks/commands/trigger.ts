@@ -26,7 +26,7 @@ import { languageOption, loadProgram } from "../../workflows/run/program-file.ts
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import type { Scheme } from "../signatures.ts";
 import { assertMayStart, ensureActor } from "../triggers/actor.ts";
-import { EVENT_TYPE } from "../triggers/delivery.ts";
+import { EVENT_TYPE, isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 
 type TriggerOptions = {
@@ -154,6 +154,10 @@ async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, pl
     `Saved the trigger ${name}.`,
     ...table(rows.map(([label = "", value = ""]) => [`  ${label}`, oneLine(value)])),
   );
+  for (const event of trigger.events.filter((one) => scheme === "github" && !isKnownGitHubEvent(one))) {
+    const message = `Cotal does not know the GitHub event ${event}. If it is misspelt, the trigger never starts a run.`;
+    out.notice({ kind: "warning", message }, message);
+  }
   if (!isHeld(webhookPaths(target).listenerLock)) out.note("Receive its webhooks with: cotal run trigger serve");
   return Exit.Done;
 }

@@ -38,6 +38,9 @@ const SUBJECTS_BY_EVENT: ReadonlyMap<string, string> = new Map([
   ["push", ""],
 ]);
 
+/** GitHub has many more, so another event is allowed, but may be a typing mistake. */
+export const isKnownGitHubEvent = (type: string): boolean => SUBJECTS_BY_EVENT.has(type.split(".", 1)[0] ?? "");
+
 const invalid = (message: string): Refusal => ({ status: 400, result: "invalid", message });
 const fieldOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 const subjectsOf = (payload: Delivery["payload"]): string[] => SUBJECTS.filter((name) => isObject(payload[name]));

@@ -44,7 +44,11 @@ export function requireBubblewrap({ env, platform = process.platform, hasOwnHome
     .filter((directory) => isAbsolute(directory) && !directory.includes("/node_modules/"))
     .map((directory) => join(directory, "bwrap"))
     .find(isExecutable);
-  if (file === undefined) throw sandboxError("the program bwrap was not found", INSTALL);
+  if (file === undefined)
+    throw sandboxError(
+      "the program bwrap was not found",
+      `${INSTALL}; if it is installed, restart the space with it on PATH`,
+    );
   if (working.has(file)) return file;
   const mounts = mountArguments([{ path: "/tmp", access: "hidden" }]);
   const args = [...ISOLATION, "--unshare-net", ...mounts, "--", "/bin/sh", "-c", ":"];
