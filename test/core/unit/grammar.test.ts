@@ -51,6 +51,10 @@ const TOKENS: Readonly<Record<string, Row>> = {
     takes: ["aZ9".repeat(8)],
     leaves: ["a".repeat(21), "a".repeat(65), `${"a".repeat(22)}_`, `${"a".repeat(22)}*`],
   },
+  PLAIN_NONCE: {
+    takes: ["aZ9_-aZ9", "a".repeat(120)],
+    leaves: ["a".repeat(7), "a".repeat(121), "abcdefgh.a", "abcdefgh*", "abcdefgh>"],
+  },
   CONN_ID: {
     takes: [`${uid}_${"a".repeat(22)}`],
     leaves: [`${uid}_`, `_${"a".repeat(22)}`, `${uid}.${"a".repeat(22)}`],

@@ -58,10 +58,10 @@ describe("minting", () => {
         data: -1,
       });
       expect(claims.nats.bearer_token ?? false).toBe(false);
-      // `resp` denies publishing by default and allows replies to any subject. Only the callout has it.
-      const answers = name === "auth-callout";
-      expect(claims.nats.pub).toEqual(answers ? undefined : permissions.pub);
-      expect(claims.nats.resp).toEqual(answers ? { max: 1, ttl: 10_000_000_000 } : undefined);
+      // `resp` denies publishing by default and allows replies to any subject. Only two profiles have it.
+      const resp = { "auth-callout": { max: 1, ttl: 10e9 }, "jetstream-responder": { max: 1001, ttl: 30e9 } }[name];
+      expect(claims.nats.resp).toEqual(resp);
+      expect(claims.nats.pub).toEqual(resp && permissions.pub.allow.length === 0 ? undefined : permissions.pub);
     },
   );
 
