@@ -12,6 +12,7 @@ import { ends } from "./ends.ts";
 import { fanout } from "./fanout.ts";
 import { flood } from "./flood.ts";
 import { idle } from "./idle.ts";
+import { idleAgainstRelease } from "./idle-release.ts";
 import { land } from "./land.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
@@ -28,7 +29,7 @@ import { pool } from "./pool/pool.ts";
 
 const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   live,
-  idle,
+  idle: (report) => idleAgainstRelease(report).then(() => idle(report)),
   callout,
   call,
   actions,

@@ -1,0 +1,32 @@
+/** Builds the package of this checkout and that of the last release, for benchmarks that compare the two. */
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { execa } from "execa";
+
+export const BASELINE = "3b646858";
+const ROOT = join(import.meta.dirname, "..", "..");
+
+/**
+ * Returns each package's `cotal` program, to be run with Node. `bare` is the release, which needs the Git history. Both
+ * use this checkout's dependencies. With `--js-only` they are built much faster, but lack the console and the SDK.
+ */
+export async function buildPackages(cleanup: AsyncDisposableStack, ...buildArgs: "--js-only"[]) {
+  const scratch = mkdtempSync(join(tmpdir(), "cotal-packages-"));
+  cleanup.defer(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
+  const withDependencies = (name: string): string => {
+    const directory = join(scratch, name);
+    mkdirSync(directory);
+    symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
+    return directory;
+  };
+  const build = async (source: string, name: string): Promise<string> => {
+    const root = withDependencies(name);
+    for (const file of ["package.json", join("cli", "bin.js")]) cpSync(join(source, file), join(root, file));
+    await execa(process.execPath, [join(source, "scripts", "build.ts"), "--out", join(root, "dist"), ...buildArgs]);
+    return join(root, "cli", "bin.js");
+  };
+  const release = withDependencies("release-source");
+  await execa({ cwd: ROOT, buffer: false })`git archive ${BASELINE}`.pipe`tar -x -C ${release}`;
+  return { ours: await build(ROOT, "checkout"), bare: await build(release, "release") };
+}
