@@ -83,7 +83,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   const { daemon, maxLabelValues = 100, processMetrics = true } = options;
   const prefix = `cotal_${daemon.replaceAll("-", "_")}_`;
   const registry = new Registry();
-  if (processMetrics) collectDefaultMetrics({ register: registry });
+  let isProcessPending = processMetrics;
 
   function prepare<L extends LabelName>(kind: MetricKind, spec: MetricSpec<L>) {
     checkName(kind, spec.name, prefix);
@@ -118,9 +118,23 @@ export function createMetrics(options: MetricsOptions): Metrics {
       const histogram = new Histogram({ ...config, buckets: [...(spec.buckets ?? SECONDS_BUCKETS)] });
       return { observe: (labels, value) => histogram.observe(limitLabels(labels), value) };
     },
-    text: () => registry.metrics(),
+    text: () => {
+      if (isProcessPending) addProcessMetrics(registry);
+      isProcessPending = false;
+      return registry.metrics();
+    },
     contentType: registry.contentType,
   };
+}
+
+/** Called at the first scrape, because measuring the event loop's delay wakes the process 100 times a second. */
+function addProcessMetrics(registry: Registry): void {
+  const { user, system } = process.cpuUsage();
+  collectDefaultMetrics({ register: registry });
+  // These counters would otherwise leave out the time used so far.
+  for (const [name, micros] of Object.entries({ cpu_user: user, cpu_system: system, cpu: user + system })) {
+    (registry.getSingleMetric(`process_${name}_seconds_total`) as Counter).inc(micros / 1e6);
+  }
 }
 
 /** Keeps the first `max` distinct values of each label and maps the rest to `other`. */

@@ -106,6 +106,14 @@ test("two daemons of one process keep registries of their own", async () => {
   expect(await two.text()).toContain("cotal_test_one_x_total 1");
 });
 
+test("the first scrape counts the CPU time used before it", async () => {
+  const metrics = createMetrics({ daemon: "x" });
+  const { user, system } = process.cpuUsage();
+  const seconds = async () => Number(/^process_cpu_seconds_total (.+)$/m.exec(await metrics.text())?.[1]);
+  expect(await seconds()).toBeGreaterThanOrEqual((user + system) / 1e6);
+  expect(await seconds()).toBeLessThanOrEqual((process.cpuUsage().user + process.cpuUsage().system) / 1e6 + 0.001);
+});
+
 test("includes Node's default metrics unless disabled", async () => {
   expect(await createMetrics({ daemon: "x" }).text()).toContain("process_resident_memory_bytes");
   expect(await quiet().text()).not.toContain("process_");
