@@ -1,0 +1,35 @@
+/** An open page during a broker restart. */
+import { expect, test } from "vitest";
+import { sigkill } from "../../support/managed-space.ts";
+import { expectText, sendMessage } from "../browser.ts";
+import { numbered } from "../sizes.ts";
+import { alice, page, space } from "./shared.ts";
+
+export function restartCases(): void {
+  test("shows that it is stale during a broker restart, and recovers with no gap or duplicate", async () => {
+    const post = async (from: number, to: number): Promise<void> => {
+      for (const text of numbered(from, to)) await alice.send("restart", text);
+    };
+    await page.goto("/conversations/channel/restart");
+    await post(0, 10);
+    await expectText(page, ".message", "message 9");
+    await post(10, 20);
+    // The launcher would restart the broker before the page noticed.
+    const launcher = space.pid("launcher");
+    expect(launcher).toBeGreaterThan(0);
+    process.kill(launcher, "SIGSTOP");
+    try {
+      sigkill(space.pid("broker"));
+      await expectText(page, ".stale", "out of date");
+    } finally {
+      process.kill(launcher, "SIGCONT");
+    }
+    await expect.poll(() => alice.send("probe", "up?"), { timeout: 80_000 }).toMatchObject({ kind: "chat" });
+    await post(20, 30);
+    await expectText(page, ".message", "message 29");
+    await page.locator(".stale").waitFor({ state: "detached" });
+    await sendMessage(page, "message 30");
+    await expectText(page, ".message", "message 30");
+    expect(await page.locator(".markdown").allTextContents()).toEqual(numbered(0, 31));
+  });
+}
