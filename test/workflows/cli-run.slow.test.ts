@@ -108,7 +108,7 @@ test("answer warns about a value without a verdict, and asks for a value that a 
     cotal.output([plain.value, typed.value]);`;
   const runId = await startUntil("values.js", source, "Plain?");
   await until("the question is listed", async () => (await space.run("approvals")).out.includes(runId), 60_000);
-  expect((await space.run("approvals")).out).toContain(`(run ${runId}), does not expire`);
+  expect((await space.run("approvals")).out).toContain(`(run ${runId}), no deadline`);
   const answer = (...options: string[]) => space.run("run", "answer", runId, ...options);
   const command = ["run", "answer", runId, "--value", '"yes"', "--state", space.state];
   const terminal = startTerminal([process.execPath, programFile("cli/main"), ...command], {});

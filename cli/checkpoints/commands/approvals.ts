@@ -1,7 +1,7 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
 import { type Approval, type Approvals, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
-import { LATEST_DEADLINE } from "../../../shared/checkpoints/contract/shapes.ts";
+import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { memberCredentials } from "../../identity/identity.ts";
@@ -75,7 +75,7 @@ function print(out: Output, { id, endpoint, token, approval, schema, createdAt, 
   // Any endpoint can write a prompt that looks like an agent's request, whose details only repeat its command.
   const isToolCall = endpoint === EndpointName.Manager;
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
-  const expiry = deadline < LATEST_DEADLINE ? `expires in ${formatAge(deadline - Date.now())}` : "does not expire";
+  const expiry = hasDeadline(deadline) ? `expires in ${formatAge(deadline - Date.now())}` : "no deadline";
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
     `${out.style("bold", id)}  from ${from}, ${expiry}`,

@@ -1,15 +1,22 @@
 /** Formats values for display. */
+import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import type { Me } from "../data/api.ts";
 
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 const DATE = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric", hour: "numeric", minute: "2-digit" });
+const YEAR = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
 
 /** Formats a time, with its date unless that is today. Senders choose message times, so `at` may be out of range. */
 export function clock(at: number): string {
   const date = new Date(at);
   if (Number.isNaN(date.getTime())) return "unknown time";
-  return (date.toDateString() === new Date().toDateString() ? TIME : DATE).format(date);
+  const now = new Date();
+  if (date.getFullYear() !== now.getFullYear()) return YEAR.format(date);
+  return (date.toDateString() === now.toDateString() ? TIME : DATE).format(date);
 }
+
+export const expiry = (deadline: number | undefined): string =>
+  hasDeadline(deadline) ? `expires ${clock(deadline)}` : "no deadline";
 
 export function duration(ms: number): string {
   if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;

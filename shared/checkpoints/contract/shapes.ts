@@ -8,13 +8,13 @@ import { ID_TOKEN, LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN } from "../../cor
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { CallingInstance } from "../../endpoints/contract/records.ts";
+import { LATEST_DEADLINE } from "./deadline.ts";
 
 /** Maximum size of a request to either command. */
 export const MAX_CHECKPOINT_BYTES = 65_536;
 /** A prompt of this length leaves room in a request for a schema, whatever its characters. */
 export const MAX_PROMPT_LENGTH = 8000;
-/** The broker counts nanoseconds in 64 bits, which overflow in 2262. */
-export const LATEST_DEADLINE = Date.UTC(2200, 0);
+export { LATEST_DEADLINE };
 
 const endpoint = z.string().refine(isEndpointName, "not an endpoint name");
 /** A checkpoint's ID within its endpoint. The endpoint chooses it. */
