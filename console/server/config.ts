@@ -30,6 +30,12 @@ const SETTINGS = {
     doc: "The port to listen on.",
     example: "7680",
   }),
+  metricsPort: setting({
+    env: "COTAL_CONSOLE_METRICS_PORT",
+    schema: listenPort.optional(),
+    doc: "A port on `COTAL_CONSOLE_LISTEN` that serves `/metrics` without a sign-in.",
+    example: "9464",
+  }),
   url: setting({
     env: "COTAL_CONSOLE_URL",
     schema: urlOf("http", "https").optional(),

@@ -8,6 +8,7 @@
  *    it to every port of a host, including a server that an agent has started.
  */
 import { randomBytes } from "node:crypto";
+import { EventEmitter } from "node:events";
 import { LRUCache } from "lru-cache";
 import type { OperatorReport } from "../../cli/console/messages.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
@@ -20,10 +21,12 @@ import { createConnectQueue } from "./connect-queue.ts";
 export type Login = {
   readonly session: Session;
   readonly isConnected: () => boolean;
+  /** `up` follows `down`. `renewed` is the routine reconnect with a new credential, which is not an outage. */
+  readonly connection: EventEmitter<{ down: []; up: []; renewed: [] }>;
   readonly auth: "user" | "static" | "open";
   /** Open terminals, by the id that the page chose. */
   readonly terminals: Map<string, Attachment>;
-  /** Streaming responses, including those that are still opening. Signing out aborts them. */
+  /** Streaming responses, including those that are still opening. They are aborted on sign-out and at the end. */
   readonly streams: Set<AbortController>;
   /** Asks the CLI that signed in for the results of `cotal doctor` and `cotal pending`. Set only for the operator. */
   readonly operatorReport?: () => Promise<OperatorReport>;
@@ -72,7 +75,10 @@ export class Logins {
     for (const oldest of own.slice(0, -MAX_LOGINS_PER_ACTOR)) void oldest.session.close();
     const max = MAX_BROWSERS_PER_LOGIN;
     this.#open.set(login, { links: new LRUCache({ max, ttl: LINK_MS }), browsers: new LRUCache({ max }) });
-    void login.session.closed.then(() => this.#open.delete(login));
+    void login.session.closed.then(() => {
+      this.#open.delete(login);
+      for (const stream of login.streams) stream.abort();
+    });
     return login;
   }
 
@@ -130,8 +136,9 @@ export class Logins {
 async function openSession(
   { servers, space }: ConsoleSettings,
   credentials: SessionCredentials,
-): Promise<Pick<Login, "session" | "isConnected">> {
+): Promise<Pick<Login, "session" | "isConnected" | "connection">> {
   let isConnected = true;
+  const connection: Login["connection"] = new EventEmitter();
   const giveUp = new AbortController();
   const timer = setTimeout(() => giveUp.abort(), CONNECT_MS);
   const session = await connect({
@@ -142,8 +149,14 @@ async function openSession(
     reconnect: { kind: "endless", capMs: 2000 },
     signal: giveUp.signal,
     onEvent: (event) => {
-      if (event.type === "up") isConnected = true;
-      else if (event.type === "down" && event.expired !== true) isConnected = false;
+      if (event.type === "up") {
+        const change = isConnected ? "renewed" : "up";
+        isConnected = true;
+        connection.emit(change);
+      } else if (event.type === "down" && event.expired !== true) {
+        isConnected = false;
+        connection.emit("down");
+      }
     },
   }).finally(() => clearTimeout(timer));
   // `session.me` is only what the credentials claim, so verify it with one call. The broker denies a call under a
@@ -153,5 +166,5 @@ async function openSession(
     await session.close();
     throw thrown;
   });
-  return { session, isConnected: () => isConnected };
+  return { session, isConnected: () => isConnected, connection };
 }

@@ -17,9 +17,11 @@ import type { Assets } from "./assets.ts";
 import { addCliSignIn } from "./cli-sign-in.ts";
 import type { ConsoleSettings } from "./config.ts";
 import { readCookie, setCookie } from "./cookies.ts";
-import { type BrowserKeys, Logins } from "./logins.ts";
+import { type BrowserKeys, type Login, Logins } from "./logins.ts";
 import { addProviderSignIn } from "./provider-sign-in.ts";
 import { createRateLimiter } from "./rate-limits.ts";
+import { addStreamRoutes, sendLines, trackStream } from "./stream/routes.ts";
+import { type Metrics, createMetrics } from "../../shared/daemon/process/metrics.ts";
 import { CliPath } from "../../cli/console/messages.ts";
 
 export type ConsoleServer = { readonly url: string; readonly close: () => Promise<void> };
@@ -55,7 +57,13 @@ const LIVE_PATH = "/livez";
  */
 const UNLIMITED_ROUTES: ReadonlySet<string | undefined> = new Set(["/*", CliPath.Poll, CliPath.Answer]);
 
-export async function startConsole(settings: ConsoleSettings, assets: Assets): Promise<ConsoleServer> {
+export const createConsoleMetrics = (): Metrics => createMetrics({ daemon: "console", processMetrics: false });
+
+export async function startConsole(
+  settings: ConsoleSettings,
+  assets: Assets,
+  metrics: Metrics = createConsoleMetrics(),
+): Promise<ConsoleServer> {
   const { space, exchange, url, hosts = [] } = settings;
   if (url !== undefined && safeAddress(url) === undefined)
     throw badRequest("COTAL_CONSOLE_URL must use https, or http on loopback");
@@ -81,7 +89,7 @@ export async function startConsole(settings: ConsoleSettings, assets: Assets): P
   addCliSignIn(app, logins, space, origin);
   if (exchange !== undefined) addProviderSignIn(app, logins, { space, exchange, origin });
   app.post("/api/signInOptions", async () => ({ provider: exchange !== undefined }));
-  addApi(app, logins, origin);
+  addApi(app, logins, origin, metrics);
   addPages(app, assets);
   await app.listen({ host: settings.listen, port: settings.port });
   ownOrigin = new URL(url ?? `http://127.0.0.1:${(app.server.address() as AddressInfo).port}`).origin;
@@ -105,7 +113,9 @@ const keysOf = (request: FastifyRequest, origin: string): BrowserKeys => ({
   key: String(request.headers["x-console-key"]),
 });
 
-function addApi(app: FastifyInstance, logins: Logins, origin: () => string): void {
+function addApi(app: FastifyInstance, logins: Logins, origin: () => string, metrics: Metrics): void {
+  const loginOf = (request: FastifyRequest): Login => logins.require(keysOf(request, origin()));
+  const streams = addStreamRoutes(app, loginOf, metrics);
   // Trades the token of a one-time link for the cookie and key that identify a browser (see `logins.ts`).
   app.post("/api/redeem", async (request, reply) => {
     const { cookie, key } = logins.redeem(
@@ -117,19 +127,17 @@ function addApi(app: FastifyInstance, logins: Logins, origin: () => string): voi
   });
   app.post("/api/signOut", async (request) => logins.signOut(keysOf(request, origin())));
   app.post("/api/terminal", async (request, reply) => {
-    const login = logins.require(keysOf(request, origin()));
-    const closed = new AbortController();
-    login.streams.add(closed);
-    reply.raw.once("close", () => {
-      login.streams.delete(closed);
-      closed.abort();
-    });
-    const lines = await openTerminal(login, request.body, closed.signal);
-    return reply.type("application/x-ndjson").header("x-accel-buffering", "no").send(lines);
+    const login = loginOf(request);
+    return sendLines(reply, await openTerminal(login, request.body, trackStream(login, reply)));
   });
-  app.post<{ Params: { name: string } }>("/api/:name", async (request) => ({
-    result: await callProcedure(logins.require(keysOf(request, origin())), request.params.name, request.body),
-  }));
+  app.post<{ Params: { name: string } }>("/api/:name", async (request) => {
+    const login = loginOf(request);
+    try {
+      return { result: await callProcedure(login, request.params.name, request.body) };
+    } finally {
+      streams.check(login, new URLSearchParams(String(request.headers["x-console-topics"] ?? "")).keys());
+    }
+  });
 }
 
 /** Any path that is not an asset gets `index.html`, the single-page application. */

@@ -25,15 +25,11 @@ function App({ linkError }: { linkError: Failure | undefined }): VNode {
 }
 
 function SignedIn(): VNode {
-  return <Loaded live={useQuery("me", {}, 1000)}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
+  return <Loaded live={useQuery("me", {}, ["connection"])}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
 }
 
 function SignIn({ error }: { error: Failure | undefined }): VNode {
-  const options = useLive(
-    "",
-    async () => (await (await post("signInOptions")).json()) as { provider: boolean },
-    Infinity,
-  );
+  const options = useLive("", async () => (await (await post("signInOptions")).json()) as { provider: boolean }, []);
   document.title = "Sign in · Cotal";
   return (
     <main class="sign-in card stack">

@@ -21,7 +21,7 @@ const SECTIONS = ["conversations", "agents", "approvals", "runs", "health"] as c
 export function Shell({ me }: { me: Me }): VNode {
   const { pathname } = currentUrl.use();
   const [section = "conversations", ...rest] = pathname.split("/").filter(Boolean).map(decodeURIComponent);
-  const approvals = useQuery("approvals", {});
+  const approvals = useQuery("approvals", {}, ["approvals"]);
   const count = approvals.data?.length ?? 0;
   useEffect(() => {
     document.title = `${count > 0 ? `(${count}) ` : ""}${capitalise(section)} · Cotal`;

@@ -33,6 +33,9 @@ export function generateMetrics(): Generated[] {
     "## `triggers`",
     "[`cotal run trigger serve`](../guides/triggers.md) has only these metrics.",
     metricsTable("cli/webhooks/triggers", "triggers"),
+    "## `console`",
+    "The [console](../guides/console.md)'s server has only these metrics, on `COTAL_CONSOLE_METRICS_PORT`.",
+    metricsTable("console/server", "console"),
   );
   return [{ file: "docs/reference/metrics.md", text }];
 }

@@ -8,6 +8,7 @@ import { healthCases } from "./cases/health.ts";
 import { restartCases } from "./cases/restart.ts";
 import { runCases } from "./cases/runs.ts";
 import { shareSpace } from "./cases/shared.ts";
+import { streamCases } from "./cases/stream.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 });
 shareSpace();
@@ -17,5 +18,6 @@ describe("conversations", () => conversationCases());
 describe("agents", () => agentCases());
 describe("runs", () => runCases());
 describe("health", () => healthCases());
+describe("stream", () => streamCases());
 describe("access", () => accessCases());
 describe("broker restart", () => restartCases());

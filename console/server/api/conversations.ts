@@ -94,7 +94,7 @@ async function mayRead(session: Session, channel: string): Promise<boolean> {
   }
 }
 
-function messageOf({ me }: Session, item: InboxItem): Message {
+export function messageOf({ me }: Session, item: InboxItem): Message {
   const { owner } = me.principal;
   return {
     seq: item.receivedSeq ?? 0,

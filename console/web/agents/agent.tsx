@@ -16,7 +16,7 @@ const MAX_ENTRIES = 500;
 export function AgentView({ name, me }: { name: string; me: Me }): VNode {
   const uid = useParam("uid")[0] || undefined;
   return (
-    <Loaded live={useQuery("agent", { agent: { name, uid } }, 1000)} needs="spawn">
+    <Loaded live={useQuery("agent", { agent: { name, uid } }, ["agents"])} needs="spawn">
       {(agent) => <Agent key={agent.uid} agent={agent} me={me} />}
     </Loaded>
   );
@@ -26,7 +26,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
   const { name, owner, state, ended, run } = agent;
   const action = useAction();
   const id = `${owner}.${name}`;
-  const activity = useQuery("peers", {}, 3000).data?.find((peer) => peer.id === id)?.activity;
+  const activity = useQuery("peers", {}, ["peers"]).data?.find((peer) => peer.id === id)?.activity;
   const controls: ControlAction[] = ["interrupt", state === "paused" ? "resume" : "pause", "restart"];
   const facts = {
     Persona: agent.persona,
@@ -101,12 +101,12 @@ function Transcript({ agent }: { agent: AgentInfo }): VNode {
   const load = async (previous?: Result<"transcript">): Promise<Result<"transcript">> => {
     const page = await call("transcript", { agent, limit: MAX_ENTRIES, after: previous?.entries.at(-1)?.seq });
     if (previous === undefined) return page;
-    return page.entries.length === 0
+    return page.entries.length === 0 && !previous.truncated
       ? previous
       : { ...page, entries: [...previous.entries, ...page.entries].slice(-MAX_ENTRIES) };
   };
   return (
-    <Loaded live={useLive("", load, 500)} needs="approve">
+    <Loaded live={useLive("", load, [`log:${agent.name}`], { hasMore: ({ truncated }) => truncated })} needs="approve">
       {({ entries }) =>
         entries.length === 0 ? (
           <Empty icon="agents" title="Nothing has happened yet">

@@ -15,9 +15,9 @@ const MAX_FOLLOWED = 10;
 export function AgentList({ me }: { me: Me }): VNode {
   const [search, setSearch] = useParam("q");
   const [show, setShow] = useParam("show");
-  const live = useQuery("agents", { ended: show === "all" });
-  // Peers are the agents that the roster shows as online, managed or not. They are polled every 3 seconds.
-  const peers = useQuery("peers", {}, 3000).data ?? [];
+  const live = useQuery("agents", { ended: show === "all" }, ["agents"]);
+  // Peers are the agents that the roster shows as online, managed or not.
+  const peers = useQuery("peers", {}, ["peers"]).data ?? [];
   const matches = (...fields: (string | undefined)[]): boolean =>
     fields.join(" ").toLowerCase().includes(search.toLowerCase());
   const activities = new Map(peers.map(({ id, activity }) => [id, activity]));
@@ -95,7 +95,7 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
 }
 
 function LatestEntry({ agent: { name } }: { agent: AgentInfo }): VNode {
-  return <>{useQuery("transcript", { agent: { name }, limit: 1 }).data?.entries[0]?.text ?? "–"}</>;
+  return <>{useQuery("transcript", { agent: { name }, limit: 1 }, [`log:${name}`]).data?.entries[0]?.text ?? "–"}</>;
 }
 
 function Peers({ peers }: { peers: Result<"peers"> }): VNode {
@@ -126,7 +126,7 @@ async function spawn(values: Values): Promise<void> {
 }
 
 function SpawnFields(): VNode {
-  const { data, error } = useQuery("personas", {}, 5000);
+  const { data, error } = useQuery("personas", {}, ["personas"]);
   return (
     <>
       <Problem error={error} />

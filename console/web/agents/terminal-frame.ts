@@ -3,7 +3,7 @@ import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import "@xterm/xterm/css/xterm.css";
 import type { AttachEvent } from "../../../shared/agents/client/index.ts";
-import { call, post } from "../data/api.ts";
+import { call, post, readLines } from "../data/api.ts";
 
 const RETRY_MS = 2000;
 
@@ -51,15 +51,12 @@ async function apply(event: AttachEvent): Promise<void> {
 
 async function follow(): Promise<void> {
   id = crypto.randomUUID();
-  const { body } = await post("terminal", { id, agent: new URLSearchParams(location.search).get("agent") });
-  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
-  let partial: string | undefined;
-  for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
-    const isFirst = partial === undefined;
-    const lines = ((partial ?? "") + chunk.value).split("\n");
-    partial = lines.pop();
-    for (const line of lines) await apply(JSON.parse(line) as AttachEvent);
+  const response = await post("terminal", { id, agent: new URLSearchParams(location.search).get("agent") });
+  let isFirst = true;
+  for await (const event of readLines<AttachEvent>(response)) {
+    await apply(event);
     if (isFirst) resize();
+    isFirst = false;
   }
 }
 

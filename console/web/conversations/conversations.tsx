@@ -17,7 +17,7 @@ const remembered = (me: Me): string[] => localStorage.getItem(`channels ${me.id}
 const titleOf = ({ kind, to }: Target, me: Me): string => (kind === "dm" ? `@${shortId(to, me)}` : `#${to}`);
 
 export function Conversations({ me, target: chosen }: { me: Me; target: Target | undefined }): VNode {
-  const channels = useQuery("channels", {}, 5000);
+  const channels = useQuery("channels", {}, ["channels"]);
   const direct = useDirectMessages();
   // For paging back: only messages with a lower stream sequence are shown.
   const before = Number(useParam("before")[0]) || Infinity;

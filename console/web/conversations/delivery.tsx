@@ -21,7 +21,7 @@ const PHRASES = {
 };
 const MAX_NAMED = 3;
 
-/** Polls the status if `isTracked` (one of the user's latest messages), and otherwise only after the user asks. */
+/** Follows the status if `isTracked` (one of the user's latest messages), and otherwise only after the user asks. */
 export function Delivery({ isTracked, ...props }: Props & { isTracked: boolean }): VNode {
   const [isRequested, request] = useState(false);
   return isTracked || isRequested ? (
@@ -33,8 +33,8 @@ export function Delivery({ isTracked, ...props }: Props & { isTracked: boolean }
   );
 }
 
-function Status({ kind, message: { id, seq, at } }: Props): VNode {
-  const { data } = useQuery("delivery", { kind, id, seq }, () => (Date.now() - at < 60_000 ? 1500 : 15_000));
+function Status({ kind, message: { id, seq } }: Props): VNode {
+  const { data } = useQuery("delivery", { kind, id, seq }, [`delivery:${kind}:${seq}:${id}`]);
   return <small>{data === undefined ? "Sent" : describe(data)}</small>;
 }
 

@@ -1,5 +1,7 @@
 /** Loads messages by stream sequence. Each request continues from the last message that the page has. */
 import type { Message } from "../../server/api/conversations.ts";
+import type { NewDirectMessages } from "../../server/stream/direct.ts";
+import type { NewMessages } from "../../server/stream/posts.ts";
 import { type Result, call } from "../data/api.ts";
 import { type Live, useLive } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
@@ -22,25 +24,40 @@ export const excerpt = ({ text }: Message): string =>
     .slice(0, 200)
     .replace(/\n.*|\*\*|`/gs, "");
 
-/** Polls the page that ends before the sequence `before`. `Infinity` selects the live page: the newest messages. */
+/** Loads the page that ends before the sequence `before`. `Infinity` selects the live page: the newest messages. */
 export function useChannel(channel: string, before: number): Live<Page> {
   const isLive = before === Infinity;
   const load = async (previous?: Page): Promise<Page> => {
     if (previous !== undefined && isLive) {
       const added = await call("history", {
         channel,
-        fromSeq: (previous.messages.at(-1)?.seq ?? 0) + 1,
+        fromSeq: lastSeq(previous) + 1,
         limit: MAX_LIVE,
       });
-      if (added.length === 0) return previous;
-      const all = [...previous.messages, ...added];
       // A full batch means that more may follow. Then fall through and load the newest page instead of catching up.
-      if (added.length < MAX_LIVE)
-        return { messages: all.slice(-MAX_LIVE), hasOlder: previous.hasOlder || all.length > MAX_LIVE };
+      if (added.length < MAX_LIVE) return append(previous, added);
     }
     return lastPage(await call("history", { channel, limit: PAGE_SIZE + 1, ...(!isLive && { upToSeq: before - 1 }) }));
   };
-  return useLive(`${channel} ${before}`, load, isLive ? 500 : 10_000);
+  return useLive(`${channel} ${before}`, load, isLive ? [`channel:${channel}`] : [], { apply });
+}
+
+const lastSeq = ({ messages }: Page): number => messages.at(-1)?.seq ?? 0;
+
+function append(page: Page, added: readonly Message[]): Page {
+  if (added.length === 0) return page;
+  const all = [...page.messages, ...added];
+  return { messages: all.slice(-MAX_LIVE), hasOlder: page.hasOlder || all.length > MAX_LIVE };
+}
+
+/** Adds the messages that came with a notice, unless the page lacks earlier ones. */
+function apply(page: Page, payload: unknown): Page | undefined {
+  const { afterSeq, messages } = payload as NewMessages;
+  if (afterSeq > lastSeq(page)) return undefined;
+  return append(
+    page,
+    messages.filter(({ seq }) => seq > lastSeq(page)),
+  );
 }
 
 export const lastPage = (messages: readonly Message[]): Page => ({
@@ -54,7 +71,17 @@ export function useDirectMessages(): Live<DirectMessages> {
   const load = async (previous?: DirectMessages): Promise<DirectMessages> => {
     const page = await call("directMessages", { fromSeq: previous?.nextSeq ?? 1 });
     if (page.nextSeq === previous?.nextSeq && !previous.hasMore) return previous;
-    return { ...page, messages: [...(previous?.messages ?? []), ...page.messages].slice(-MAX_DIRECT) };
+    return appendDirect(previous, page);
   };
-  return useLive("", load, ({ hasMore }) => (hasMore ? 0 : 1000));
+  return useLive("", load, ["direct"], { hasMore: ({ hasMore }) => hasMore, apply: applyDirect });
+}
+
+const appendDirect = (previous: DirectMessages | undefined, page: DirectMessages): DirectMessages => ({
+  ...page,
+  messages: [...(previous?.messages ?? []), ...page.messages].slice(-MAX_DIRECT),
+});
+
+function applyDirect(previous: DirectMessages, payload: unknown): DirectMessages | undefined {
+  const { fromSeq, page } = payload as NewDirectMessages;
+  return fromSeq === previous.nextSeq ? appendDirect(previous, page) : undefined;
 }

@@ -1,5 +1,6 @@
 /** Calls the console server. */
 import type { Api } from "../../server/api/index.ts";
+import type { Topic } from "../../server/stream/topics.ts";
 import { createStore } from "./store.ts";
 
 export type Args<Name extends keyof Api> = Parameters<Api[Name]>[1];
@@ -13,25 +14,50 @@ export const isSignedIn = createStore(localStorage.getItem("key") !== null);
 // Another tab has signed in or out, possibly as someone else.
 addEventListener("storage", ({ key }) => key === "key" && location.reload());
 
-export async function post(name: string, args: object = {}): Promise<Response> {
-  const headers = { "content-type": "application/json", "x-console-key": localStorage.getItem("key") ?? "" };
+/** `topics` are those that cover the result. The server then checks that it has seen the same state. */
+type RequestOptions = { readonly signal?: AbortSignal; readonly topics?: readonly Topic[] };
+
+export async function post(
+  name: string,
+  args: object = {},
+  { signal, topics = [] }: RequestOptions = {},
+): Promise<Response> {
+  const headers = {
+    "content-type": "application/json",
+    "x-console-key": localStorage.getItem("key") ?? "",
+    "x-console-topics": new URLSearchParams(topics.map((topic) => [topic, ""])).toString(),
+  };
+  const init = { method: "POST", headers, body: JSON.stringify(args), signal: signal ?? null };
   const unreachable = {
     code: "unavailable",
     outcome: "unknown",
     message: "the console server is unreachable",
     next: "check that it is still running",
   };
-  const response = await fetch(`/api/${name}`, { method: "POST", headers, body: JSON.stringify(args) }).catch(
-    () => undefined,
-  );
+  const response = await fetch(`/api/${name}`, init).catch(() => undefined);
   if (response?.ok === true) return response;
   // Only for `me` does a 401 certainly mean that the login has ended. Other calls can relay a daemon's error.
   if (response?.status === 401 && name === "me") isSignedIn.set(false);
   throw Object.assign(new Error(), ((await response?.json().catch(() => undefined)) as object) ?? unreachable);
 }
 
-export async function call<Name extends keyof Api>(name: Name, args: Args<Name>): Promise<Result<Name>> {
-  return ((await (await post(name, args)).json()) as { result: Result<Name> }).result;
+export async function call<Name extends keyof Api>(
+  name: Name,
+  args: Args<Name>,
+  options?: RequestOptions,
+): Promise<Result<Name>> {
+  return ((await (await post(name, args, options)).json()) as { result: Result<Name> }).result;
+}
+
+/** Parses a streaming response of JSON lines. */
+export async function* readLines<T>({ body }: Response): AsyncGenerator<T> {
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  let partial = "";
+  for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
+    const lines = (partial + chunk.value).split("\n");
+    partial = lines.pop() ?? "";
+    for (const line of lines) yield JSON.parse(line) as T;
+  }
 }
 
 /** Signs in with the one-time link in the address bar, if there is one. */

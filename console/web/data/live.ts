@@ -1,119 +1,190 @@
 /**
- * Keeps data current by polling.
+ * Keeps data current. A query loads again when the server reports a change on one of its topics.
  *
  * Invariants
  * 1. A query has at most one request in flight. Each is given the previous result, so a cursor kept in that result
  *    never skips or repeats.
  * 2. Data stays visible through an outage and is reported as stale. It is discarded as soon as access is denied.
+ * 3. Only a failed request is repeated on a timer.
  */
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Api } from "../../server/api/index.ts";
+import type { Topic } from "../../server/stream/topics.ts";
 import { type Args, type Failure, type Result, call } from "./api.ts";
 import { createStore } from "./store.ts";
+import { type StreamListener, setTopics, startStream } from "./stream.ts";
 
+export type { Topic };
 export type Live<T> = { readonly data?: T | undefined; readonly error?: Failure | undefined };
-/** Milliseconds until the next request. `Infinity` waits for `refresh`. */
-type Interval<T> = number | ((data: T) => number);
+
+export type LiveOptions<T> = {
+  /** Whether to load again at once, for the next page. */
+  readonly hasMore?: (data: T) => boolean;
+  /** Updates the data from a notice's payload. Returns `undefined` if it must be loaded instead. */
+  readonly apply?: (data: T, payload: unknown) => T | undefined;
+};
+
+type Query = { topics: readonly Topic[]; readonly wake: (payload?: unknown) => void };
 
 const RETRY_MS = 2000;
-const REFUSED_RETRY_MS = 15_000;
-/** The shortest interval while the tab is hidden. */
+/** A daemon can briefly reject a user whose credential is being replaced. */
+const UNAUTHENTICATED_RETRY_MS = 15_000;
+/** The shortest time between loads while the tab is hidden. */
 const HIDDEN_MS = 5000;
 /** Data is reported as stale once a request has taken this long. */
 const SLOW_MS = 8000;
 const REFUSALS = ["permission-denied", "unauthenticated", "not-found", "bad-request"];
 
-/** The queries whose data is out of date, with the time of their last result. */
+/** The queries whose data is out of date, with the time of their last result. A lost stream is listed like one. */
 export const staleQueries = createStore<ReadonlyMap<object, { since: number; reason: string }>>(new Map());
 
-/** For each active query, the function that makes it load now. */
-const wakers = new Set<() => void>();
+const queries = new Set<Query>();
+let hasStream = false;
+let areTopicsQueued = false;
+let lastLineAt = Date.now();
 
 /** Makes every query load again now. */
 export function refresh(): void {
-  for (const wake of wakers) wake();
+  for (const { wake } of queries) wake();
 }
 document.addEventListener("visibilitychange", () => document.hidden || refresh());
 
-/** Marks a query as stale, or as current if `since` is omitted. A query is identified by its `wake` function. */
+/** Marks a query as stale, or as current if `since` is omitted. */
 function setStale(query: object, since?: number, reason = "the server is slow to answer"): void {
   const next = new Map(staleQueries.get());
   if (since !== undefined) staleQueries.set(next.set(query, { since, reason }));
   else if (next.delete(query)) staleQueries.set(next);
 }
 
-/** Returns a function that stops polling. */
-function poll<T>(
-  load: (previous?: T) => Promise<T>,
-  interval: Interval<T>,
-  publish: (live: Live<T>) => void,
-): () => void {
+const stream: StreamListener = {
+  onLine: (line) => {
+    lastLineAt = Date.now();
+    setStale(stream);
+    if (line.topic === undefined) return;
+    for (const { topics, wake } of queries) if (topics.includes(line.topic)) wake(line.payload);
+  },
+  onLost: (reason) => {
+    setStale(stream, lastLineAt, reason);
+    // This finds out if the login has ended, and keeps the page usable behind a proxy that holds streams back.
+    for (const { topics, wake } of queries) if (topics.length > 0) wake();
+  },
+};
+
+/** Sends the topics once for all the queries that one render has changed. */
+function queueTopics(): void {
+  if (areTopicsQueued) return;
+  areTopicsQueued = true;
+  queueMicrotask(() => {
+    areTopicsQueued = false;
+    const topics = [...queries].flatMap((query) => query.topics);
+    if (!hasStream && topics.length > 0) {
+      hasStream = true;
+      startStream(stream);
+    }
+    setTopics(topics);
+  });
+}
+
+type Loader<T> = LiveOptions<T> & { readonly load: (previous?: T) => Promise<T> };
+
+function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void): Query & { stop: () => void } {
   let live: Live<T> = {};
   let phase: "idle" | "loading" | "load-again" | "stopped" = "idle";
   let loadedAt: number | undefined;
   let timer: number | undefined;
-  const settle = (next: Live<T>, waitMs: number): void => {
-    clearTimeout(timer);
-    if (phase === "stopped") return;
+  const show = (next: Live<T>): void => {
     if (next.error === undefined) loadedAt = Date.now();
-    setStale(wake, next.error && next.data !== undefined ? loadedAt : undefined, next.error?.message);
+    setStale(query, next.error && next.data !== undefined ? loadedAt : undefined, next.error?.message);
     if (next.data !== live.data || next.error !== live.error) publish((live = next));
-    const delay = phase === "load-again" ? 0 : Math.max(waitMs, document.hidden ? HIDDEN_MS : 0);
-    phase = "idle";
-    if (delay < Infinity) timer = window.setTimeout(wake, delay);
   };
-  const wake = (): void => {
-    if (phase !== "idle") return void (phase = "load-again");
+  const schedule = (waitMs: number): void => {
+    clearTimeout(timer);
+    if (waitMs < Infinity) timer = window.setTimeout(load, waitMs);
+  };
+  const settle = (next: Live<T>, waitMs: number): void => {
+    if (phase === "stopped") return;
+    show(next);
+    schedule(phase === "load-again" ? Math.min(waitMs, hiddenWaitMs()) : waitMs);
+    phase = "idle";
+  };
+  const hiddenWaitMs = (): number => (document.hidden ? Math.max(0, (loadedAt ?? 0) + HIDDEN_MS - Date.now()) : 0);
+  const load = (): void => {
     phase = "loading";
     clearTimeout(timer);
-    timer = window.setTimeout(() => setStale(wake, loadedAt), SLOW_MS);
-    load(live.data).then(
-      (data) => settle({ data }, typeof interval === "number" ? interval : interval(data)),
+    timer = window.setTimeout(() => setStale(query, loadedAt), SLOW_MS);
+    const { load: read, hasMore } = loader();
+    read(live.data).then(
+      (data) => settle({ data }, hasMore?.(data) === true ? 0 : Infinity),
       (error: Failure) =>
         REFUSALS.includes(error.code ?? "")
-          ? settle({ error }, REFUSED_RETRY_MS)
-          : settle({ data: live.data, error }, RETRY_MS),
+          ? settle({ error }, error.code === "unauthenticated" ? UNAUTHENTICATED_RETRY_MS : Infinity)
+          : settle({ data: live.data, error }, document.hidden ? HIDDEN_MS : RETRY_MS),
     );
   };
-  wakers.add(wake);
-  wake();
-  return () => {
+  const wake = (payload?: unknown): void => {
+    if (phase !== "idle") return void (phase = "load-again");
+    const data = payload === undefined || live.data === undefined ? undefined : loader().apply?.(live.data, payload);
+    if (data !== undefined) show({ data });
+    else if (hiddenWaitMs() > 0) schedule(hiddenWaitMs());
+    else load();
+  };
+  const stop = (): void => {
     phase = "stopped";
     clearTimeout(timer);
-    wakers.delete(wake);
-    setStale(wake);
+    queries.delete(query);
+    setStale(query);
+    queueTopics();
   };
+  const query = { topics: [], wake, stop };
+  queries.add(query);
+  load();
+  return query;
 }
 
-/** Polls `load`, and discards the data when `key` changes. Returning `previous` from `load` avoids a new render. */
-export function useLive<T>(key: string, load: (previous?: T) => Promise<T>, interval: Interval<NoInfer<T>>): Live<T> {
-  const latest = useRef(load);
-  latest.current = load;
+/**
+ * Calls `load` now and whenever one of `topics` changes, and discards the data when `key` changes. Returning `previous`
+ * from `load` avoids a new render.
+ */
+export function useLive<T>(
+  key: string,
+  load: (previous?: T) => Promise<T>,
+  topics: readonly Topic[],
+  options?: LiveOptions<NoInfer<T>>,
+): Live<T> {
+  const latest = useRef({ ...options, load });
+  latest.current = { ...options, load };
   // A new slot for each key, so that the previous key's data is never returned.
-  const slot = useMemo((): { live: Live<T> } => ({ live: {} }), [key]);
+  const slot = useMemo((): { live: Live<T>; query?: Query } => ({ live: {} }), [key]);
   const [, render] = useState<Live<T>>();
-  useLayoutEffect(
-    () =>
-      poll<T>(
-        (previous) => latest.current(previous),
-        interval,
-        (live) => render((slot.live = live)),
-      ),
-    [slot],
-  );
+  useLayoutEffect(() => {
+    const query = startQuery<T>(
+      () => latest.current,
+      (live) => render((slot.live = live)),
+    );
+    slot.query = Object.assign(query, { topics });
+    return query.stop;
+  }, [slot]);
+  useLayoutEffect(() => {
+    const { query } = slot;
+    if (query === undefined) return;
+    // If the server already watches an added topic for another query, it sends no first notice.
+    if (topics.some((topic) => !query.topics.includes(topic))) query.wake();
+    query.topics = topics;
+    queueTopics();
+  }, [slot, JSON.stringify(topics)]);
   return slot.live;
 }
 
 export function useQuery<Name extends keyof Api>(
   name: Name,
   args: Args<Name>,
-  interval: Interval<Result<Name>> = 2000,
+  topics: readonly Topic[],
 ): Live<Result<Name>> {
   const load = async (previous?: Result<Name>): Promise<Result<Name>> => {
-    const next = await call(name, args);
+    const next = await call(name, args, { topics });
     return previous !== undefined && JSON.stringify(next) === JSON.stringify(previous) ? previous : next;
   };
-  return useLive(JSON.stringify([name, args]), load, interval);
+  return useLive(JSON.stringify([name, args]), load, topics);
 }
 
 export type Action = {

@@ -9,8 +9,8 @@ import { capitalise, clock, shortId } from "../ui/format.ts";
 const KINDS = { dm: "Direct messages", durable: "Channel messages", role: "Requests" };
 
 export function Health({ me }: { me: Me }): VNode {
-  const daemons = useQuery("daemons", {}, 5000);
-  const doctor = useQuery("doctor", {}, 15_000);
+  const daemons = useQuery("daemons", {}, ["daemons"]);
+  const doctor = useQuery("doctor", {}, ["health"]);
   return (
     <>
       <Header

@@ -23,11 +23,15 @@ export function RunList({ me }: { me: Me }): VNode {
   const [name, setName] = useParam("q");
   const [state, setState] = useParam("state");
   const [cursor, setCursor] = useParam("cursor");
-  const live = useQuery("runs", {
-    name: name || undefined,
-    states: state ? (state.split(",") as RunState[]) : undefined,
-    cursor: cursor || undefined,
-  });
+  const live = useQuery(
+    "runs",
+    {
+      name: name || undefined,
+      states: state ? (state.split(",") as RunState[]) : undefined,
+      cursor: cursor || undefined,
+    },
+    ["runs"],
+  );
   const older = live.data?.cursor;
   const fromFirstPage = (set: typeof setName) => (value: string) => {
     setCursor("");

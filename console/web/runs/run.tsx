@@ -26,8 +26,7 @@ export function RunView({ runId, me, approvals }: { runId: string; me: Me; appro
       ? { ...run, program: previous.program }
       : call("run", { runId, program: true });
   };
-  // The last argument gives the polling interval in milliseconds.
-  const live = useLive(runId, load, ({ endedAt }) => (endedAt === undefined ? 1000 : 10_000));
+  const live = useLive(runId, load, [`run:${runId}`]);
   const open = approvals.filter((item) => runOf(item)?.runId === runId).slice(0, MAX_APPROVALS);
   return (
     <Loaded live={live} needs="run">

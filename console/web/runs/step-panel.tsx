@@ -18,7 +18,7 @@ export function StepPanel({ runId, row, source }: { runId: string; row: Row; sou
     await new Promise((resolve) => setTimeout(resolve, DWELL_MS));
     return selectedKey.current === row.key ? (await call("steps", { runId, cursor: row.index, limit: 1 })).steps : [];
   };
-  const live = useLive(`${row.key} ${row.state}`, load, Infinity);
+  const live = useLive(`${row.key} ${row.state}`, load, []);
   const step = live.data?.find(({ key }) => key === row.key) ?? row;
   const title = row.name ?? row.kind;
   const fork = async (): Promise<void> =>

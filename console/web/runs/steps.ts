@@ -17,7 +17,7 @@ export function useSteps(runId: string): Live<Steps> {
     for (const step of steps) byKey.set(step.key, { ...byKey.get(step.key), ...step });
     return { position, byKey, rows: arrange(byKey) };
   };
-  return useLive(runId, load, 1000);
+  return useLive(runId, load, [`run:${runId}`]);
 }
 
 /** Puts each scope's branches under it. A key has the form `SCOPE/b:BRANCH/STEP`. */

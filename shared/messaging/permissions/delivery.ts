@@ -43,6 +43,7 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     pub(store, jsApi.messageGet(names.dm), "§9 mediated history of direct messages"),
     pub(store, jsApi.consumerInfo(names.dm, "*"), "first sequence of an actor's direct messages"),
     pub(store, jsApi.streamInfo(names.dm), "last sequence of direct messages"),
+    sub(store, spaceSubjects(scope.space).instAll, "wake callers that wait for a direct message"),
     pub(store, jsApi.messageGet(names.epc), "read contract artifacts"),
     ...[jsApi.messageGet(names.epf), jsApi.directGet(names.epf)].map((subject) =>
       pub(store, subject, "§13.4 read a caller's goals"),

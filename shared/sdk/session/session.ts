@@ -49,6 +49,7 @@ import { createHandledReporter } from "../../messaging/client/inbox/handled-repo
 import { shutDown } from "../../messaging/client/shutdown.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
+import { rememberConnection } from "./connection-of.ts";
 import { type Limits, resolveLimits } from "../../messaging/client/limits.ts";
 import { PermissionViolationError } from "@nats-io/transport-node";
 import type { DeliveryCommand, ReadCommand } from "../../endpoints/client/builtin-digests.ts";
@@ -87,6 +88,7 @@ export async function connect(options: SessionOptions): Promise<Session> {
     handleStatus = built.handleStatus;
     // For features that open a second connection to the same broker.
     rememberBroker(built.session, { servers: target.servers, ...(target.tls && { tls: target.tls }) });
+    rememberConnection(built.session, connection.nc);
     return built.session;
   } catch (thrown) {
     await connection.close();

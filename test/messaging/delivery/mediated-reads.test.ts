@@ -1,4 +1,5 @@
 /** Mediated reads of history, the registry and presence, filtered by the caller's ACL. */
+import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type NatsConnection, headers } from "@nats-io/transport-node";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
@@ -179,6 +180,27 @@ describe("history", () => {
     const first = (await space.call("own-dms", { fromSeq: 1, limit: 2 }, { as })) as History;
     const second = (await space.call("own-dms", { fromSeq: first.nextSeq }, { as })) as History;
     expect([indexes(first), indexes(second), second.nextSeq]).toEqual([[1, 2], [4], undefined]);
+  });
+
+  test("a watch for direct messages ends with the caller's next one", async () => {
+    const as = await space.mint({ actor: "waiter" });
+    const args = { of: "events", endpoint: "delivery", event: "direct-message", wait: true };
+    const { cursor } = (await space.call("watch", args, { as })) as { cursor: number };
+    const send = () => nc.request(subjects.inst(as.view.principal, writer.view.principal), "{}", LONG_TIMEOUT);
+    await send();
+    expect(await space.call("watch", { ...args, cursor }, { as })).toEqual({
+      events: [],
+      cursor: cursor + 1,
+      more: false,
+      gap: false,
+    });
+    const waiting = space.call("watch", { ...args, cursor: cursor + 1 }, { as });
+    expect(await Promise.race([waiting, setTimeout(100, "still waiting")])).toBe("still waiting");
+    await send();
+    await waiting;
+    expect(await failure(space.call("watch", { ...args, event: "other" }, { as }))).toMatchObject({
+      code: "permission-denied",
+    });
   });
 
   test("W9.08: only an admin can read the space's direct messages", async () => {

@@ -92,6 +92,7 @@ export function deliveryReader(who: Who): Expected[] {
           `$JS.API.DIRECT.GET.EPF_${s}`,
           `$JS.API.STREAM.INFO.KV_cotal_records_${s}`,
         ),
+        ...sub(`cotal.${s}.inst.>`),
         ...sub(`cotal.${s}.epe.*.*.*.ev.>`, `$KV.cotal_records_${s}.svc.>`, `$KV.cotal_records_${s}.*.record.>`),
         ...["presence", "channels", "records", "acl", "members"].flatMap((bucket) =>
           pub(`$JS.API.DIRECT.GET.KV_cotal_${bucket}_${s}`),

@@ -1,0 +1,89 @@
+/**
+ * Detects new posts. A live post is only a signal to read the store: it has no sequence, and may never be stored. The
+ * subscriptions are not joins, so they create no membership and acknowledge nothing.
+ */
+import { channelPattern, concreteChannel } from "../../../shared/core/contract/channels.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { createReads } from "../../../shared/messaging/client/reads.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { connectionOf } from "../../../shared/sdk/session/connection-of.ts";
+import { type Message, messageOf } from "../api/conversations.ts";
+import type { SourceContext } from "./context.ts";
+import type { Reading, Source } from "./watcher.ts";
+
+/** All of a channel's messages after the one with the sequence `afterSeq`. */
+export type NewMessages = { readonly afterSeq: number; readonly messages: readonly Message[] };
+
+/** Finds a post whose live copy was lost. */
+const FALLBACK_MS = 30_000;
+/** The page fetches a larger batch itself. */
+const MAX_PUSHED = 50;
+const READ_MS = 10_000;
+
+export function channelSource(context: SourceContext, name: string): Source {
+  const { session } = context.login;
+  const subscribe = subscriber(context);
+  let lastSeq: number | undefined;
+  const read = async (): Promise<Reading> => {
+    const channel = concreteChannel(name, { existing: true });
+    const afterSeq = lastSeq;
+    const added =
+      afterSeq === undefined ? [] : await session.history(channel, { fromSeq: afterSeq + 1, limit: MAX_PUSHED });
+    const isComplete = afterSeq !== undefined && added.length < MAX_PUSHED;
+    const newest = isComplete ? added.at(-1) : (await session.history(channel, { limit: 1 }))[0];
+    lastSeq = newest?.receivedSeq ?? afterSeq ?? 0;
+    subscribe(channel);
+    if (!isComplete || added.length === 0) return { version: lastSeq };
+    const payload: NewMessages = { afterSeq, messages: added.map((item) => messageOf(session, item)) };
+    return { version: lastSeq, payload };
+  };
+  return { read, everyMs: FALLBACK_MS, gapMs: 50, hasEarlyEvents: true };
+}
+
+export function postsSource(context: SourceContext): Source {
+  const { session } = context.login;
+  const subscribe = subscriber(context);
+  const reads = createReads(session.call, READ_MS);
+  const patterns = session.me.allowSubscribe ?? [">"];
+  let isDenied = false;
+  const read = async (): Promise<Reading> => {
+    if (patterns[0] === undefined) return { version: 0 };
+    try {
+      const { frontier } = await reads.frontier(channelPattern(patterns[0]));
+      for (const pattern of patterns) subscribe(pattern);
+      return { version: frontier };
+    } catch (thrown) {
+      isDenied = isCode(thrown, ErrorCode.PermissionDenied);
+      if (!isDenied) throw thrown;
+      return { version: Date.now() };
+    }
+  };
+  return { read, everyMs: () => (isDenied ? 5000 : FALLBACK_MS), hasEarlyEvents: true };
+}
+
+/**
+ * Returns a function that subscribes to a pattern unless it already has. Call it after each successful read, because
+ * the broker ends a subscription when the user loses the right to it.
+ */
+function subscriber({ login: { session }, onEvent, signal }: SourceContext): (pattern: string) => void {
+  const subscriptions = new Map<string, { readonly unsubscribe: () => void }>();
+  const refusedAt = new Map<string, number>();
+  signal.addEventListener("abort", () => subscriptions.forEach((subscription) => subscription.unsubscribe()));
+  return (pattern) => {
+    if (signal.aborted || subscriptions.has(pattern)) return;
+    // The delivery service can allow a read that the connection's older permissions do not.
+    if (performance.now() - (refusedAt.get(pattern) ?? -Infinity) < 1000) return;
+    const callback = (error: Error | null): void => {
+      if (error !== null) {
+        subscriptions.delete(pattern);
+        refusedAt.set(pattern, performance.now());
+      }
+      onEvent();
+    };
+    const subject = spaceSubjects(session.me.space).chatRead(pattern);
+    subscriptions.set(pattern, connectionOf(session).subscribe(subject, { callback }));
+    // A post may have arrived between the read and the subscription.
+    onEvent();
+  };
+}

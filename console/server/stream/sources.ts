@@ -1,0 +1,108 @@
+/**
+ * How the server learns that a topic has changed, with the user's own session. Messages, presence and the connection
+ * have events. The other topics have none that a user may receive, so they are polled, by cursor where there is one.
+ */
+import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { approvalsOf } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
+import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
+import { AGENTS } from "../api/agents.ts";
+import { CONVERSATIONS } from "../api/conversations.ts";
+import { HEALTH } from "../api/health.ts";
+import type { SourceContext } from "./context.ts";
+import { directSource } from "./direct.ts";
+import { channelSource, postsSource } from "./posts.ts";
+import type { Topic } from "./topics.ts";
+import type { Source } from "./watcher.ts";
+
+type KindOf<T> = T extends `${infer Kind}:${string}` ? Kind : T;
+/** `argument` is the part of the topic after the first colon. It is validated by the commands that receive it. */
+type SourceFactory = (context: SourceContext, argument: string) => Source;
+
+const polled = (everyMs: Source["everyMs"], read: () => Promise<unknown>): Source => ({
+  everyMs,
+  read: async () => ({ version: await read() }),
+});
+
+const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
+  channel: channelSource,
+  posts: postsSource,
+  peers: peersSource,
+  // A login checks all of its topics when its connection changes.
+  connection: ({ login }) => ({ everyMs: Infinity, read: () => ({ version: login.isConnected() }) }),
+  direct: directSource,
+  delivery: deliverySource,
+  runs: runsSource,
+  run: runSource,
+  approvals: ({ login }) => polled(1000, () => approvalsOf(login.session).list()),
+  agents: ({ login }) => polled(1000, () => agentsOf(login.session).list({ ended: true })),
+  log: ({ login }, name) => polled(500, () => AGENTS.transcript(login, { agent: { name }, limit: 1 })),
+  channels: ({ login }) => polled(5000, () => login.session.channels()),
+  personas: ({ login }) => polled(5000, () => agentsOf(login.session).personas()),
+  schedules: ({ login }) => polled(5000, () => runsOf(login.session).schedules()),
+  daemons: ({ login }) => polled(5000, () => HEALTH.daemons(login, {})),
+  health: ({ login }) => ({ ...polled(15_000, () => HEALTH.doctor(login, {})), gapMs: 5000 }),
+};
+
+/** Throws `bad-request` for an unknown kind of topic. */
+export function sourceFactoryOf(topic: string): (context: SourceContext) => Source {
+  const [kind = "", ...rest] = topic.split(":");
+  if (!Object.hasOwn(SOURCES, kind)) throw badRequest("unknown topic", "reload the page");
+  return (context) => SOURCES[kind as KindOf<Topic>](context, rest.join(":"));
+}
+
+function peersSource({ login, onEvent, signal }: SourceContext): Source {
+  let version = 0;
+  const watch = login.session.watchRoster(() => {
+    version += 1;
+    onEvent();
+  });
+  signal.addEventListener("abort", watch.stop);
+  return { everyMs: Infinity, read: () => ({ version }) };
+}
+
+function deliverySource({ login }: SourceContext, argument: string): Source {
+  const [kind, seq, ...id] = argument.split(":");
+  const message = { kind: kind as "chat" | "dm", seq: Number(seq), id: id.join(":") };
+  const startedAt = performance.now();
+  return polled(
+    () => (performance.now() - startedAt < 60_000 ? 1500 : 15_000),
+    () => CONVERSATIONS.delivery(login, message),
+  );
+}
+
+function runsSource({ login }: SourceContext): Source {
+  const runs = runsOf(login.session);
+  let cursor: string | undefined;
+  let version = 0;
+  return polled(1000, async () => {
+    if (cursor !== undefined) {
+      const page = await runs.list({ cursor, limit: 1 });
+      ({ cursor } = page);
+      if (page.runs.length === 0) return version;
+      version += 1;
+    }
+    // No run matches this filter, so one request moves the cursor past all changes.
+    ({ cursor } = await runs.list({ cursor: cursor ?? changesCursor(0), createdAfter: Number.MAX_SAFE_INTEGER }));
+    return version;
+  });
+}
+
+function runSource({ login }: SourceContext, runId: string): Source {
+  const runs = runsOf(login.session);
+  let position = 0;
+  let hasEnded = false;
+  return polled(
+    () => (hasEnded ? 10_000 : 500),
+    async () => {
+      const [run, steps] = await Promise.all([
+        runs.get(runId),
+        runs.steps(runId, { changedAfter: position, limit: 1 }),
+      ]);
+      ({ position } = steps);
+      hasEnded = run.endedAt !== undefined && !run.stopping;
+      return [run, position];
+    },
+  );
+}

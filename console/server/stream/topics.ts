@@ -1,0 +1,26 @@
+/** What a page can watch, and the lines of its stream. The web application imports these types. */
+
+/** `sources.ts` says what each topic covers. */
+export type Topic =
+  | "agents"
+  | "approvals"
+  | "channels"
+  | "connection"
+  | "daemons"
+  | "direct"
+  | "health"
+  | "peers"
+  | "personas"
+  | "posts"
+  | "runs"
+  | "schedules"
+  | `channel:${string}`
+  | `delivery:${"chat" | "dm"}:${number}:${string}`
+  | `log:${string}`
+  | `run:${string}`;
+
+/** Says that a topic may have changed. A `payload` only saves the page a request, so it can be left out at any time. */
+export type Notice = { readonly topic: Topic; readonly payload?: unknown };
+
+/** A line without a topic is a heartbeat. The first line is always one. */
+export type StreamLine = Notice | { readonly topic?: undefined };
