@@ -1,4 +1,4 @@
-/** Signs the CLI's user in to a console server, and answers its requests for a new bearer token or a report. */
+/** Signs the CLI's user in to a console server, and answers its requests for tokens, reports and the project. */
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import type { Credentials } from "../../shared/identity/client/identity.ts";
@@ -7,7 +7,16 @@ import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/c
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { exchangeOnce } from "../identity/sign-in.ts";
 import type { Target } from "../core/connection/target.ts";
-import { CliPath, Failure, WithLoginKey, type LoginRequest, type OperatorReport, Topic } from "./messages.ts";
+import {
+  CliPath,
+  Failure,
+  WithLoginKey,
+  type LoginRequest,
+  type OperatorReport,
+  type ProjectRequest,
+  ServerRequest,
+  topicOf,
+} from "./messages.ts";
 
 export type ConsoleLogin = {
   /** Returns a URL that signs a browser in to this login. */
@@ -17,34 +26,42 @@ export type ConsoleLogin = {
 };
 
 const REQUEST_MS = 30_000;
-const MAX_RESPONSE_BYTES = 65_536;
+const MAX_RESPONSE_BYTES = 131_072;
 
-/** `report` is given only if the user is the operator. The server can then ask for an `OperatorReport`. */
+/** What the server may ask for besides tokens. */
+type Services = {
+  /** Only for the operator. */
+  readonly report: (() => Promise<OperatorReport>) | undefined;
+  readonly project: ((request: ProjectRequest) => Promise<unknown>) | undefined;
+};
+
 export async function logIn(
   url: string,
   target: Target,
   credentials: Credentials,
-  report: (() => Promise<OperatorReport>) | undefined,
+  { report, project }: Services,
 ): Promise<ConsoleLogin> {
   const request: LoginRequest = {
     credentials: await credentialsForServer(target, credentials),
     isOperator: report !== undefined,
+    hasProject: project !== undefined,
   };
   const { key } = WithLoginKey.parse(await post(url, CliPath.Login, request));
-  const valueFor = async (topic: Topic): Promise<unknown> => {
-    if (topic === "report") return report?.();
+  const valueFor = async (asked: ServerRequest): Promise<unknown> => {
+    if (typeof asked !== "string") return project?.(asked);
+    if (asked === "report") return report?.();
     return credentials.kind === "user" ? exchangeOnce(target, credentials.actor) : undefined;
   };
-  const answer = async (topic: Topic): Promise<void> => {
-    const result = await valueFor(topic).then(
+  const answer = async (asked: ServerRequest): Promise<void> => {
+    const result = await valueFor(asked).then(
       (value) => ({ value }),
       (thrown: unknown) => {
         const { code, message, next } = toCotalError(thrown);
         return { error: { code, message, next } };
       },
     );
-    // The server repeats a request that gets no answer.
-    await post(url, CliPath.Answer, { key, topic, ...result }).catch(() => undefined);
+    // The server reports or repeats a request that gets no answer.
+    await post(url, CliPath.Answer, { key, topic: topicOf(asked), ...result }).catch(() => undefined);
   };
   return {
     newLink: async () =>
@@ -52,7 +69,8 @@ export async function logIn(
     serve: async (signal) => {
       try {
         for (;;)
-          for (const topic of Topic.array().parse(await post(url, CliPath.Poll, { key }, signal))) void answer(topic);
+          for (const asked of ServerRequest.array().parse(await post(url, CliPath.Poll, { key }, signal)))
+            void answer(asked);
       } catch (thrown) {
         if (!signal.aborted) throw thrown;
       }

@@ -27,6 +27,8 @@ export const LoginRequest = z.object({
   ]),
   /** Whether the command can supply an `OperatorReport`. */
   isOperator: z.boolean(),
+  /** Whether the command answers a `ProjectRequest`. Earlier releases do not, and fail if they receive one. */
+  hasProject: z.boolean().optional(),
 });
 export type LoginRequest = z.infer<typeof LoginRequest>;
 
@@ -34,12 +36,26 @@ export type LoginRequest = z.infer<typeof LoginRequest>;
 export const Topic = z.enum(["bearer", "report"]);
 export type Topic = z.infer<typeof Topic>;
 
+/** A request of `PROJECT_REQUESTS`. Its answer has `id` as its topic. */
+export const ProjectRequest = z.object({ id: z.string(), name: z.string(), args: z.unknown() });
+export type ProjectRequest = z.infer<typeof ProjectRequest>;
+
+/** What a poll returns a list of. */
+export const ServerRequest = z.union([Topic, ProjectRequest]);
+export type ServerRequest = z.infer<typeof ServerRequest>;
+
+export const topicOf = (request: ServerRequest): string => (typeof request === "string" ? request : request.id);
+
 export const Failure = z.object({ code: z.enum(ErrorCode), message: z.string(), next: z.string().exactOptional() });
 export type Failure = z.infer<typeof Failure>;
 
 /** Every request after the login carries the secret key that the login returned. */
 export const WithLoginKey = z.object({ key: z.string() });
-export const Answer = WithLoginKey.extend({ topic: Topic, value: z.unknown().optional(), error: Failure.optional() });
+export const Answer = WithLoginKey.extend({
+  topic: z.string(),
+  value: z.unknown().optional(),
+  error: Failure.optional(),
+});
 export type Answer = z.infer<typeof Answer>;
 
 /** The results of `cotal doctor` (`findings`) and `cotal pending` (`members` and `queues`). */

@@ -1,6 +1,6 @@
 /**
  * The routes through which `cotal console` signs its user in. The server has no credential of its own, so it asks that
- * command for new bearer tokens and operator reports. The login lasts while the command polls for these requests.
+ * command for new bearer tokens, operator reports and the project. The login lasts while the command polls.
  */
 import type { FastifyInstance } from "fastify";
 import {
@@ -10,7 +10,8 @@ import {
   WithLoginKey,
   LoginRequest,
   OperatorReport,
-  type Topic,
+  type ServerRequest,
+  topicOf,
 } from "../../cli/console/messages.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { waitAtMost } from "../../shared/core/async/wait.ts";
@@ -26,31 +27,36 @@ const SILENCE_MS = 60_000;
 
 /** The server's requests to one `cotal console` process, which polls for them. Those on one topic share an answer. */
 class Requests {
-  readonly #unsent = new Set<Topic>();
-  readonly #pending = new Map<Topic, ReturnType<typeof deferred<Answer>>>();
+  readonly #unsent = new Set<ServerRequest>();
+  readonly #pending = new Map<string, ReturnType<typeof deferred<Answer>>>();
   #wake = deferred<void>();
 
-  async ask(topic: Topic): Promise<unknown> {
+  async ask(request: ServerRequest): Promise<unknown> {
+    const topic = topicOf(request);
     let pending = this.#pending.get(topic);
     if (pending === undefined) {
       this.#pending.set(topic, (pending = deferred()));
-      this.#unsent.add(topic);
+      this.#unsent.add(request);
       this.wake();
     }
     const answer = await waitAtMost(pending.promise, ANSWER_MS);
     if (this.#pending.get(topic) === pending) this.#pending.delete(topic);
+    // Nobody waits for the answer any longer.
+    if (typeof request !== "string") this.#unsent.delete(request);
     if (answer === undefined)
       throw notExecuted(ErrorCode.Unavailable, "cotal console did not answer", "check that it is running");
     if (answer.error !== undefined) throw new CotalError(answer.error.code, answer.error.message, answer.error);
     return answer.value;
   }
 
-  async poll(): Promise<Topic[]> {
+  /** Returns at most one request, because a task is long and the command limits the size of a response. */
+  async poll(): Promise<ServerRequest[]> {
     this.#wake = deferred();
     if (this.#unsent.size === 0) await waitAtMost(this.#wake.promise, POLL_MS);
-    const topics = [...this.#unsent];
-    this.#unsent.clear();
-    return topics;
+    const [next] = this.#unsent;
+    if (next === undefined) return [];
+    this.#unsent.delete(next);
+    return [next];
   }
 
   answer(answer: Answer): void {
@@ -73,12 +79,14 @@ export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string
     return client;
   };
   app.post(CliPath.Login, async ({ body, ip }) => {
-    const { credentials, isOperator } = LoginRequest.parse(body);
+    const { credentials, isOperator, hasProject } = LoginRequest.parse(body);
     const [key, requests] = [newSecret(), new Requests()];
     const renew = (): Promise<unknown> =>
       clients.has(key) ? requests.ask("bearer") : Promise.reject(signedOutError());
     const operatorReport = async (): Promise<OperatorReport> => OperatorReport.parse(await requests.ask("report"));
-    const login = await logins.open(ip, renewable(credentials, space, renew), isOperator ? { operatorReport } : {});
+    const project = (name: string, args: unknown): Promise<unknown> => requests.ask({ id: newSecret(), name, args });
+    const hooks = { ...(isOperator && { operatorReport }), ...(hasProject === true && { project }) };
+    const login = await logins.open(ip, renewable(credentials, space, renew), hooks);
     const expiry = setTimeout(() => void login.session.close(), SILENCE_MS);
     clients.set(key, { login, requests, expiry });
     void login.session.closed.then(() => {

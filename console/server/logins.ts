@@ -30,6 +30,8 @@ export type Login = {
   readonly streams: Set<AbortController>;
   /** Asks the CLI that signed in for the results of `cotal doctor` and `cotal pending`. Set only for the operator. */
   readonly operatorReport?: () => Promise<OperatorReport>;
+  /** Sends a request to the CLI that signed in, if that has a project. Use `askProject`. */
+  readonly project?: (name: string, args: unknown) => Promise<unknown>;
   readonly onSignOut?: () => void;
 };
 
@@ -62,7 +64,7 @@ export class Logins {
   async open(
     source: string,
     credentials: SessionCredentials,
-    hooks: Pick<Login, "operatorReport" | "onSignOut">,
+    hooks: Pick<Login, "operatorReport" | "project" | "onSignOut">,
   ): Promise<Login> {
     const connection = await this.#queue(source, () => {
       if (this.#open.size < MAX_LOGINS) return openSession(this.#settings, credentials);

@@ -12,6 +12,7 @@ import { withSession } from "../../core/connection/session.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { type ConsoleLogin, logIn } from "../login.ts";
 import type { OperatorReport } from "../messages.ts";
+import { openProject } from "../project.ts";
 import { startServerProcess } from "../server-process.ts";
 import { asFinding, diagnose } from "../../spaces/doctor/diagnosis.ts";
 import { UsageError, wholeNumber } from "../../core/exit.ts";
@@ -56,7 +57,11 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
   const server = url === undefined ? await startServerProcess(target, options.port ?? 0) : { url, stop: undefined };
   try {
     if (url === undefined && credentials.kind === "user") recordConsole(target, server.url);
-    const login = await logIn(server.url, target, credentials, isOperator ? () => operatorReport(target) : undefined);
+    const login = await logIn(server.url, target, credentials, {
+      report: isOperator ? () => operatorReport(target) : undefined,
+      // A console elsewhere, which has an https address, gets no access to this machine's files.
+      project: new URL(server.url).protocol === "http:" ? openProject(target, credentials) : undefined,
+    });
     if (options.browser && process.stdout.isTTY) openPrivately(await login.newLink());
     await serveUntilStopped(login, out);
   } finally {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { chooseAgents } from "../../../cli/workflows/do/agents.ts";
 import { detectTestCommand } from "../../../cli/workflows/do/test-command.ts";
+import { findWorkflows } from "../../../cli/workflows/run/find-workflows.ts";
 import { createOutput } from "../../../cli/core/output/output.ts";
 import { cli } from "../../support/cli.ts";
 import { type Files, writeFiles } from "../../support/repository.ts";
@@ -40,6 +41,21 @@ test.each([
   vi.stubEnv("PATH", directoryWith(Object.fromEntries(programs.map((name) => [name, "#!/bin/sh\n"]))));
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await chooseAgents(options, true, createOutput(true))).toEqual({ coder, reviewer });
+});
+
+test("a project's workflows are told from its other scripts", () => {
+  const project = directoryWith({
+    "ship.js": '// Ships the\n// app. Then rests.\nimport { a } from "./steps.js";\ncotal.output(a);',
+    "workflows/ask.ts": 'await checkpoint("go", "Go?");',
+    "steps.js": 'export const a = await sleep("1s");',
+    "build.js": 'import { spawn } from "node:child_process";\nawait spawn("make");',
+    "folder.js/deep.js": "cotal.output(1);",
+    ".cotal/workflows": "not a folder",
+  });
+  expect(findWorkflows(project)).toEqual([
+    { file: "ship.js", summary: "Ships the app." },
+    { file: "workflows/ask.ts", summary: "" },
+  ]);
 });
 
 const notLanded = (reason: string) => ({ result: { landed: false, reason, detail: `because of ${reason}` } });

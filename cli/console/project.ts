@@ -1,0 +1,76 @@
+/** Answers the console server's requests about the space's project, with the rights of the signed-in user. */
+import { join } from "node:path";
+import { ErrorCode, badRequest, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
+import { readWorkflow } from "../../shared/workflows/client/read-workflow.ts";
+import { LIMITS } from "../../shared/workflows/language/index.ts";
+import { isLocal } from "../agents/team-personas.ts";
+import { localWorkspace } from "../core/connection/project-notices.ts";
+import { warnOfUnusedSettings } from "../core/connection/project-space.ts";
+import { withSession } from "../core/connection/session.ts";
+import type { Target } from "../core/connection/target.ts";
+import { type Output, createOutput } from "../core/output/output.ts";
+import { prepareTask } from "../workflows/do/prepare.ts";
+import { parseTask } from "../workflows/do/task.ts";
+import { findWorkflows } from "../workflows/run/find-workflows.ts";
+import type { ProjectRequest } from "./messages.ts";
+import { PROJECT_REQUESTS, type ProjectArgs, type ProjectRequestName, type ProjectResult } from "./project-messages.ts";
+
+type Project = { readonly target: Target; readonly credentials: Credentials; readonly directory: string };
+type Handlers = {
+  readonly [Name in ProjectRequestName]: (project: Project, args: ProjectArgs<Name>) => Promise<ProjectResult<Name>>;
+};
+
+const MAX_WORKFLOWS = 200;
+
+const HANDLERS: Handlers = {
+  describe: async ({ directory }) => ({ directory, canSandbox: process.platform === "linux" }),
+  workflows: async ({ directory }) => {
+    const files = findWorkflows(directory);
+    return { files: files.slice(0, MAX_WORKFLOWS), isCut: files.length > MAX_WORKFLOWS };
+  },
+  workflowSource: async ({ directory }, { file }) => {
+    if (!findWorkflows(directory).some((each) => each.file === file))
+      throw notExecuted(ErrorCode.NotFound, `the project has no workflow ${file}`, "reload the page");
+    const workflow = readWorkflow(join(directory, file));
+    if (Buffer.byteLength(workflow.source) <= LIMITS.sourceBytes) return workflow;
+    throw badRequest(`${file} and its imports have more than ${LIMITS.sourceBytes / 1024} KiB`, "make them smaller");
+  },
+  prepareTask: async ({ target, credentials, directory }, { task, sandbox }) => {
+    const notes: string[] = [];
+    const out = collectInto(notes);
+    warnOfUnusedSettings(out, target.state);
+    const prepared = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
+      prepareTask({ target, session, project: directory, out }, parseTask(task), { sandbox }),
+    );
+    if (prepared === undefined)
+      throw notExecuted(ErrorCode.FailedPrecondition, "the project's do.js has errors", notes.join("\n"));
+    const { args, plan, branch = "" } = prepared;
+    return { args, plan: [...plan, ["lands on", branch]], notes };
+  },
+};
+
+/** Collects what a command would print. As with `--json`, nothing asks a question on the terminal. */
+function collectInto(lines: string[]): Output {
+  return {
+    ...createOutput(true),
+    item: (_item, ...text) => void lines.push(...text),
+    notice: (_item, text) => void lines.push(text),
+    note: (...text) => void lines.push(...text),
+  };
+}
+
+/** Returns undefined unless the space's agents work in a directory of this machine. */
+export function openProject(
+  target: Target,
+  credentials: Credentials,
+): ((request: ProjectRequest) => Promise<unknown>) | undefined {
+  const directory = target.auth === "user" && isLocal(target) ? localWorkspace(target) : undefined;
+  if (directory === undefined) return undefined;
+  return async ({ name, args }) => {
+    if (!Object.hasOwn(HANDLERS, name))
+      throw notExecuted(ErrorCode.Unimplemented, "cotal console is older than the console server", "upgrade it");
+    const known = name as ProjectRequestName;
+    return HANDLERS[known]({ target, credentials, directory }, PROJECT_REQUESTS[known].args.parse(args) as never);
+  };
+}
