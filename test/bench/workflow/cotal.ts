@@ -16,12 +16,16 @@ const ENDPOINT = "com.example.steps";
 const source = `
   let bytes = 0;
   for (let i = 0; i < cotal.input.steps; i++) {
-    bytes += (await cotal.call("${ENDPOINT}", "work", { i }, { name: "step" })).length;
+    bytes += (await cotal.call("${ENDPOINT}", cotal.input.command, { i }, { name: "step" })).length;
   }
   if (cotal.input.suspend) { await wait(message("general", { matches: run().id })); }
   cotal.output(bytes);`;
 
-export async function withCotal<T>(sync: "default" | "always", use: (engine: Engine) => Promise<T>): Promise<T> {
+/** `use` receives an engine whose steps are plain calls, and one whose steps are actions. */
+export async function withCotal<T>(
+  sync: "default" | "always",
+  use: (calls: Engine, actions: Engine) => Promise<T>,
+): Promise<T> {
   await using cleanup = new AsyncDisposableStack();
   const space = await startLocalSpace(withDaemons("workflow"));
   cleanup.defer(space.stop);
@@ -42,15 +46,16 @@ export async function withCotal<T>(sync: "default" | "always", use: (engine: Eng
     const run = await runs.result(runId);
     if (run.output !== steps * 256) throw new Error(`a run went wrong: ${JSON.stringify(run)}`);
   };
-  return await use({
-    run: async (steps) => finish((await runs.start({ source, input: { steps } })).runId, steps),
+  const engineOf = (command: string): Engine => ({
+    run: async (steps) => finish((await runs.start({ source, input: { command, steps } })).runId, steps),
     arrivals: async () => (await ask(service, "arrivals", {})) as number[],
     suspend: async (steps) => {
-      const { runId } = await runs.start({ source, input: { steps, suspend: true } });
+      const { runId } = await runs.start({ source, input: { command, steps, suspend: true } });
       await until("the run is unloaded", async () => (await runs.get(runId)).state === "waiting", 120_000);
       return async () => void (await Promise.all([finish(runId, steps), session.send("general", runId)]));
     },
   });
+  return await use(engineOf("work"), engineOf("job"));
 }
 
 /** The launcher restarts a broker that exits, with the same configuration file. */

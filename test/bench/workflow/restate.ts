@@ -9,6 +9,7 @@ import { freePort } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
 import { ask, endChild } from "../child.ts";
 import type { Engine } from "./engine.ts";
+import type { StepKind } from "./restate-service.ts";
 
 export const RESTATE_VERSION = "1.7.12";
 const PACKAGES = [`@restatedev/restate-server@${RESTATE_VERSION}`, "@restatedev/restate-sdk@1.17.2"];
@@ -31,8 +32,8 @@ async function post(port: number, path: string, body: object): Promise<string> {
 
 const succeeds = (request: Promise<unknown>): Promise<true | string> => request.then(() => true, String);
 
-/** `use` receives an engine whose steps are calls to a second service, and one whose steps are `ctx.run`. */
-export async function withRestate<T>(use: (calls: Engine, inProcess: Engine) => Promise<T>): Promise<T> {
+/** `use` receives an engine for each kind of step: a service call, `ctx.run` alone, and `ctx.run` around HTTP. */
+export async function withRestate<T>(use: (engines: Record<StepKind, Engine>) => Promise<T>): Promise<T> {
   if (!existsSync(SERVER)) await execa("npm", ["install", "--ignore-scripts", "--prefix", FOLDER, ...PACKAGES]);
   await using cleanup = new AsyncDisposableStack();
   const data = mkdtempSync(join(tmpdir(), "cotal-restate-"));
@@ -49,25 +50,34 @@ export async function withRestate<T>(use: (calls: Engine, inProcess: Engine) => 
     server.kill("SIGKILL");
     await server;
   });
-  const deploy = async (role: string): Promise<ChildProcess> => {
-    const port = await freePort();
+  const httpPort = await freePort();
+  const start = (role: string, port: number): ChildProcess => {
     const options = { env: { ...process.env, NODE_ENV: "production" } };
-    const child = fork(join(import.meta.dirname, "restate-service.ts"), [FOLDER, role, String(port)], options);
+    const childArgs = [FOLDER, role, String(port), String(httpPort)];
+    const child = fork(join(import.meta.dirname, "restate-service.ts"), childArgs, options);
     cleanup.defer(() => endChild(child));
-    await until("Restate has the service", () =>
-      succeeds(post(admin, "deployments", { uri: `http://127.0.0.1:${port}` })),
-    );
     return child;
   };
-  const [steps, flow] = [await deploy("steps"), await deploy("flow")];
-  const calls = engineOf(ingress, flow, steps);
-  await until("Restate runs the workflow", () => succeeds(calls.run(1)));
-  return await use(calls, engineOf(ingress, flow, flow));
+  const deploy = async (role: string): Promise<ChildProcess> => {
+    const port = await freePort();
+    const child = start(role, port);
+    const register = () => succeeds(post(admin, "deployments", { uri: `http://127.0.0.1:${port}` }));
+    await until("Restate has the service", register, 60_000);
+    return child;
+  };
+  const [http, steps, flow] = [start("http", httpPort), await deploy("steps"), await deploy("flow")];
+  const engines = {
+    service: engineOf(ingress, "service", flow, steps),
+    inProcess: engineOf(ingress, "inProcess", flow, flow),
+    http: engineOf(ingress, "http", flow, http),
+  };
+  await until("Restate runs the workflow", () => succeeds(engines.service.run(1)), 60_000);
+  return await use(engines);
 }
 
-function engineOf(ingress: number, flow: ChildProcess, worker: ChildProcess): Engine {
+function engineOf(ingress: number, kind: StepKind, flow: ChildProcess, worker: ChildProcess): Engine {
   const run = async (steps: number, suspend = false): Promise<void> => {
-    const bytes = await post(ingress, `flow/${randomUUID()}/run`, { steps, suspend, inProcess: worker === flow });
+    const bytes = await post(ingress, `flow/${randomUUID()}/run`, { steps, suspend, kind });
     if (Number(bytes) !== steps * 256) throw new Error(`a Restate run returned ${bytes}`);
   };
   const suspended = () => ask(flow, "suspended", { job: "suspended" }) as Promise<string | false>;

@@ -1,71 +1,89 @@
 /**
- * `workflow`: durable steps, beside Restate. On both sides a step is a call to a service in another process that
- * returns 256 bytes. The sides run one after the other, because each keeps working in the background after a round.
+ * `workflow`: durable steps that return 256 bytes, beside Restate. A metric's suffix says what it compares.
+ *
+ * Only `_http` and `_action` compare equal work. A plain call is durable only for its caller, like `ctx.run` around an
+ * HTTP request. An action is durable for its receiver too, like Restate's service call.
  */
-import { type Metric, type Report, benchLine } from "../line.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Report, benchLine } from "../line.ts";
 import { withCotal } from "./cotal.ts";
 import { type Engine, replayMs, stepMs, stepsRate } from "./engine.ts";
 import { RESTATE_VERSION, withRestate } from "./restate.ts";
 
-type Measure = Metric & { readonly rounds: number; readonly take: (engine: Engine) => Promise<number> };
-type Results = ReadonlyMap<Measure, number[]>;
-
+const ROUNDS = 3;
 const AT_ONCE = 50;
+/** Each side keeps working in the background after its turn. */
+const SETTLE_MS = 5000;
+/** Steps in a long run. The slower kinds of step get fewer, so that the benchmark takes about five minutes. */
+const LONG_RUN = { plain: 200, durable: 100 };
 
-const RATE: Measure = {
-  metric: "steps_rate",
-  rounds: 1,
-  unit: "1/s",
-  aim: "ratio >= 1.5",
-  take: (engine) => stepsRate(engine, AT_ONCE, AT_ONCE, 200),
+const MEASURES = {
+  replay_1000: { unit: "ms", take: (engine: Engine) => replayMs(engine, 1000) },
+  step_p50: { unit: "ms", take: (engine: Engine, steps: number) => stepMs(engine, 1.5 * steps) },
+  steps_rate: { unit: "1/s", take: (engine: Engine, steps: number) => stepsRate(engine, AT_ONCE, AT_ONCE, steps) },
+  steps_rate_20: { unit: "1/s", take: (engine: Engine) => stepsRate(engine, 2 * AT_ONCE, AT_ONCE, 20) },
 };
-const STEP: Measure = {
-  metric: "step_p50",
-  rounds: 3,
-  unit: "ms",
-  aim: "ratio <= 1",
-  take: (engine) => stepMs(engine, 300),
-};
-const REPLAY: Measure = {
-  metric: "replay_1000",
-  rounds: 5,
-  unit: "ms",
-  aim: "ratio <= 1",
-  take: (engine) => replayMs(engine, 1000),
-};
-const SHORT: Measure = {
-  metric: "steps_rate_20",
-  rounds: 1,
-  unit: "1/s",
-  take: (engine) => stepsRate(engine, 2 * AT_ONCE, AT_ONCE, 20),
-};
-const ALL = [REPLAY, STEP, RATE, SHORT];
+type Measure = keyof typeof MEASURES;
+const LIVE: readonly Measure[] = ["step_p50", "steps_rate", "steps_rate_20"];
+const ALL: readonly Measure[] = ["replay_1000", ...LIVE];
 
-const CALLS = `bare: Restate ${RESTATE_VERSION} with its default fsync on each log commit`;
+const AIMS: Readonly<Record<string, string>> = {
+  steps_rate_http: "ratio >= 1.5",
+  steps_rate_20_http: "ratio >= 1",
+  step_p50_http: "ratio <= 0.7",
+  steps_rate_action: "ratio >= 1.5",
+  replay_1000: "ratio <= 1",
+};
 
-async function measure(engine: Engine, measures: readonly Measure[]): Promise<Results> {
-  await stepsRate(engine, 20, 10, 100);
-  const results = new Map(measures.map((each): [Measure, number[]] => [each, []]));
-  for (const [{ take, rounds }, values] of results) {
-    for (let round = 0; round < rounds; round += 1) values.push(await take(engine));
+/** One kind of step on one side, and its results so far. */
+type Series = { readonly round: () => Promise<void>; readonly values: ReadonlyMap<Measure, number[]> };
+
+async function warmUp(engine: Engine, steps: number, measures: readonly Measure[]): Promise<Series> {
+  await stepsRate(engine, 20, 10, steps / 2);
+  const values = new Map(measures.map((measure): [Measure, number[]] => [measure, []]));
+  const round = async (): Promise<void> => {
+    for (const [measure, taken] of values) taken.push(await MEASURES[measure].take(engine, steps));
+  };
+  return { round, values };
+}
+
+async function alternate(...sides: (readonly Series[])[]): Promise<void> {
+  for (let round = 0; round < ROUNDS; round += 1) {
+    for (const side of sides) {
+      if (sides.length > 1) await sleep(SETTLE_MS);
+      for (const series of side) await series.round();
+    }
   }
-  return results;
 }
 
 export async function workflow(report: Report): Promise<void> {
-  const compare = (ours: Results, theirs: Results, suffix: string, note: string): void => {
-    for (const [each, values] of ours) {
-      const about = { ...(suffix === "" ? each : { unit: each.unit }), metric: each.metric + suffix, note };
-      report(benchLine("workflow", about, values, theirs.get(each)), about);
+  const compare = (ours: Series, theirs: Series, suffix: string, note: string): void => {
+    for (const [measure, values] of ours.values) {
+      const [metric, bare] = [measure + suffix, theirs.values.get(measure)];
+      const aim = AIMS[metric];
+      const about = { metric, unit: MEASURES[measure].unit, note, ...(aim !== undefined && { aim }) };
+      if (bare !== undefined) report(benchLine("workflow", about, values, bare), about);
     }
   };
-  const restate = await withRestate(async (calls, inProcess) => ({
-    calls: await measure(calls, ALL),
-    inProcess: await measure(inProcess, ALL),
-  }));
-  const ours = await withCotal("default", (engine) => measure(engine, ALL));
-  compare(ours, restate.calls, "", `fsync every second; ${CALLS}`);
-  compare(ours, restate.inProcess, "_ctx_run", "bare: Restate's in-process ctx.run, which calls no service");
-  const synced = await withCotal("always", (engine) => measure(engine, [STEP, RATE]));
-  compare(synced, restate.calls, "_sync", `sync_interval: always; ${CALLS}`);
+  const restate = await withRestate((engines) =>
+    withCotal("default", async (callEngine, actionEngine) => {
+      const calls = await warmUp(callEngine, LONG_RUN.plain, ALL);
+      const actions = await warmUp(actionEngine, LONG_RUN.durable, LIVE);
+      const http = await warmUp(engines.http, LONG_RUN.plain, LIVE);
+      const inProcess = await warmUp(engines.inProcess, LONG_RUN.plain, ALL);
+      const service = await warmUp(engines.service, LONG_RUN.durable, ALL);
+      await alternate([calls, actions], [http, inProcess, service]);
+      compare(calls, http, "_http", `plain calls; bare: ctx.run around HTTP, on Restate ${RESTATE_VERSION}`);
+      compare(actions, service, "_action", "actions; bare: Restate's service calls");
+      compare(calls, service, "", "plain calls; bare: Restate's service calls, which do more");
+      compare(calls, inProcess, "_ctx_run", "plain calls; bare: ctx.run without a request, which does less");
+      return { http, service };
+    }),
+  );
+  await withCotal("always", async (engine) => {
+    const synced = await warmUp(engine, LONG_RUN.plain, ["step_p50", "steps_rate"]);
+    await alternate([synced]);
+    compare(synced, restate.http, "_sync_http", "as _http, with sync_interval: always");
+    compare(synced, restate.service, "_sync", "as without a suffix, with sync_interval: always");
+  });
 }
