@@ -9,6 +9,7 @@ import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { type StepDeps, runServiceStep } from "../../services/auth/managed/services.ts";
 import { resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
 import { createWaitingList } from "../../services/provisioner/checkpoints/waiting.ts";
+import { CommitLog } from "../../services/provisioner/endpoints/commit-log.ts";
 import { serviceCommand } from "../../services/provisioner/user-services/command.ts";
 import type { ServiceContext } from "../../services/provisioner/user-services/store.ts";
 import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
@@ -65,6 +66,10 @@ function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext 
     settings,
     subjects: spaceSubjects("main"),
     state: { ...base, waiting: createWaitingList(base) },
+    commits: {
+      results: new CommitLog({ ...base, kind: "resultlog" }),
+      state: new CommitLog({ ...base, kind: "statelog" }),
+    },
     registration: {
       accountKey,
       signer,
