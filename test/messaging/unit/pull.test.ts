@@ -167,5 +167,5 @@ test("pulls share a reply subject, which is given up only after its pulls are an
   loop.close();
   expect(received).toBe(2000);
   expect(new Set(replies).size).toBe(8);
-  expect(subscriptions.size).toBeLessThanOrEqual(2);
+  expect([...subscriptions.keys()]).toEqual([replies.at(-1)]);
 });

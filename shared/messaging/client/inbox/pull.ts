@@ -17,7 +17,8 @@
  *    the ack wait ends.
  * 7. With `isPaced`, a large backlog is read more slowly while the broker is slow (`pacing.ts`).
  * 8. Pulls share a reply subject, which changes regularly. The broker keeps the route of an answered pull until its
- *    subject loses its subscriber, and scans the subjects of all routes whenever any client ends a call.
+ *    subject loses its subscriber, and scans the subjects of all routes whenever any client ends a call. An old subject
+ *    is therefore given up as soon as it has no unanswered pull.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
@@ -72,6 +73,8 @@ type PullInbox = {
   readonly subject: string;
   readonly subscription: Subscription;
   readonly pulls: number[];
+  /** Includes pulls that were counted as lost, which the broker may still hold. */
+  unanswered: number;
   readonly after: number;
   readonly since: number;
 };
@@ -118,23 +121,33 @@ export function createPullLoop(options: PullOptions): PullLoop {
   const currentInbox = (): PullInbox => {
     const last = inboxes.at(-1);
     if (last !== undefined && pullNumber - last.after < INBOX_PULLS && now() - last.since < INBOX_MS) return last;
-    // The last one stays for now, in case the broker still holds a pull that was counted as lost.
-    const unused = inboxes.filter((inbox) => inbox !== last && !inbox.pulls.some((pull) => outstanding.has(pull)));
-    for (const { subscription } of unused) subscription.unsubscribe();
-    const [subject, pulls] = [`${options.replyPrefix}${pullNumber}`, new Array<number>()];
+    // A subject with a lost pull stays until the next change.
+    closeInboxes((inbox) =>
+      inbox === last ? inbox.unanswered <= 0 : !inbox.pulls.some((pull) => outstanding.has(pull)),
+    );
+    const subject = `${options.replyPrefix}${pullNumber}`;
     const subscription = nc.subscribe(subject, {
       callback: (error, message) => {
-        if (error === null) receive(message, pulls);
+        if (error !== null) return;
+        inbox.unanswered -= 1;
+        if (inbox.unanswered <= 0 && inbox !== inboxes.at(-1)) closeInboxes((other) => other === inbox);
+        receive(message, inbox.pulls);
       },
     });
-    const inbox = { subject, subscription, pulls, after: pullNumber, since: now() };
-    inboxes = [...inboxes.filter((other) => !unused.includes(other)), inbox];
+    const inbox: PullInbox = { subject, subscription, pulls: [], unanswered: 0, after: pullNumber, since: now() };
+    inboxes.push(inbox);
     return inbox;
+  };
+
+  const closeInboxes = (isUnused: (inbox: PullInbox) => boolean): void => {
+    const unused = inboxes.filter(isUnused);
+    inboxes = inboxes.filter((inbox) => !unused.includes(inbox));
+    for (const { subscription } of unused) subscription.unsubscribe();
   };
 
   /** Must run before nats.js restores its subscriptions on the next connection (invariant 6). */
   const abandonPulls = (): void => {
-    for (const { subscription } of inboxes.splice(0)) subscription.unsubscribe();
+    closeInboxes(() => true);
     outstanding.clear();
   };
 
@@ -188,6 +201,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       const inbox = currentInbox();
       pullNumber += 1;
       inbox.pulls.push(pullNumber);
+      inbox.unanswered += 1;
       if (isCatchingUp()) pacer.onPull(pullNumber);
       outstanding.set(pullNumber, now() + options.expiresMs + GRACE_MS);
       options.pull(inbox.subject);
