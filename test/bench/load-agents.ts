@@ -25,7 +25,7 @@ const TAIL_MS = 3000;
 const LATE_MS = 10_000;
 
 const SIDES: Readonly<Record<SideName, (crew: Crew, at: number, isReturning?: true) => Promise<Agent>>> = {
-  ours: async ({ url, creds, channels, peers, limits }, at, isReturning) => {
+  ours: async ({ url, creds, channels, peers, limits, handlerMs }, at, isReturning) => {
     const channel = channels[at] ?? "";
     const session = await connect({
       servers: [url],
@@ -41,10 +41,17 @@ const SIDES: Readonly<Record<SideName, (crew: Crew, at: number, isReturning?: tr
       await session.close();
       throw error;
     }
+    const listen: Agent["listen"] = (onText) => {
+      const handle = ({ text }: { text: string }): Promise<unknown> | undefined => {
+        onText(text);
+        return handlerMs > 0 ? pause(handlerMs) : undefined;
+      };
+      session.onItem(handle, { role: false, concurrency: 64 });
+    };
     return {
       post: (text) => session.send(channel, text),
       write: (text) => session.dm(`${session.me.principal.owner}.${actorOf(peers[at] ?? 0)}`, text),
-      listen: (onText) => void session.onItem(({ text }) => onText(text), { role: false, concurrency: 64 }),
+      listen,
       close: () => session.close(),
     };
   },

@@ -21,6 +21,8 @@ export type Crew = {
   /** The time between one agent's sends. */
   readonly everySeconds: number;
   readonly limits: Partial<Limits>;
+  /** How long an SDK agent takes to handle a message. */
+  readonly handlerMs: number;
   readonly textBytes: number;
   /** The baseline's stream, whose subjects are `<stream>.<channel>`. */
   readonly stream: string;

@@ -29,6 +29,7 @@ export type LoadSizes = {
   /** The time between one agent's sends. Default: 1. */
   readonly everySeconds?: number;
   readonly limits?: Crew["limits"];
+  readonly handlerMs?: number;
   readonly seconds: number;
   readonly bareSeconds: number;
   /** Unmeasured warm-up for connections, joins and JIT compilation. */
@@ -167,6 +168,7 @@ export async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes):
         posts: sizes.posts,
         everySeconds: sizes.everySeconds ?? 1,
         limits: sizes.limits ?? {},
+        handlerMs: sizes.handlerMs ?? 0,
         textBytes: TEXT_BYTES,
         stream: STREAM,
       };
@@ -205,19 +207,32 @@ async function makeStream(store: NatsConnection): Promise<void> {
   await streams.add({ name: STREAM, subjects: [`${STREAM}.>`], duplicate_window, storage, allow_direct });
 }
 
-/** The fan-out lag in posts, and the resident MiB of one process of agents. */
-type Sample = { readonly lag: number; readonly resident: number };
+type Sample = {
+  /** How many posts fan-out is behind. */
+  readonly lag: number;
+  /** The copies written so far, for all members. */
+  readonly written: number;
+  /** One member's unacknowledged copies. */
+  readonly unread: number;
+  /** The resident MiB of one process of agents. */
+  readonly resident: number;
+};
 
 /** Takes samples until the returned function is called. */
 async function startSampling(store: NatsConnection, pid: number | undefined): Promise<() => Promise<Sample[]>> {
-  const { streams } = await jetstreamManager(store);
+  const { streams, consumers } = await jetstreamManager(store);
+  const { dlv } = spaceNames(SPACE);
+  const first = (await consumers.list(dlv).next()).find(({ name }) => name.includes(actorOf(0)));
   const samples: Sample[] = [];
   let isRunning = true;
   const run = async (): Promise<Sample[]> => {
     while (isRunning) {
       const { last_seq: last } = (await streams.info(spaceNames(SPACE).chat)).state;
       const lag = last - ((await markerOf(store))?.sequence ?? last);
-      samples.push({ lag: Math.max(0, lag), resident: pid === undefined ? 0 : residentMiB(pid) });
+      const written = (await streams.info(dlv)).state.last_seq;
+      const member = first && (await consumers.info(dlv, first.name));
+      const unread = member === undefined ? 0 : member.num_pending + member.num_ack_pending;
+      samples.push({ lag: Math.max(0, lag), written, unread, resident: pid === undefined ? 0 : residentMiB(pid) });
       await pause(500);
     }
     return samples;
@@ -231,7 +246,7 @@ async function startSampling(store: NatsConnection, pid: number | undefined): Pr
 }
 
 /** The highest value in each quarter of the run, which shows whether it grows. */
-function byQuarter({ samples }: Measured, field: keyof Sample): number[] {
+export function byQuarter({ samples }: Measured, field: keyof Sample): number[] {
   const peaks = [0, 0, 0, 0];
   for (const [index, sample] of samples.entries()) {
     const quarter = Math.floor((4 * index) / samples.length);

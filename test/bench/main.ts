@@ -19,6 +19,7 @@ import { live } from "./live.ts";
 import { load } from "./load.ts";
 import { loadIdle } from "./load-idle.ts";
 import { loadRecovery } from "./load-recovery.ts";
+import { loadSlow } from "./load-slow.ts";
 import { manager } from "./manager.ts";
 import { recovery } from "./recovery.ts";
 import { serving } from "./serving.ts";
@@ -41,6 +42,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   load,
   "load-idle": loadIdle,
   "load-recovery": loadRecovery,
+  "load-slow": loadSlow,
   manager,
   land,
   cli,

@@ -1,0 +1,35 @@
+/**
+ * `load-slow`: the 500 agents of `load`, with handlers that take a second. They report later which posts they handled
+ * live, so the delivery service may write copies that it skips in `load`.
+ */
+import { type Metric, type Report, benchLine } from "./line.ts";
+import { LOAD_SIZES, type LoadSizes, byQuarter, measure, medianReceipt } from "./load.ts";
+import { countOf } from "./spread.ts";
+
+const SIZES: LoadSizes = { ...LOAD_SIZES, handlerMs: 1000, seconds: 120 };
+
+export async function loadSlow(report: Report, sizes = SIZES): Promise<void> {
+  const measured = await measure("ours", sizes);
+  const { shifts, samples, seconds } = measured;
+  const single = (about: Metric, value: number): void => report(benchLine("load-slow", about, [value]), about);
+  const sum = (of: (shift: (typeof shifts)[number]) => number): number => shifts.reduce((all, one) => all + of(one), 0);
+  const readers = sizes.agents / sizes.channels - 1;
+  const copies = (samples.at(-1)?.written ?? 0) - (samples[0]?.written ?? 0);
+  single({ metric: "receipt_p50", unit: "ms" }, medianReceipt(measured));
+  single({ metric: "copies_rate", unit: "1/s", note: "written by the delivery service" }, copies / seconds);
+  for (const [metric, unit, field] of [
+    ["copies_behind", "posts", "lag"],
+    ["member_backlog", "copies", "unread"],
+  ] as const) {
+    const peaks = byQuarter(measured, field);
+    single({ metric, unit, note: `by quarter: ${peaks.join(", ")}` }, Math.max(...peaks));
+  }
+  single(
+    { metric: "failed", unit: "", aim: "0" },
+    sum(({ failed }) => failed),
+  );
+  single(
+    { metric: "missing", unit: "", aim: "0" },
+    sum(({ posted, written, shown }) => posted * readers + written - countOf(shown)),
+  );
+}
