@@ -8,6 +8,7 @@ import { actions } from "./actions.ts";
 import { call } from "./call.ts";
 import { callout } from "./callout.ts";
 import { cli } from "./cli.ts";
+import { consoleBench } from "./console.ts";
 import { ends } from "./ends.ts";
 import { fanout } from "./fanout.ts";
 import { flood } from "./flood.ts";
@@ -46,6 +47,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   manager,
   land,
   cli,
+  console: consoleBench,
   workflow,
   "workflow-replay": workflowReplay,
   "workflow-memory": workflowMemory,

@@ -39,7 +39,7 @@ export function useChannel(channel: string, before: number): Live<Page> {
     }
     return lastPage(await call("history", { channel, limit: PAGE_SIZE + 1, ...(!isLive && { upToSeq: before - 1 }) }));
   };
-  return useLive(`${channel} ${before}`, load, isLive ? [`channel:${channel}`] : [], { apply });
+  return useLive(`${channel} ${before}`, load, [isLive ? `channel:${channel}` : "connection"], { apply });
 }
 
 const lastSeq = ({ messages }: Page): number => messages.at(-1)?.seq ?? 0;

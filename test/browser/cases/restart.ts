@@ -18,18 +18,24 @@ export function restartCases(): void {
     const launcher = space.pid("launcher");
     expect(launcher).toBeGreaterThan(0);
     process.kill(launcher, "SIGSTOP");
+    let postedDuring: Promise<unknown>;
     try {
       sigkill(space.pid("broker"));
       await expectText(page, ".stale", "out of date");
+      // The SDK sends this once it has reconnected, which can be before the console has. It may also give up first.
+      postedDuring = alice.send("restart", "during").catch(() => undefined);
     } finally {
       process.kill(launcher, "SIGCONT");
     }
     await expect.poll(() => alice.send("probe", "up?"), { timeout: 80_000 }).toMatchObject({ kind: "chat" });
+    await postedDuring;
     await post(20, 30);
     await expectText(page, ".message", "message 29");
     await page.locator(".stale").waitFor({ state: "detached" });
     await sendMessage(page, "message 30");
     await expectText(page, ".message", "message 30");
-    expect(await page.locator(".markdown").allTextContents()).toEqual(numbered(0, 31));
+    const stored = (await alice.history("restart")).map(({ text }) => text);
+    expect(stored.filter((text) => text !== "during")).toEqual(numbered(0, 31));
+    expect(await page.locator(".markdown").allTextContents()).toEqual(stored);
   });
 }

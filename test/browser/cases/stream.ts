@@ -5,7 +5,7 @@ import type { Page, Request } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 import { expectText } from "../browser.ts";
 import { numbered } from "../sizes.ts";
-import { alice, headersOf, page, space, statusOf } from "./shared.ts";
+import { alice, connectAs, headersOf, page, space, statusOf } from "./shared.ts";
 
 /** Longer than the intervals at which the server polls for a page that shows a channel. */
 const IDLE_MS = 5500;
@@ -37,6 +37,15 @@ export function streamCases(): void {
     await expect.poll(() => page.locator(".markdown").allTextContents(), { timeout: 60_000 }).toEqual(stored);
   });
 
+  test("a direct message is pushed to the page, and stays in the user's inbox", async () => {
+    const sender = await connectAs("pusher");
+    await page.goto(`/conversations/dm/${sender.me.id}`);
+    await expectText(page, ".empty", "No messages yet");
+    const sent = await sender.dm(space.session.me.id, "pushed");
+    await expectText(page, ".message", "pushed");
+    expect((await sender.proof.trace(sent)).found).toMatchObject([{ recipients: [{ state: "waiting" }] }]);
+  });
+
   test("tabs share one stream, which another tab takes over", async () => {
     const opened = page.waitForEvent("popup");
     await page.evaluate("void open('about:blank')");
@@ -54,10 +63,11 @@ export function streamCases(): void {
   });
 
   test("a page whose stream is silent says that it is out of date, and catches up", async () => {
-    // The request is never answered, as behind a proxy that buffers responses.
-    await page.route("**/api/stream", () => undefined);
+    // The first request is never answered, as behind a proxy that buffers responses. Later ones fail at once.
+    let attempts = 0;
+    await page.route("**/api/stream", (route) => (attempts += 1) > 1 && route.abort());
     await page.goto("/conversations/channel/tabs");
-    await expectText(page, ".stale", "live updates are not arriving");
+    await expectText(page, ".stale", "out of date");
     await alice.send("tabs", "third");
     await page.unroute("**/api/stream");
     await page.locator(".stale").waitFor({ state: "detached" });
