@@ -10,8 +10,10 @@ const ROOT = join(import.meta.dirname, "..", "..");
 /**
  * Returns each package's `cotal` program, to be run with Node. `bare` is the release, which needs the Git history. Both
  * use this checkout's dependencies. With `--js-only` they are built much faster, but lack the console and the SDK.
+ * `--console` then adds the console.
  */
-export async function buildPackages(cleanup: AsyncDisposableStack, ...buildArgs: "--js-only"[]) {
+export async function buildPackages(cleanup: AsyncDisposableStack, ...options: ("--js-only" | "--console")[]) {
+  const buildArgs = options.filter((option) => option !== "--console");
   const scratch = mkdtempSync(join(tmpdir(), "cotal-packages-"));
   cleanup.defer(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
   const withDependencies = (name: string): string => {
@@ -24,6 +26,10 @@ export async function buildPackages(cleanup: AsyncDisposableStack, ...buildArgs:
     const root = withDependencies(name);
     for (const file of ["package.json", join("cli", "bin.js")]) cpSync(join(source, file), join(root, file));
     await execa(process.execPath, [join(source, "scripts", "build.ts"), "--out", join(root, "dist"), ...buildArgs]);
+    if (options.includes("--console")) {
+      const script = "await (await import(process.argv[1])).bundleConsole(process.argv[2])";
+      await execa(process.execPath, ["-e", script, join(source, "scripts", "build", "bundles.ts"), join(root, "dist")]);
+    }
     return join(root, "cli", "bin.js");
   };
   const release = withDependencies("release-source");
