@@ -56,7 +56,7 @@ export function postsSource(context: SourceContext): Source {
     } catch (thrown) {
       isDenied = isCode(thrown, ErrorCode.PermissionDenied);
       if (!isDenied) throw thrown;
-      return { version: Date.now() };
+      return { version: Math.floor(Date.now() / 5000) };
     }
   };
   return { read, everyMs: () => (isDenied ? 5000 : FALLBACK_MS), hasEarlyEvents: true };
