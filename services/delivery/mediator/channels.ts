@@ -2,8 +2,10 @@
 import type { z } from "zod";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
+import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { isConcrete } from "../../../shared/core/contract/channels.ts";
+import { isChannel, isConcrete } from "../../../shared/core/contract/channels.ts";
 import {
   ChannelConfig,
   ChannelDefaults,
@@ -13,6 +15,7 @@ import {
 } from "../../../shared/messaging/contract/channel-config.ts";
 import type { ChannelsArgs, FrontierArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
+import type { ReadAcl } from "./read-list.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
@@ -22,6 +25,7 @@ const PAGE = 1000;
 export async function channels(mediator: Mediator, caller: Caller, args: z.infer<typeof ChannelsArgs>) {
   const [acl, defaults] = await Promise.all([mediator.acl(caller), readDefaults(mediator)]);
   const maxBytes = maxReplyBytes(mediator, SNAPSHOT_BYTES);
+  if (args.active === true) return { defaults, channels: [], active: await activeChannels(mediator, acl, maxBytes) };
   const found: { channel: string; config: ChannelConfig }[] = [];
   const page = await bucketOf(mediator, "channels").page({ limit: PAGE, cursor: args.cursor });
   let bytes = 0;
@@ -35,6 +39,15 @@ export async function channels(mediator: Mediator, caller: Caller, args: z.infer
     found.push(entry);
   }
   return { defaults, channels: found, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
+}
+
+async function activeChannels({ store, names, subjects }: Mediator, acl: ReadAcl, maxBytes: number) {
+  const { bySubject, isComplete } = await subjectCounts(store, names.chat, subjects.chatAll);
+  const all = new Set(bySubject.map(([subject]) => parseSubject(subject)?.rest ?? ""));
+  const readable = [...all].filter((channel) => isChannel(channel) && acl.covers(channel));
+  let bytes = 0;
+  const fitting = readable.filter((channel) => (bytes += channel.length + 3) <= maxBytes);
+  return { channels: fitting.toSorted(), isComplete: isComplete && fitting.length === readable.length };
 }
 
 /** Returns the chat stream's last sequence, which separates history from live messages in a join (§7). */

@@ -1,5 +1,5 @@
 /**
- * History reads (§7, §8): a channel that the caller may read, its own direct messages, or all of them for an admin.
+ * History reads (§7, §8): channels that the caller may read, its own direct messages, or all of them for an admin.
  *
  * Invariants
  * 1. The caller's read list is checked before every page.
@@ -11,6 +11,9 @@ import type { z } from "zod";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { type StoredEntry, directPage, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { covers, intersection, isChannel, minimalList } from "../../../shared/core/contract/channels.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { dmDurable } from "../../../shared/core/contract/names.ts";
 import type { DmHistoryArgs, HistoryAnswer, HistoryArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
@@ -26,16 +29,23 @@ const MAX_BYTES = 240_000;
 /** Factor by which the window of a backward read grows or shrinks. */
 const GROWTH = 4;
 const FIRST_SPAN = 256;
-/** Maximum fetches in one backward read. The client continues from `olderUpToSeq`. */
+/** Maximum steps in one backward read. The client continues from `olderUpToSeq`. */
 const MAX_STEPS = 32;
 /** Range of batch sizes for one fetch. */
 const STEP = { min: 64, max: 1000 };
+/** Each pattern costs one fetch per step. With more, all posts are fetched and then filtered. */
+const MAX_FILTERS = 8;
 
 /** Returns the next page of a channel, or its newest messages if `last` is set. */
 export async function history(mediator: Mediator, caller: Caller, args: z.infer<typeof HistoryArgs>): Promise<Reply> {
+  const { channel, last, readable = false } = args;
+  if (readable ? last === undefined : !isChannel(channel))
+    throw badRequest("history needs a concrete channel, or a pattern with readable and last");
   const acl = await mediator.acl(caller);
-  acl.assertReadable(args.channel);
-  return args.last === undefined ? readForwards(mediator, args) : readNewest(mediator, args, args.last);
+  if (!readable) acl.assertReadable(channel);
+  if (last === undefined) return readForwards(mediator, args);
+  const patterns = readable ? minimalList(acl.list.flatMap((entry) => intersection(entry, channel) ?? [])) : [channel];
+  return patterns.length === 0 ? { messages: [] } : readNewest(mediator, args, last, patterns);
 }
 
 async function readForwards(mediator: Mediator, args: z.infer<typeof HistoryArgs>): Promise<Reply> {
@@ -57,11 +67,17 @@ async function readForwards(mediator: Mediator, args: z.infer<typeof HistoryArgs
  * Reads the newest `count` messages. JetStream reads only forwards, so this steps back through windows of sequences,
  * which grow when sparse and shrink when they exceed a page.
  */
-async function readNewest(mediator: Mediator, args: z.infer<typeof HistoryArgs>, count: number): Promise<Reply> {
+async function readNewest(
+  mediator: Mediator,
+  args: z.infer<typeof HistoryArgs>,
+  count: number,
+  patterns: readonly string[],
+): Promise<Reply> {
   const { chat } = mediator.names;
   const { firstSeq, lastSeq } = await streamState(mediator.store, chat);
   const first = Math.max(firstSeq, args.fromSeq ?? 0, 1);
-  const filter = mediator.subjects.chatRead(args.channel);
+  const fetchesAll = patterns.length > MAX_FILTERS;
+  const filters = (fetchesAll ? [">"] : patterns).map((each) => mediator.subjects.chatRead(each));
   let end = Math.min(args.upToSeq ?? lastSeq, lastSeq);
   let span = Math.max(FIRST_SPAN, count * GROWTH);
   /** The window from this sequence to `end` is known to exceed a page. */
@@ -70,15 +86,20 @@ async function readNewest(mediator: Mediator, args: z.infer<typeof HistoryArgs>,
   for (let step = 1; step <= MAX_STEPS && end >= first && !isEnough(found, count); step += 1) {
     const start = Math.max(first, end - span + 1);
     const batch = Math.min(STEP.max, Math.max(STEP.min, (count - found.length) * GROWTH));
-    const range = { filter, fromSeq: start, upToSeq: end, batch, maxBytes: MAX_BYTES };
-    const { messages, nextSeq } = await directPage(mediator.store, chat, range);
-    if (nextSeq !== undefined && nextSeq <= end) {
+    const range = { fromSeq: start, upToSeq: end, batch, maxBytes: MAX_BYTES };
+    const pages = await Promise.all(filters.map((filter) => directPage(mediator.store, chat, { ...range, filter })));
+    if (pages.some(({ nextSeq }) => nextSeq !== undefined && nextSeq <= range.upToSeq)) {
       // The page has only the oldest part of the window. Discard it and try a smaller window.
       denseFrom = start;
       span = Math.max(1, Math.floor((end - start + 1) / GROWTH));
       continue;
     }
-    found = [...messages, ...found].slice(-count);
+    // Patterns can overlap.
+    const messages = [...new Map(pages.flatMap((page) => page.messages).map((entry) => [entry.seq, entry])).values()];
+    const allowed = messages.filter(
+      ({ subject }) => !fetchesAll || covers(patterns, parseSubject(subject)?.rest ?? ""),
+    );
+    found = [...allowed.toSorted((a, b) => a.seq - b.seq), ...found].slice(-count);
     end = start - 1;
     const isSparse = messages.length * GROWTH <= batch && bytesOf(messages) * GROWTH <= MAX_BYTES;
     if (isSparse) span *= GROWTH;

@@ -3,20 +3,26 @@
  * response fits in one message and says where the next page starts.
  */
 import { z } from "zod";
-import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
+import { isChannelPattern } from "../../core/contract/channels.ts";
 import { ChannelConfig, ChannelDefaults } from "./channel-config.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { MEMBER_KINDS } from "../../endpoints/rows/record-kinds.ts";
 
-const channel = z.string().refine(isChannel, "not a concrete channel");
 const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
 const count = z.int().nonnegative();
 const sequence = z.number().int().nonnegative();
 
 /** Requests a page of the channel registry, ordered by last change. */
-export const ChannelsArgs = z.looseObject({ cursor: sequence.optional() });
+export const ChannelsArgs = z.looseObject({
+  cursor: sequence.optional(),
+  /** Asks for `active` instead of registry entries. */
+  active: unlisted(z.boolean()),
+});
 export const ChannelsAnswer = z.looseObject({
   defaults: ChannelDefaults,
   channels: z.array(z.looseObject({ channel: z.string(), config: ChannelConfig })),
+  /** The readable channels that have stored posts, registered or not. The list is cut off at the size of a reply. */
+  active: unlisted(z.object({ channels: z.array(z.string()), isComplete: z.boolean() })),
   /** Absent on the last page. */
   cursor: sequence.optional(),
 });
@@ -43,7 +49,9 @@ export const FrontierAnswer = z.looseObject({
 
 /** One channel's history: from `fromSeq` (or `sinceMs`, epoch ms) up to `upToSeq`, or the newest `last` messages. */
 export const HistoryArgs = z.looseObject({
-  channel,
+  channel: pattern,
+  /** Allows a pattern as `channel`, and reads the matching channels that the caller may read. Requires `last`. */
+  readable: unlisted(z.boolean()),
   fromSeq: sequence.optional(),
   sinceMs: z.number().nonnegative().optional(),
   upToSeq: sequence.optional(),

@@ -11,6 +11,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import { type HistoryAnswer, RecordsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
+import { readActiveChannels } from "../../../shared/messaging/client/channels/posts.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
@@ -159,12 +160,41 @@ describe("history", () => {
 
   test.each([
     { what: "a wildcard", args: { channel: "team.*", last: 1 } },
+    { what: "a forward read across channels", args: { channel: ">", readable: true } },
     { what: "4097 characters", args: { channel: "c".repeat(4097), last: 1 } },
     { what: "more than a page", args: { channel: "news", limit: 1001 } },
     { what: "a negative sequence", args: { channel: "news", fromSeq: -1 } },
     { what: "no channel", args: {} },
   ])("$what is refused as bad-request", async ({ args }) => {
     expect(await failure(ask(args))).toMatchObject({ code: "bad-request", outcome: "not-executed" });
+  });
+
+  test.each([
+    { what: "overlapping patterns", extra: ["*.a"] },
+    { what: "many patterns", extra: Array.from({ length: 9 }, (_, index) => `unused${index}`) },
+  ])("a read across channels, with $what, has each readable post once and no other", async ({ extra }) => {
+    const root = `wide${extra.length}`;
+    const as = await space.mint({ actor: root, subscribe: [`${root}.a`, `${root}.b.>`, "*.b.c", ...extra] });
+    for (const [index, name] of ["a", "secret", "b.c", "a", "secret"].entries())
+      await nc.request(
+        subjects.chat(writer.view.principal, `${root}.${name}`),
+        JSON.stringify({ index }),
+        LONG_TIMEOUT,
+      );
+    const args = { channel: `${root}.>`, readable: true };
+    const newest = await ask({ ...args, last: 2 }, as);
+    const older = await ask({ ...args, last: 2, upToSeq: Number(newest.messages[0]?.seq) - 1 }, as);
+    expect([indexes(older), indexes(newest)]).toEqual([[0], [2, 3]]);
+    expect(indexes(await ask({ ...args, last: 9 }, writer))).toEqual([0, 1, 2, 3, 4]);
+    expect(await ask({ channel: `${root}.secret`, readable: true, last: 9 }, as)).toEqual({ messages: [] });
+    const active = async (who: Minted): Promise<string[]> =>
+      (
+        await readActiveChannels({
+          call: async (_endpoint, command, input) => ({ data: await space.call(command, input, { as: who }) }),
+        })
+      ).channels.filter((name) => name.startsWith(root));
+    expect(await active(as)).toEqual([`${root}.a`, `${root}.b.c`]);
+    expect(await active(writer)).toContain(`${root}.secret`);
   });
 
   test("an actor reads its own direct messages once each, and none from before it existed", async () => {

@@ -85,7 +85,7 @@ export async function readLastMessages(
 }
 
 /** Returns where the next older page ends. A partial page means that there is none. */
-function olderThan(page: Awaited<ReturnType<Reads["history"]>>, requested: number): number | undefined {
+export function olderThan(page: Awaited<ReturnType<Reads["history"]>>, requested: number): number | undefined {
   const first = page.messages[0]?.seq;
   return first === undefined || page.messages.length + (page.unreadable ?? 0) < requested ? undefined : first - 1;
 }
