@@ -1,14 +1,17 @@
 /** The navigation, the stale-data banner, and the view that the URL selects. */
 import type { VNode } from "preact";
-import { useEffect, useErrorBoundary } from "preact/hooks";
+import { useErrorBoundary } from "preact/hooks";
 import { AgentView } from "./agents/agent.tsx";
 import { AgentList } from "./agents/list.tsx";
 import { Approvals } from "./approvals/approvals.tsx";
 import { Conversations } from "./conversations/conversations.tsx";
+import { Account, removeDrafts } from "./conversations/saved.ts";
 import { type Me, type Result, signOut } from "./data/api.ts";
 import { type Live, staleQueries, useQuery } from "./data/live.ts";
 import { currentUrl } from "./data/router.ts";
 import { Health } from "./health/health.tsx";
+import { AttentionProvider, SectionCount, Title } from "./inbox/attention.tsx";
+import { Inbox } from "./inbox/inbox.tsx";
 import logo from "./logo.svg";
 import { RunList } from "./runs/list.tsx";
 import { RunView } from "./runs/run.tsx";
@@ -16,18 +19,15 @@ import { Empty } from "./ui/elements.tsx";
 import { capitalise } from "./ui/format.ts";
 import { Icon } from "./ui/icon.tsx";
 
-const SECTIONS = ["conversations", "agents", "approvals", "runs", "health"] as const;
+const SECTIONS = ["inbox", "conversations", "agents", "approvals", "runs", "health"] as const;
 
 export function Shell({ me }: { me: Me }): VNode {
   const { pathname } = currentUrl.use();
-  const [section = "conversations", ...rest] = pathname.split("/").filter(Boolean).map(decodeURIComponent);
+  const [section = "inbox", ...rest] = pathname.split("/").filter(Boolean).map(decodeURIComponent);
   const approvals = useQuery("approvals", {}, ["approvals"]);
-  const count = approvals.data?.length ?? 0;
-  useEffect(() => {
-    document.title = `${count > 0 ? `(${count}) ` : ""}${capitalise(section)} · Cotal`;
-  }, [count, section]);
-  return (
+  const shell = (
     <div class="shell">
+      <Title section={section} />
       <a class="skip button" href="#content">
         Skip to content
       </a>
@@ -39,10 +39,10 @@ export function Shell({ me }: { me: Me }): VNode {
         </div>
         <nav aria-label="Sections">
           {SECTIONS.map((name) => (
-            <a key={name} href={`/${name}`} aria-current={name === section && "page"}>
+            <a key={name} href={name === "inbox" ? "/" : `/${name}`} aria-current={name === section && "page"}>
               <Icon name={name} />
               {capitalise(name)}
-              {name === "approvals" && count > 0 && <span class="count">{count}</span>}
+              <SectionCount section={name} />
             </a>
           ))}
         </nav>
@@ -53,7 +53,7 @@ export function Shell({ me }: { me: Me }): VNode {
           <button class="quiet" title="Switch theme" aria-label="Switch theme" onClick={switchTheme}>
             <Icon name="theme" />
           </button>
-          <button class="quiet" title="Sign out" aria-label="Sign out" onClick={() => void signOut()}>
+          <button class="quiet" title="Sign out" aria-label="Sign out" onClick={leave}>
             <Icon name="exit" />
           </button>
         </div>
@@ -63,6 +63,13 @@ export function Shell({ me }: { me: Me }): VNode {
         <View key={section} section={section} rest={rest} me={me} approvals={approvals} />
       </main>
     </div>
+  );
+  return (
+    <Account.Provider value={`${me.space} ${me.id}`}>
+      <AttentionProvider me={me} approvals={approvals}>
+        {shell}
+      </AttentionProvider>
+    </Account.Provider>
   );
 }
 
@@ -85,10 +92,13 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
   }
   const waiting = approvals.data ?? [];
   switch (section) {
+    case "inbox":
+      return <Inbox me={me} />;
     case "conversations":
       return (
         <Conversations
           me={me}
+          isSearch={id === "search"}
           target={name === undefined ? undefined : { kind: id === "dm" ? "dm" : "chat", to: name }}
         />
       );
@@ -118,6 +128,11 @@ function StaleBanner({ me }: { me: Me }): VNode | null {
       {oldest && `Last updated at ${new Date(oldest.since).toLocaleTimeString()}.`} Retrying…
     </div>
   );
+}
+
+function leave(): void {
+  removeDrafts();
+  void signOut();
 }
 
 function switchTheme(): void {

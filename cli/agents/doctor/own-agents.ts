@@ -46,7 +46,7 @@ export const silentManager = (id: string): Finding => ({
   next: "start it, or remove its agents with cotal despawn --force; after a restore, first give another manager a minute to take them over",
 });
 
-function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding | Note)[] {
+export function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding | Note)[] {
   const message = `${name} is ${state}${detail === undefined ? "" : `: ${detail}`}`;
   const finding = (level: "warning" | "note", next: string): [Finding | Note] => [
     { check: "agents", level, message, next },

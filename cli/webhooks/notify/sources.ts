@@ -7,7 +7,8 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { changesCursor, isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
-import { type Event, agentEvent, agentKey, approvalEvent, pausedRunKey, runEvent } from "./events.ts";
+import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { agentEvent, agentKey, approvalEvent, pausedRunKey, runEvent } from "./events.ts";
 import type { Observation } from "./outbox.ts";
 
 type Client = { readonly call: Call };
@@ -36,21 +37,29 @@ const readApprovals: Source["read"] = async (client) => {
   return { events, isOver: (key) => key.startsWith("approval/") && !waiting.has(key), isBusy: false };
 };
 
+/** The runs that have changed since `from`, which is `changesCursor(0)` or the `cursor` of an earlier result. */
+export async function changedRuns(client: Client, from: string): Promise<{ runs: RunSummary[]; cursor: string }> {
+  const changed = new Map<string, RunSummary>();
+  let cursor = from;
+  for (let isFull = true; isFull;) {
+    const page = await runsOf(client).list({ cursor, limit: PAGE });
+    if (!isChangesCursor(page.cursor)) {
+      throw notExecuted(ErrorCode.FailedPrecondition, "the workflow host is too old", "upgrade the space");
+    }
+    for (const run of page.runs) changed.set(run.runId, run);
+    [cursor, isFull] = [page.cursor, page.runs.length === PAGE];
+  }
+  return { runs: [...changed.values()], cursor };
+}
+
 function runReader(): Source["read"] {
   let position = changesCursor(0);
   return async (client) => {
-    let cursor = position;
+    const from = position;
     // After a failure, read every run again, because a restore or a power cut changes what a cursor means.
     position = changesCursor(0);
-    const changed = new Map<string, Event | undefined>();
-    for (let isFull = true; isFull;) {
-      const page = await runsOf(client).list({ cursor, limit: PAGE });
-      if (!isChangesCursor(page.cursor)) {
-        throw notExecuted(ErrorCode.FailedPrecondition, "the workflow host is too old", "upgrade the space");
-      }
-      for (const run of page.runs) changed.set(pausedRunKey(run.runId), runEvent(run, Date.now()));
-      [cursor, isFull] = [page.cursor, page.runs.length === PAGE];
-    }
+    const { runs, cursor } = await changedRuns(client, from);
+    const changed = new Map(runs.map((run) => [pausedRunKey(run.runId), runEvent(run, Date.now())]));
     position = cursor;
     return {
       events: [...changed.values()].filter((event) => event !== undefined),

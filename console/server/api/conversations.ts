@@ -15,6 +15,7 @@ import { concreteChannel } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { AUTOMATIC_PART } from "../../../shared/messaging/contract/parts.ts";
+import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { procedure } from "./procedure.ts";
 
 export type Message = {
@@ -34,6 +35,12 @@ const seq = z.int().min(0);
 const kind = z.enum(["chat", "dm"]);
 
 export const CONVERSATIONS = {
+  /** The names that a mention can use. */
+  mentionNames: procedure(z.object({}), async ({ session }) =>
+    (await session.roster())
+      .filter(({ id, name }) => id !== session.me.id && extractMentions(`@${name}`)[0] === name.toLowerCase())
+      .map((peer) => ({ name: peer.name, label: peerLabel(peer, session.me.principal.owner), role: peer.role })),
+  ),
   channels: procedure(z.object({}), async ({ session }) => {
     const listed = (await session.channels()).channels.map(({ channel, config }) => ({
       channel,

@@ -1,37 +1,63 @@
 /** The list of channels and direct conversations, beside the conversation that is open. */
 import type { VNode } from "preact";
+import { useMemo } from "preact/hooks";
 import { type Me, call } from "../data/api.ts";
-import { useQuery } from "../data/live.ts";
+import { useLive, useQuery } from "../data/live.ts";
 import { navigate, useParam } from "../data/router.ts";
+import { SearchBox, SearchResults } from "../search/search.tsx";
 import { Empty, Header, Loaded } from "../ui/elements.tsx";
-import { shortId } from "../ui/format.ts";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
 import { Icon } from "../ui/icon.tsx";
-import { type Target, conversationPath, lastPage, useChannel, useDirectMessages } from "./messages.ts";
+import { useActivity } from "./activity.ts";
+import { PAGE_SIZE, type Page, type Target, conversationPath, lastPage, titleOf, useChannel } from "./messages.ts";
 import { Thread } from "./thread.tsx";
 
 const MAX_REMEMBERED = 20;
+/** The page of a linked message has this many messages up to it, and up to `PAGE_SIZE` after it. */
+const CONTEXT = 20;
 
-/** The space lists only registered channels, so the browser remembers others that the user has opened. */
+/** The browser remembers the channels that the user has opened, because they may have no posts yet. */
 const remembered = (me: Me): string[] => localStorage.getItem(`channels ${me.id}`)?.split(" ") ?? [];
-const titleOf = ({ kind, to }: Target, me: Me): string => (kind === "dm" ? `@${shortId(to, me)}` : `#${to}`);
 
-export function Conversations({ me, target: chosen }: { me: Me; target: Target | undefined }): VNode {
+type Props = { me: Me; target: Target | undefined; isSearch: boolean };
+
+export function Conversations({ me, target: chosen, isSearch }: Props): VNode {
   const channels = useQuery("channels", {}, ["channels"]);
-  const direct = useDirectMessages();
-  // For paging back: only messages with a lower stream sequence are shown.
-  const before = Number(useParam("before")[0]) || Infinity;
-  const names = [...(channels.data ?? []).map(({ channel }) => channel), ...remembered(me)].toSorted();
+  const active = useQuery("activeChannels", {}, []);
+  const { posts, direct } = useActivity();
+  const names = [
+    ...(channels.data ?? []).map(({ channel }) => channel),
+    ...(active.data?.channels ?? []),
+    ...new Set(posts.data?.posts.map(({ channel }) => channel)),
+    ...remembered(me),
+  ].toSorted();
   const first = names.includes("general") ? "general" : names[0];
-  const target = chosen ?? (channels.data && first ? { kind: "chat" as const, to: first } : undefined);
-  const dms = direct.data?.messages;
+  const fallback = !isSearch && channels.data && first ? { kind: "chat" as const, to: first } : undefined;
+  const target = chosen ?? fallback;
+  const listError = channels.error ?? active.error;
   return (
-    <div class="conversations">
+    <div class="conversations" data-view={isSearch || chosen ? "detail" : "list"}>
       <nav aria-label="Conversations">
+        {!isSearch && <SearchBox />}
         <Group kind="chat" names={names} current={target} me={me} />
-        <Group kind="dm" names={dms?.map(({ peer }) => peer).toReversed() ?? []} current={target} me={me} />
+        {listError && <small class="gap">Channels may be missing: {listError.message}.</small>}
+        {active.data?.isComplete === false && <small class="gap">There are too many channels to list them all.</small>}
+        <Group
+          kind="dm"
+          names={direct.data?.messages.map(({ peer }) => peer).toReversed() ?? []}
+          current={target}
+          me={me}
+        />
+        {direct.error && <small class="gap">Direct messages could not be read: {direct.error.message}.</small>}
       </nav>
-      {target === undefined ? (
+      {isSearch ? (
+        <div class="column">
+          <Header title="Search">
+            <BackLink />
+          </Header>
+          <SearchResults me={me} />
+        </div>
+      ) : target === undefined ? (
         <Loaded live={channels}>
           {() => (
             <Empty icon="conversations" title="No conversations yet">
@@ -44,27 +70,67 @@ export function Conversations({ me, target: chosen }: { me: Me; target: Target |
           <Header
             title={titleOf(target, me)}
             detail={channels.data?.find(({ channel }) => channel === target.to)?.description}
-          />
-          {target.kind === "chat" ? (
-            <Channel me={me} target={target} before={before} />
-          ) : (
-            <Thread
-              me={me}
-              target={target}
-              live={{
-                ...direct,
-                data: dms && lastPage(dms.filter(({ peer, seq }) => peer === target.to && seq < before)),
-              }}
-            />
-          )}
+          >
+            <BackLink />
+          </Header>
+          <Messages me={me} target={target} />
         </div>
       )}
     </div>
   );
 }
 
-function Channel({ me, target, before }: { me: Me; target: Target; before: number }): VNode {
+/** A phone shows either the list or a conversation. */
+const BackLink = (): VNode => (
+  <a class="button back" href="/conversations">
+    All conversations
+  </a>
+);
+
+/** `before` selects an older page, and `at` the page around a linked message. Both are stream sequences. */
+type PageProps = { me: Me; target: Target; before: number; at: number };
+
+function Messages({ me, target }: { me: Me; target: Target }): VNode {
+  const sequence = (text: string): number => (/^\d{1,15}$/.test(text) ? Number(text) : 0);
+  const before = sequence(useParam("before")[0]) || Infinity;
+  const at = sequence(useParam("at")[0]);
+  const Source = target.kind === "dm" ? Direct : at > 0 ? ChannelAround : Channel;
+  return <Source me={me} target={target} before={before} at={at} />;
+}
+
+function Channel({ me, target, before }: PageProps): VNode {
   return <Thread me={me} target={target} live={useChannel(target.to, before)} />;
+}
+
+function ChannelAround({ me, target, at }: PageProps): VNode {
+  const load = async (previous?: Page): Promise<Page> => {
+    if (previous?.hasNewer === true) return previous;
+    const [older, newer] = await Promise.all([
+      call("history", { channel: target.to, upToSeq: at, limit: CONTEXT + 1 }),
+      call("history", { channel: target.to, fromSeq: at + 1, limit: PAGE_SIZE + 1 }),
+    ]);
+    return pageAround([...older, ...newer], at);
+  };
+  return <Thread me={me} target={target} live={useLive(String(at), load, [`channel:${target.to}`])} />;
+}
+
+function Direct({ me, target, before, at }: PageProps): VNode {
+  const { direct } = useActivity();
+  const data = useMemo(() => {
+    const all = direct.data?.messages.filter(({ peer }) => peer === target.to);
+    if (all === undefined || (at > 0 && direct.data?.hasMore === true)) return undefined;
+    return at > 0 ? pageAround(all, at) : lastPage(all.filter(({ seq }) => seq < before));
+  }, [direct.data, before, at]);
+  return <Thread me={me} target={target} live={{ ...direct, data }} />;
+}
+
+function pageAround(all: Page["messages"], at: number): Page {
+  const split = all.findLastIndex(({ seq }) => seq <= at) + 1;
+  return {
+    messages: all.slice(Math.max(0, split - CONTEXT), split + PAGE_SIZE),
+    hasOlder: split > CONTEXT,
+    hasNewer: all.length > split + PAGE_SIZE,
+  };
 }
 
 const TEXTS = {
@@ -107,8 +173,22 @@ function Group({
       {[...new Set([...names, ...selected])].map((to) => (
         <a key={to} href={conversationPath({ kind, to })} aria-current={selected.includes(to) && "page"}>
           <span class="clip">{titleOf({ kind, to }, me)}</span>
+          <UnreadCount target={{ kind, to }} />
         </a>
       ))}
     </>
+  );
+}
+
+function UnreadCount({ target }: { target: Target }): VNode | null {
+  const unread = useActivity().unreadIn(target);
+  if (unread === undefined) return null;
+  const mentions = target.kind === "chat" ? unread.addressed.length : 0;
+  return (
+    <span class={unread.addressed.length > 0 ? "count" : "count plain"}>
+      {mentions > 0 && <span aria-hidden="true">@ </span>}
+      {unread.count}
+      <span class="unseen"> unread{mentions > 0 && `, of which ${mentions} mention you`}</span>
+    </span>
   );
 }

@@ -2,23 +2,28 @@
 import type { Message } from "../../server/api/conversations.ts";
 import type { NewDirectMessages } from "../../server/stream/direct.ts";
 import type { NewMessages } from "../../server/stream/posts.ts";
-import { type Result, call } from "../data/api.ts";
+import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, useLive } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
+import { shortId } from "../ui/format.ts";
+import { MAX_DIRECT } from "./unread.ts";
 
 export type Target = { readonly kind: "chat" | "dm"; readonly to: string };
-export type Page = { readonly messages: readonly Message[]; readonly hasOlder: boolean };
+export type Page = { readonly messages: readonly Message[]; readonly hasOlder: boolean; readonly hasNewer?: boolean };
 
 export const PAGE_SIZE = 100;
 /** The live page drops its oldest messages beyond this number. */
 const MAX_LIVE = 300;
-const MAX_DIRECT = 20_000;
 
 export const conversationPath = ({ kind, to }: Target): string =>
   pathOf("conversations", kind === "dm" ? "dm" : "channel", to);
 
+export const messagePath = (target: Target, seq: number): string => `${conversationPath(target)}?at=${seq}`;
+
+export const titleOf = ({ kind, to }: Target, me: Me): string => (kind === "dm" ? `@${shortId(to, me)}` : `#${to}`);
+
 /** The start of a message's first line, without bold and code marks, to quote above a reply. */
-export const excerpt = ({ text }: Message): string =>
+export const excerpt = ({ text }: Pick<Message, "text">): string =>
   text
     .trim()
     .slice(0, 200)

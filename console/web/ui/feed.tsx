@@ -1,4 +1,4 @@
-/** A scrolling log that follows new entries unless the reader has scrolled up. */
+/** A scrolling log that follows new entries unless the reader has scrolled up. It opens at an `aria-current` entry. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Parent } from "./elements.tsx";
@@ -9,7 +9,10 @@ export function Feed({ label, children }: Parent & { label: string }): VNode {
   const feed = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const element = feed.current as HTMLDivElement;
-    let previousEnd = 0;
+    const current = element.querySelector<HTMLElement>("[aria-current=true]");
+    current?.scrollIntoView({ block: "center" });
+    current?.focus({ preventScroll: true });
+    let previousEnd = current === null ? 0 : Infinity;
     const observer = new ResizeObserver(() => {
       const end = element.scrollHeight - element.clientHeight;
       if (previousEnd - element.scrollTop < NEAR_END_PX) element.scrollTop = end;

@@ -1,4 +1,5 @@
 /** Notices an agent that reports nothing for too long. Its tool calls and a person's decisions may take any time. */
+import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
 import type { Activity } from "../drivers/driver.ts";
 
 export const DEFAULT_STALL_MS = 10 * 60_000;
@@ -27,7 +28,7 @@ export function watchForStall(limitMs: number, { activity, isWaiting, warn, onSt
     if (isDue === hasWarned) return;
     hasWarned = isDue;
     const [half, limit] = [Math.floor(limitMs / 2), limitMs].map(formatDuration);
-    warn(isDue ? `it has been silent for over ${half}, and will be interrupted at ${limit}` : undefined);
+    warn(isDue ? `${TurnWarning.Silent} for over ${half}, and will be interrupted at ${limit}` : undefined);
   };
   const stop = (): void => {
     clearInterval(timer);

@@ -7,6 +7,7 @@
  * 2. A request is acknowledged only after the broker has stored its answer or the notice that there will be none, or
  *    after sending that has failed permanently.
  */
+import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -124,7 +125,7 @@ export class Turn {
     }
     const why = `its turn failed ${MAX_FAILURES} times (${ending.message})`;
     store.state.isFailing = ending !== timedOut;
-    status.warn("turn", `it gave up its last message: ${why}`);
+    status.warn("turn", `${TurnWarning.GaveUp}: ${why}`);
     return this.setAside("failed", why);
   }
 
@@ -225,7 +226,7 @@ export class Turn {
       },
       onStall: () => {
         status.count("stall");
-        status.warn("turn", `its last turn failed: ${this.#stallError().message}`);
+        status.warn("turn", `${TurnWarning.Failed}: ${this.#stallError().message}`);
         this.cancel("stalled");
       },
     });

@@ -1,0 +1,83 @@
+/** The runs and agents that need a person, by the same rules as notifications and `cotal doctor`. */
+import { z } from "zod";
+import { agentFindings } from "../../../cli/agents/doctor/own-agents.ts";
+import { agentKey, runEvent } from "../../../cli/webhooks/notify/events.ts";
+import { changedRuns, hasRecovered } from "../../../cli/webhooks/notify/sources.ts";
+import { type AgentInfo, agentsOf } from "../../../shared/agents/client/index.ts";
+import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
+import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
+import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { procedure } from "./procedure.ts";
+
+export type Concern = {
+  readonly key: string;
+  readonly name: string;
+  readonly state: string;
+  readonly detail: string | undefined;
+  readonly at: number | undefined;
+  readonly path: string;
+  /** It will not change any more, so the user may dismiss it. */
+  readonly hasEnded: boolean;
+};
+
+const MAX_STUCK_RUNS = 200;
+
+export const INBOX = {
+  /** `failed` has the failures since `cursor`. `stuck` has all the runs that cannot go on at present. */
+  runConcerns: procedure(z.object({ cursor: z.string().optional() }), async ({ session }, args) => {
+    const [{ runs, cursor }, stuck] = await Promise.all([
+      changedRuns(session, args.cursor ?? changesCursor(0)),
+      runsOf(session).list({ stuck: true, limit: MAX_STUCK_RUNS }),
+    ]);
+    return {
+      cursor,
+      failed: runs.filter(hasFailed).map(runConcern),
+      stuck: stuck.runs.filter(({ endedAt }) => endedAt === undefined).map(runConcern),
+      isComplete: stuck.cursor === undefined,
+    };
+  }),
+  agentConcerns: procedure(z.object({}), async ({ session }) => {
+    const { agents, unreachable } = await agentsOf(session).list({ ended: true });
+    return { agents: agents.filter(isStuck).map(agentConcern), unreachable: unreachable.length };
+  }),
+};
+
+export function hasFailed(run: RunSummary): boolean {
+  const type = runEvent(run, 0)?.type;
+  return type === "run.failed" || (type === "run.completed" && run.error !== undefined);
+}
+
+/** Leaves out an agent that a person paused, or whose only warnings are about its settings. */
+export function isStuck(agent: AgentInfo): boolean {
+  const { state, detail = "", ended } = agent;
+  if (ended !== undefined) return state === "failed" || state === "escalated";
+  // Other agents wait for an approval, which the inbox lists already.
+  if (state === "waiting" && agent.agent === "terminal") return true;
+  if (state === "starting" || !agentFindings(agent).some(({ level }) => level === "warning")) return false;
+  return !hasRecovered(agent) || hasTurnWarning(detail);
+}
+
+const runConcern = ({ runId, name, state, error, endedAt }: RunSummary): Concern => ({
+  key: `run/${runId}`,
+  name,
+  state: state === "completed" ? "error" : state,
+  detail: error?.message ?? (endedAt === undefined ? "It is being retried after repeated faults" : undefined),
+  at: endedAt,
+  path: `/runs/${runId}`,
+  hasEnded: endedAt !== undefined,
+});
+
+function agentConcern(agent: AgentInfo): Concern {
+  const { name, uid, state, detail, ended } = agent;
+  return {
+    key: agentKey(agent),
+    name,
+    // The badge of an idle or working agent would suggest that all is well.
+    state: state === "idle" || state === "working" ? "warning" : state,
+    detail: ended?.reason ?? detail,
+    at: ended?.at,
+    path: `/agents/${name}${ended === undefined || uid === undefined ? "" : `?uid=${uid}`}`,
+    hasEnded: ended !== undefined,
+  };
+}

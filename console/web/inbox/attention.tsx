@@ -1,0 +1,93 @@
+/** Collects what needs the user, for the inbox and for the counts in the navigation and the title. */
+import { type VNode, createContext } from "preact";
+import { useContext, useEffect } from "preact/hooks";
+import type { Concern } from "../../server/api/inbox.ts";
+import { ActivityContext, useActivity, useActivitySource } from "../conversations/activity.ts";
+import { useSaved } from "../conversations/saved.ts";
+import { type Me, type Result, call } from "../data/api.ts";
+import { type Live, useLive } from "../data/live.ts";
+import type { Parent } from "../ui/elements.tsx";
+import { capitalise } from "../ui/format.ts";
+import { type Gap, gapsOf } from "./gaps.ts";
+
+type Attention = {
+  /** The nearest deadline first. */
+  readonly approvals: Result<"approvals">;
+  readonly runs: readonly Concern[];
+  readonly agents: readonly Concern[];
+  /** The above, and the unread mentions and direct messages. */
+  readonly count: number;
+  readonly isLoading: boolean;
+  readonly gaps: readonly Gap[];
+  readonly dismiss: (concerns: readonly Concern[]) => void;
+};
+
+type Runs = Result<"runConcerns">;
+
+const MAX_DISMISSED = 20_000;
+const NONE: readonly string[] = [];
+
+const AttentionContext = createContext<Attention | undefined>(undefined);
+export const useAttention = (): Attention => useContext(AttentionContext) as Attention;
+
+async function loadRuns(previous?: Runs | null): Promise<Runs> {
+  const next = await call("runConcerns", { cursor: previous?.cursor });
+  const failed = new Map([...(previous?.failed ?? []), ...next.failed].map((run) => [run.key, run]));
+  return { ...next, failed: [...failed.values()] };
+}
+
+type Props = Parent & { me: Me; approvals: Live<Result<"approvals">> };
+
+export function AttentionProvider({ me, approvals, children }: Props): VNode {
+  const activity = useActivitySource(me);
+  // Only a space with sign-in has runs and managed agents.
+  const hasWork = me.auth === "user";
+  const runs = useLive<Runs | null>(
+    "",
+    async (previous) => (hasWork ? loadRuns(previous) : null),
+    hasWork ? ["runs"] : [],
+  );
+  const agents = useLive(
+    "",
+    async () => (hasWork ? call("agentConcerns", {}, { topics: ["agents"] }) : null),
+    hasWork ? ["agents"] : [],
+  );
+  const [dismissed, setDismissed] = useSaved("dismissed", NONE);
+  const hidden = new Set(dismissed);
+  const visible = (concerns: readonly Concern[]): Concern[] =>
+    concerns
+      .filter(({ key, hasEnded }) => !hasEnded || !hidden.has(key))
+      .toSorted((a, b) => Number(a.hasEnded) - Number(b.hasEnded) || (b.at ?? 0) - (a.at ?? 0));
+  const lists = {
+    approvals: (approvals.data ?? []).toSorted((a, b) => a.deadline - b.deadline),
+    runs: visible([...(runs.data?.stuck ?? []), ...(runs.data?.failed ?? [])]),
+    agents: visible(agents.data?.agents ?? []),
+  };
+  const attention: Attention = {
+    ...lists,
+    count: [...Object.values(lists), ...activity.unread.map(({ addressed }) => addressed)].flat().length,
+    ...gapsOf({ approvals, runs, agents, posts: activity.posts, direct: activity.direct }),
+    dismiss: (concerns) => setDismissed([...dismissed, ...concerns.map(({ key }) => key)].slice(-MAX_DISMISSED)),
+  };
+  return (
+    <ActivityContext.Provider value={activity}>
+      <AttentionContext.Provider value={attention}>{children}</AttentionContext.Provider>
+    </ActivityContext.Provider>
+  );
+}
+
+export function Title({ section }: { section: string }): null {
+  const { count } = useAttention();
+  useEffect(() => {
+    document.title = `${count > 0 ? `(${count}) ` : ""}${capitalise(section)} · Cotal`;
+  }, [count, section]);
+  return null;
+}
+
+export function SectionCount({ section }: { section: string }): VNode | null {
+  const { count, approvals } = useAttention();
+  const unread = useActivity().unread.reduce((sum, conversation) => sum + conversation.count, 0);
+  const shown = { inbox: count, approvals: approvals.length, conversations: unread }[section] ?? 0;
+  if (shown === 0) return null;
+  return <span class={section === "conversations" ? "count plain" : "count"}>{shown > 99 ? "99+" : shown}</span>;
+}

@@ -1,0 +1,50 @@
+/** Says which of the inbox's sources could not be read in full, so that an empty inbox is not taken for good news. */
+import { MAX_DIRECT } from "../conversations/unread.ts";
+
+type Source<T = unknown> = {
+  readonly data?: T | null | undefined;
+  readonly error?: { readonly code?: string; readonly message: string } | undefined;
+};
+
+export type Sources = {
+  readonly approvals: Source;
+  readonly posts: Source;
+  readonly direct: Source<{ readonly hasMore: boolean; readonly messages: readonly unknown[] }>;
+  readonly runs: Source<{ readonly isComplete: boolean }>;
+  readonly agents: Source<{ readonly unreachable: number }>;
+};
+
+/** A source that is denied is no fault, and gets a calmer colour. */
+export type Gap = { readonly text: string; readonly isFault: boolean };
+
+const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?: string]>> = {
+  approvals: ["Approvals", "approve"],
+  posts: ["Mentions"],
+  direct: ["Direct messages"],
+  runs: ["Runs", "run"],
+  agents: ["Agents", "spawn"],
+};
+
+export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
+  const { direct, runs, agents } = sources;
+  const gaps = Object.entries(NAMES).flatMap(([source, [name, capability]]): Gap[] => {
+    const { error } = sources[source as keyof Sources];
+    if (error === undefined) return [];
+    if (error.code !== "permission-denied")
+      return [{ text: `${name} could not be checked: ${error.message}.`, isFault: true }];
+    const reason = capability === undefined ? "you may not read them" : `you lack the ${capability} capability`;
+    return [{ text: `${name} were not checked: ${reason}.`, isFault: false }];
+  });
+  const addIf = (isPartial: boolean, text: string): unknown => isPartial && gaps.push({ text, isFault: true });
+  addIf(
+    (agents.data?.unreachable ?? 0) > 0,
+    "Some agents could not be checked, because their manager does not answer.",
+  );
+  addIf(runs.data?.isComplete === false, "More runs are stuck than are shown.");
+  addIf(
+    (direct.data?.messages.length ?? 0) >= MAX_DIRECT,
+    `Only the latest ${MAX_DIRECT.toLocaleString()} direct messages were checked.`,
+  );
+  const isPending = Object.values<Source>(sources).some(({ data, error }) => data === undefined && error === undefined);
+  return { gaps, isLoading: isPending || direct.data?.hasMore === true };
+}

@@ -1,0 +1,174 @@
+/** The first page: everything that needs the user, each with a link to its place. */
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { Approval } from "../../../shared/sdk/index.ts";
+import type { Concern } from "../../server/api/inbox.ts";
+import { runOf } from "../approvals/approvals.tsx";
+import { useActivity } from "../conversations/activity.ts";
+import { excerpt, messagePath, titleOf } from "../conversations/messages.ts";
+import type { Unread } from "../conversations/unread.ts";
+import type { Me } from "../data/api.ts";
+import { pathOf } from "../data/router.ts";
+import { SearchBox } from "../search/search.tsx";
+import { Badge, Empty, Header, useNow } from "../ui/elements.tsx";
+import { clock, duration } from "../ui/format.ts";
+import { useAttention } from "./attention.tsx";
+import { Item, counted } from "./item.tsx";
+
+const SHOWN = 10;
+const YEAR_MS = 365 * 86_400_000;
+
+export function Inbox({ me }: { me: Me }): VNode {
+  const { approvals, runs, agents, count, isLoading, gaps } = useAttention();
+  const { unread, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
+  const conversations = (kind: Unread["kind"]): VNode[] =>
+    unread
+      .filter((each) => each.kind === kind && each.addressed.length > 0)
+      .toSorted((a, b) => (b.addressed.at(-1)?.seq ?? 0) - (a.addressed.at(-1)?.seq ?? 0))
+      .map((each) => <ConversationItem key={each.to} unread={each} me={me} />);
+  return (
+    <>
+      <Header title="Inbox">
+        {(unread.length > 0 || hasUnchecked) && <button onClick={markAllRead}>Mark all messages read</button>}
+        <SearchBox />
+      </Header>
+      <div class="page inbox">
+        {gaps.map(({ text, isFault }) => (
+          <p key={text} class={`notice ${isFault ? "warn" : "neutral"}`} role="status">
+            {text}
+          </p>
+        ))}
+        <Section
+          title="Approvals"
+          items={approvals.map((item) => (
+            <ApprovalItem key={item.id} item={item} />
+          ))}
+        />
+        <Section title="Mentions" items={conversations("chat")} />
+        <Section title="Direct messages" items={conversations("dm")} />
+        <Concerns title="Failed and stuck runs" concerns={runs} />
+        <Concerns title="Stuck agents" concerns={agents} />
+        {hasUnchecked && (
+          <div class="notice neutral row">
+            <span class="grow">
+              Only the latest {counted(posts.data?.posts.length ?? 0, "post")} were checked for mentions and counted as
+              unread.
+            </span>
+            <button onClick={checkOlder}>Check older posts</button>
+          </div>
+        )}
+        {isLoading ? (
+          <p class="empty loading">Loading…</p>
+        ) : count > 0 ? null : gaps.length > 0 || hasUnchecked ? (
+          <Empty icon="inbox" title="Not everything could be checked">
+            The rest has nothing for you.
+          </Empty>
+        ) : (
+          <Empty icon="inbox" title="Nothing needs you">
+            Approvals, mentions, direct messages, failed runs and stuck agents appear here.
+          </Empty>
+        )}
+      </div>
+    </>
+  );
+}
+
+function Section({
+  title,
+  items,
+  action,
+}: {
+  title: string;
+  items: VNode[];
+  action?: ComponentChildren;
+}): VNode | null {
+  const [shown, setShown] = useState(SHOWN);
+  if (items.length === 0) return null;
+  return (
+    <section aria-label={title}>
+      <div class="row">
+        <h2 class="grow">{title}</h2>
+        {action}
+      </div>
+      <ul class="card items">{items.slice(0, shown)}</ul>
+      {items.length > shown && (
+        <button class="quiet" onClick={() => setShown(shown + 10 * SHOWN)}>
+          Show more ({items.length - shown} left)
+        </button>
+      )}
+    </section>
+  );
+}
+
+function ApprovalItem({ item }: { item: Approval }): VNode {
+  const { endpoint, approval, createdAt, deadline } = item;
+  const now = useNow();
+  const source = endpoint === "manager" ? approval.source : [endpoint, approval.source].filter(Boolean).join(": ");
+  const due = deadline > now ? `${duration(deadline - now)} left` : "expiring";
+  return (
+    <Item
+      href={pathOf("approvals", item.id)}
+      title={runOf(item)?.workflow ?? source}
+      badge={<span class="badge warn">{endpoint === "manager" ? "permission" : "checkpoint"}</span>}
+      time={deadline - createdAt < YEAR_MS ? due : "no deadline"}
+    >
+      {approval.prompt.slice(0, 300)}
+    </Item>
+  );
+}
+
+function ConversationItem({ unread, me }: { unread: Unread; me: Me }): VNode {
+  const { markRead } = useActivity();
+  const { kind, addressed, firstSeq } = unread;
+  const latest = addressed.at(-1);
+  const title = titleOf(unread, me);
+  return (
+    <Item
+      href={messagePath(unread, addressed[0]?.seq ?? firstSeq)}
+      title={title}
+      badge={<span class="badge busy">{counted(addressed.length, kind === "dm" ? "message" : "mention")}</span>}
+      time={latest && clock(latest.at)}
+      action={
+        <button class="quiet" aria-label={`Mark read: ${title}`} onClick={() => markRead(unread)}>
+          Mark read
+        </button>
+      }
+    >
+      {kind === "chat" && (
+        <>
+          <bdi>{latest?.note?.sender}</bdi>:{" "}
+        </>
+      )}
+      {latest?.note && excerpt(latest.note)}
+    </Item>
+  );
+}
+
+function Concerns({ title, concerns }: { title: string; concerns: readonly Concern[] }): VNode {
+  const { dismiss } = useAttention();
+  const ended = concerns.filter(({ hasEnded }) => hasEnded);
+  const items = concerns.map((concern) => (
+    <Item
+      key={concern.key}
+      href={concern.path}
+      title={concern.name}
+      badge={<Badge state={concern.state} />}
+      time={concern.at && clock(concern.at)}
+      action={
+        concern.hasEnded && (
+          <button class="quiet" aria-label={`Dismiss ${concern.name}`} onClick={() => dismiss([concern])}>
+            Dismiss
+          </button>
+        )
+      }
+    >
+      {concern.detail}
+    </Item>
+  ));
+  const dismissAll = ended.length > 1 && (
+    <button class="quiet" onClick={() => dismiss(ended)}>
+      Dismiss all {ended.length} failures
+    </button>
+  );
+  return <Section title={title} items={items} action={dismissAll} />;
+}

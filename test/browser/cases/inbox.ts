@@ -1,0 +1,77 @@
+/** The inbox, unread counts, search and drafts. */
+import type { Page } from "playwright-core";
+import { expect, test } from "vitest";
+import { click, expectText } from "../browser.ts";
+import { MARKUP, alice, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
+
+const expectTitle = (subject: Page, title: string): Promise<void> =>
+  expect.poll(() => subject.title(), { timeout: 60_000 }).toBe(title);
+
+async function search(subject: Page, query: string): Promise<void> {
+  await subject.getByLabel("Search messages").fill(query);
+  await subject.keyboard.press("Enter");
+}
+
+export function inboxCases(): void {
+  test("lists approvals by deadline, and a failed run until it is dismissed", async () => {
+    const ask = (name: string, timeout: string) =>
+      space.runs.start({ name, source: `await checkpoint("go", "inbox ${MARKUP}", { timeout: "${timeout}" });` });
+    const waiting = [await ask("due-later", "9h"), await ask("due-sooner", "2h")];
+    const { runId } = await space.runs.start({ name: "doomed", source: `throw new Error("${MARKUP}");` });
+    await page.goto("/");
+    const due = page.locator("[aria-label=Approvals] strong", { hasText: "due-" });
+    await expect.poll(() => due.allTextContents(), { timeout: 60_000 }).toEqual(["due-sooner", "due-later"]);
+    await expectMarkupAsText("[aria-label=Approvals] li", `.inbox a[href='/runs/${runId}']`);
+    await expectAccessible();
+    await click(page, "Dismiss doomed");
+    const other = await space.runs.start({ name: "also-failed", source: 'throw new Error("no");' });
+    await space.runs.result(other.runId).catch(() => undefined);
+    await page.reload();
+    await expectText(page, ".inbox li", "also-failed");
+    expect(await page.locator(".inbox li", { hasText: "doomed" }).count()).toBe(0);
+    await click(page, "Dismiss also-failed");
+    for (const run of waiting) await space.runs.cancel(run.runId);
+    await expect.poll(() => due.count(), { timeout: 60_000 }).toBe(0);
+  });
+
+  test("counts, lists and finds only the messages that the user may read, and removes drafts at sign-out", async () => {
+    await space.json("actor", "grant", "dana", "--subscribe", "ops.>");
+    const { page: dana, command } = await space.signInAs("dana");
+    await expectText(dana, ".inbox", "Approvals were not checked: you lack the approve capability");
+    await expectText(dana, ".empty", "Not everything could be checked");
+    await alice.send("vault", "@dana the quokka is secret");
+    for (const text of ["@dana a quokka escaped", "@dana again", "unrelated"]) await alice.send("ops.night", text);
+    await alice.dm(`${alice.me.principal.owner}.dana`, "seen the QUOKKA?");
+    await expectTitle(dana, "(3) Inbox · Cotal");
+    await dana.reload();
+    await expectText(dana, "[aria-label=Mentions] li", /#ops.night2 mentions/);
+    await dana.locator("[aria-label='Direct messages'] a").click();
+    await expectTitle(dana, "(2) Conversations · Cotal");
+    await dana.reload();
+    await expectText(dana, ".message", "QUOKKA");
+    await expectText(dana, "nav a", /#ops.night.*3 unread, of which 2 mention you/);
+    await expectTitle(dana, "(2) Conversations · Cotal");
+
+    await search(dana, "quokka");
+    await expectText(dana, "[aria-label=Channels]", "1 result in all the channels that you may read (3 posts)");
+    await expectText(dana, "[aria-label='Direct messages'] mark", "QUOKKA");
+    expect(await dana.content()).not.toContain("vault");
+    await expectAccessible(dana);
+    await dana.locator("[aria-label=Channels] a").click();
+    await expectText(dana, ".message[aria-current]", "a quokka escaped");
+    await expectTitle(dana, "Conversations · Cotal");
+
+    await page.goto("/conversations/search?q=quokka");
+    await expectText(page, "[aria-label=Channels] li", /#vault.*secret/);
+    await expectText(page, "nav a", "#vault");
+
+    const drafts = () => dana.evaluate("Object.keys(localStorage).filter((key) => key.startsWith('draft')).length");
+    await dana.getByLabel("Message", { exact: true }).fill("unsent");
+    expect(await drafts()).toBe(1);
+    await click(dana, "Sign out");
+    await expectText(dana, ".sign-in", "Sign in");
+    expect(await drafts()).toBe(0);
+    await dana.close();
+    command.process.kill("SIGINT");
+  });
+}

@@ -1,0 +1,78 @@
+/** What the inbox lists, what it counts as unread, and what it says about sources that it could not read. */
+import { expect, test } from "vitest";
+import { hasFailed, isStuck } from "../../../console/server/api/inbox.ts";
+import { ALL, countUnread, withMark } from "../../../console/web/conversations/unread.ts";
+import { gapsOf } from "../../../console/web/inbox/gaps.ts";
+
+test.each([
+  [true, { state: "paused", detail: "possible loop with reviewer" }],
+  [true, { state: "restarting" }],
+  [true, { state: "working", detail: "retrying after a rate limit" }],
+  [true, { state: "working", detail: "a setting is ignored; it has been silent for over 5m" }],
+  [true, { state: "idle", pid: 1, detail: "it gave up its last message: its turn failed 3 times" }],
+  [true, { state: "waiting", agent: "terminal" }],
+  [true, { state: "escalated", ended: {} }],
+  [false, { state: "paused", detail: "paused by o.cli" }],
+  [false, { state: "working", detail: "a setting is ignored" }],
+  [false, { state: "idle", detail: "stopped until its pools have work" }],
+  [false, { state: "waiting", agent: "claude" }],
+  [false, { state: "stopped", ended: {} }],
+])("stuck is %s for an agent with %j", (expected, fields) => {
+  expect(isStuck({ name: "coder", ...fields })).toBe(expected);
+});
+
+test.each([
+  [true, { state: "failed" }],
+  [true, { state: "completed", error: { code: "L4104" } }],
+  [false, { state: "failed", parent: { run: "p" } }],
+  [false, { state: "completed" }],
+  [false, { state: "cancelled" }],
+])("failed is %s for a run with %j", (expected, fields) => {
+  expect(hasFailed({ runId: "r", name: "a.js", ...fields })).toBe(expected);
+});
+
+const entry = (to: string, seq: number, fields = {}) => ({ kind: "chat", to, seq, at: seq, isOwn: false, ...fields });
+const counts = (entries, marks) =>
+  Object.fromEntries([...countUnread(entries, marks)].map(([key, each]) => [key, [each.count, each.addressed.length]]));
+
+test("a mark covers one conversation up to its sequence, and never moves back", () => {
+  const note = { sender: "alice", text: "@cli" };
+  // The first sender's clock is ahead.
+  const posts = [entry("a", 1, { at: 99 }), entry("b", 2), entry("a", 3), entry("a", 4, { note })];
+  const entries = [...posts, entry("a", 5, { isOwn: true }), entry("a", 1, { kind: "dm", note })];
+  expect(counts(entries, {})).toEqual({ "chat a": [3, 1], "chat b": [1, 0], "dm a": [1, 1] });
+  const marks = withMark({}, entries, { kind: "chat", to: "a" }, 3);
+  expect(counts(entries, marks)).toEqual({ "chat a": [1, 1], "chat b": [1, 0], "dm a": [1, 1] });
+  expect(withMark(marks, entries, { kind: "chat", to: "a" }, 1)).toEqual(marks);
+  expect(counts(entries, withMark(marks, entries, { kind: "chat", to: ALL }, Infinity))).toEqual({ "dm a": [1, 1] });
+});
+
+test("the marks of a deleted space do not hide the messages of a new one with its name", () => {
+  const target = { kind: "chat", to: "a" };
+  const old = withMark({}, [entry("a", 500)], target, 500);
+  const [first, second] = [entry("a", 1, { at: 900 }), entry("a", 2, { at: 900 })];
+  expect(counts([first], old)).toEqual({ "chat a": [1, 0] });
+  expect(counts([first, second], withMark(old, [first], target, 1))).toEqual({ "chat a": [1, 0] });
+});
+
+test("a source that failed, was denied, is partial or is still loading is never taken as empty", () => {
+  const whole = {
+    approvals: { data: [] },
+    posts: { data: {} },
+    direct: { data: { hasMore: false, messages: [] } },
+    runs: { data: { isComplete: true } },
+    agents: { data: { unreachable: 0 } },
+  };
+  const texts = (change: object) => gapsOf({ ...whole, ...change }).gaps.map(({ text }) => text);
+  expect(gapsOf(whole)).toEqual({ gaps: [], isLoading: false });
+  for (const [name, source] of Object.entries(whole)) {
+    expect(gapsOf({ ...whole, [name]: {} }).isLoading).toBe(true);
+    expect(texts({ [name]: { ...source, error: { message: "it is down" } } })).toEqual([
+      expect.stringContaining("could not be checked: it is down"),
+    ]);
+  }
+  expect(texts({ runs: { error: { code: "permission-denied" } } })).toEqual([
+    "Runs were not checked: you lack the run capability.",
+  ]);
+  expect(texts({ agents: { data: { unreachable: 1 } }, runs: { data: { isComplete: false } } })).toHaveLength(2);
+});
