@@ -1,6 +1,7 @@
 /** The first page: everything that needs the user, each with a link to its place. */
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
+import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Concern } from "../../server/api/inbox.ts";
 import { runOf } from "../approvals/approvals.tsx";
@@ -16,7 +17,6 @@ import { useAttention } from "./attention.tsx";
 import { Item, counted } from "./item.tsx";
 
 const SHOWN = 10;
-const YEAR_MS = 365 * 86_400_000;
 
 export function Inbox({ me }: { me: Me }): VNode {
   const { approvals, runs, agents, count, isLoading, gaps } = useAttention();
@@ -101,7 +101,7 @@ function Section({
 }
 
 function ApprovalItem({ item }: { item: Approval }): VNode {
-  const { endpoint, approval, createdAt, deadline } = item;
+  const { endpoint, approval, deadline } = item;
   const now = useNow();
   const source = endpoint === "manager" ? approval.source : [endpoint, approval.source].filter(Boolean).join(": ");
   const due = deadline > now ? `${duration(deadline - now)} left` : "expiring";
@@ -110,7 +110,7 @@ function ApprovalItem({ item }: { item: Approval }): VNode {
       href={pathOf("approvals", item.id)}
       title={runOf(item)?.workflow ?? source}
       badge={<span class="badge warn">{endpoint === "manager" ? "permission" : "checkpoint"}</span>}
-      time={deadline - createdAt < YEAR_MS ? due : "no deadline"}
+      time={hasDeadline(deadline) ? due : "no deadline"}
     >
       {approval.prompt.slice(0, 300)}
     </Item>

@@ -6,6 +6,7 @@ import { decodeHTMLStrict } from "entities/decode";
 import { Lexer, type MarkedToken, type Token, type Tokens } from "marked";
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import { Code } from "./code.tsx";
 import { capitalise } from "./format.ts";
 
 /** Parsing can take quadratic time and unbounded stack, so text beyond these limits is shown as it is. */
@@ -72,7 +73,7 @@ function render(token: MarkedToken, depth: number): ComponentChildren {
     case "codespan":
       return <code>{token.text}</code>;
     case "code":
-      return <pre>{token.text}</pre>;
+      return <Code text={token.text} language={token.lang?.split(/\s/)[0]} />;
     case "br":
       return <br />;
     case "hr":

@@ -5,7 +5,7 @@ import { page } from "./shared.ts";
 
 export function firstPageCases(): void {
   test("the first page loads under 150 KB of compressed JavaScript", async () => {
-    await expectText(page, ".empty", "No messages yet");
+    await expectText(page, ".empty", "Nothing needs you");
     const bytes = await page.evaluate<number>(
       "performance.getEntriesByType('resource').filter(({ name }) => name.endsWith('.js')).reduce((sum, file) => sum + file.encodedBodySize, 0)",
     );
