@@ -3,7 +3,7 @@
 /** Seeds all randomised tests. It is fixed unless COTAL_TEST_SEED is set, which `npm run test:long` does. */
 export const TEST_SEED = Number(process.env["COTAL_TEST_SEED"]) || 1;
 
-/** The number of cases for an expensive property test: all with COTAL_TEST_THOROUGH (as in CI), otherwise a tenth. */
+/** The number of cases for an expensive property test: all with COTAL_TEST_THOROUGH, otherwise a tenth. */
 export const runs = (all: number): number => (process.env["COTAL_TEST_THOROUGH"] ? all : Math.ceil(all / 10));
 
 export type SeededRandom = {
