@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Project, createGitUrl, installInEmptyProject, packTarball } from "../support/installed-package.ts";
+import { type Project, createGitUrl, installInEmptyProject, sharedTarball } from "../support/installed-package.ts";
 import { freePort } from "../support/nats-server.ts";
 import { expectServingExample } from "../support/serving/example.ts";
 import { blockWith } from "../support/documented.ts";
@@ -13,10 +13,10 @@ import { startSpace } from "../support/space.ts";
 
 const MODULES = join(import.meta.dirname, "..", "..", "node_modules");
 
-describe.each([
-  { from: "a tarball", createSource: packTarball },
-  { from: "a git URL", createSource: createGitUrl },
-])("installed from $from", ({ createSource }) => {
+/** git-url.long.test.ts imports this file with that query. */
+const isTarball = !import.meta.url.endsWith("?git");
+
+describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
   let scratch: string;
   let project: Project;
   let installed: string;
@@ -25,7 +25,7 @@ describe.each([
 
   beforeAll(async () => {
     scratch = mkdtempSync(join(tmpdir(), "cotal-package-"));
-    project = await installInEmptyProject(scratch, await createSource(scratch));
+    project = await installInEmptyProject(scratch, await (isTarball ? sharedTarball(scratch) : createGitUrl(scratch)));
     installed = join(project.directory, "node_modules", "cotal");
     cpSync(join(import.meta.dirname, "consumer"), project.directory, { recursive: true });
     const port = await freePort();
@@ -73,7 +73,7 @@ describe.each([
     expect(await project.run("node", "messaging.mjs", server)).toBe("dm from alice: hello");
   });
 
-  test.runIf(createSource === packTarball)(
+  test.runIf(isTarball)(
     "a service goes from proposal to first call by the guide's commands",
     async ({ onTestFinished }) => {
       const block = (text: string): string => blockWith("guides/services.md", text);
@@ -99,7 +99,7 @@ describe.each([
     120_000,
   );
 
-  describe.runIf(createSource === packTarball)("an endpoint finishes an action after SIGKILL", () => {
+  describe.runIf(isTarball)("an endpoint finishes an action after SIGKILL", () => {
     const ENDPOINT = "com.example.builder";
     const expectRecovery = async (first: string, second: string, ...files: string[]): Promise<void> => {
       await expect(project.run("node", "action.mjs", first, ...files)).rejects.toMatchObject({ signal: "SIGKILL" });
@@ -128,7 +128,7 @@ describe.each([
     }, 240_000);
   });
 
-  test.runIf(createSource === packTarball)(
+  test.runIf(isTarball)(
     "the Serving guide's example starts one workflow run",
     async () => {
       await expectServingExample({ ...project, server });
@@ -164,7 +164,7 @@ describe.each([
   }, 120_000);
 
   // Last, because it replaces the grant of `cli`.
-  test.runIf(createSource === packTarball)(
+  test.runIf(isTarball)(
     "a remote manager runs an agent by the guide's commands",
     async ({ onTestFinished }) => {
       const block = (text: string): string =>

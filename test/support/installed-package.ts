@@ -1,8 +1,11 @@
 /** Installs the package into an empty project as a user would, on the machine's Node instead of the checkout's. */
-import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { execa } from "execa";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { withFileLock } from "../../shared/core/keys/file-lock.ts";
+import { BUILD_DIRECTORY } from "./programs.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 
@@ -27,8 +30,14 @@ function userEnv(): Record<string, string | undefined> {
 }
 
 function projectAt(directory: string): Project {
-  const options = { cwd: directory, env: { ...userEnv(), COTAL_STATE: join(directory, "state") }, extendEnv: false };
-  return { directory, env: options.env, run: async (program, ...args) => (await execa(program, args, options)).stdout };
+  const npmEnv = { ...userEnv(), COTAL_STATE: join(directory, "state") };
+  // Node 20 parses these certificates at every start, and only npm connects to another host.
+  const env = { ...npmEnv, NODE_EXTRA_CA_CERTS: undefined };
+  const run: Project["run"] = async (program, ...args) => {
+    const options = { cwd: directory, env: ["npm", "npx"].includes(program) ? npmEnv : env, extendEnv: false };
+    return (await execa(program, args, options)).stdout;
+  };
+  return { directory, env, run };
 }
 
 /** Copies the working tree, uncommitted changes included, so that building leaves the checkout untouched. */
@@ -49,9 +58,28 @@ export async function packTarball(scratch: string): Promise<string> {
   return join(directory, output.slice(output.lastIndexOf("\n") + 1));
 }
 
+/** Like `packTarball`, but packs only once for all the test files of a run. */
+export function sharedTarball(scratch: string): Promise<string> {
+  const build = process.env[BUILD_DIRECTORY];
+  if (build === undefined) return packTarball(scratch);
+  const tarball = join(build, "cotal.tgz");
+  const held = () => new CotalError(ErrorCode.Unavailable, "another test file is still packing the tarball");
+  return withFileLock({ path: `${tarball}.lock`, waitMs: 600_000, held }, async () => {
+    if (existsSync(tarball)) return tarball;
+    cpSync(await packTarball(scratch), `${tarball}.tmp`);
+    renameSync(`${tarball}.tmp`, tarball);
+    return tarball;
+  });
+}
+
 /** Commits the working tree to a new repository under `scratch` and returns its URL. */
 export async function createGitUrl(scratch: string): Promise<string> {
-  const { directory, run } = await copyCheckout(scratch);
+  return commitToRepository((await copyCheckout(scratch)).directory);
+}
+
+/** Makes the directory a Git repository with one commit, and returns its URL. */
+export async function commitToRepository(directory: string): Promise<string> {
+  const { run } = projectAt(directory);
   await run("git", "init");
   await run("git", "add", ".");
   await run(
