@@ -5,9 +5,15 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 const START_FIRST = [
   "test/**/cli-*",
   "test/{cli,docs,mcp,package,messaging}/*",
-  "test/container/compose.*",
+  "test/container/image.*",
+  "test/browser/console.*",
   "test/compat/{stored-data,unfinished-work}.*",
-  "test/agent-programs/agents.*",
+  "test/agent-programs/{agents,claude,codex,deciding,gemini}.*",
+  "test/conformance/stock-client*",
+  "test/{actions,agents,pools,workflows}/{crash,workspace-crash}.*",
+  "test/agents/{fallback,sandbox}.*",
+  "test/workflows/budget.*",
+  "test/agents/unit/land.*",
   "test/workflows/{retention,full-store}.*",
   "test/identity/trust/*",
   "test/messaging/delivery/{anycast,connection-checker}.*",
@@ -18,15 +24,23 @@ const START_FIRST = [
   "test/core/unit/total.*",
 ];
 
+/**
+ * The containers share one slice of the processor, so beside other files this one takes several times as long and
+ * uses more CPU time. It starts when the others are ending, with the image that image.slow.test.ts has built.
+ */
+const START_LAST = ["test/container/compose.*"];
+
 /** Starts the longest files first. Vitest alone can do so only once it has cached their durations. */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification): boolean =>
-      START_FIRST.some((pattern) => matchesGlob(relative(this.ctx.config.root, moduleId), pattern));
+    const rank = ({ moduleId }: TestSpecification): number => {
+      const matches = (pattern: string): boolean => matchesGlob(relative(this.ctx.config.root, moduleId), pattern);
+      return Number(START_LAST.some(matches)) - Number(START_FIRST.some(matches));
+    };
     // A worker is reused only within a project without isolation, so the files of such a project stay together.
     const groups = Map.groupBy(await super.sort(files), ({ project }) =>
       project.config.isolate ? project.config.sequence.groupOrder : project,
     );
-    return [...groups.values()].flatMap((group) => [...group.filter(isLong), ...group.filter((file) => !isLong(file))]);
+    return [...groups.values()].flatMap((group) => group.toSorted((a, b) => rank(a) - rank(b)));
   }
 }

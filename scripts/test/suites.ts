@@ -16,6 +16,8 @@ const LOCAL_ENV = {
   COTAL_TEST_CLI_IN_PROCESS: "1",
   // Every Node process would otherwise parse the machine's certificates.
   NODE_EXTRA_CA_CERTS: "",
+  // A test's broker has a small heap, which Go would otherwise collect very often.
+  GOGC: "400",
 };
 
 /** Most tests spend more time waiting for brokers and daemons than computing, so workers outnumber cores. */

@@ -14,6 +14,7 @@ import { recordState, printed } from "../../support/printed.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 
+export const IMAGE = "cotal:test";
 export const DAEMON_SERVICES: readonly string[] = DAEMON_NAMES.flatMap((name) => DAEMONS[name].containers);
 
 /** Matches error lines from the daemons, broker and Prometheus. */
@@ -91,7 +92,7 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
   const [port, prometheusPort] = [await freePort(), await freePort()];
   const env = {
     COMPOSE_PROJECT_NAME: name,
-    COTAL_IMAGE: "cotal:test",
+    COTAL_IMAGE: IMAGE,
     COTAL_BROKER_PUBLISH: `127.0.0.1:${port}`,
     COTAL_CONSOLE_PORT: String(await freePort()),
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
