@@ -6,6 +6,7 @@ import { parseDuration } from "../../../shared/workflows/language/library/durati
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { RepeatedSteps } from "../../../shared/workflows/contract/repeats.ts";
+import { takesAnswer } from "../../../shared/workflows/contract/waiting.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { jsonArgument } from "../../core/json-argument.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -14,7 +15,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { hasKeyboard, readKey } from "./keyboard.ts";
 import { loadReplacement } from "./program-file.ts";
-import { runItem, takesAnswer } from "./progress.ts";
+import { runItem } from "./progress.ts";
 import { takesKey } from "./questions.ts";
 
 export function registerControl(run: Command): void {

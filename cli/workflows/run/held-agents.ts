@@ -5,12 +5,8 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
-
-export const waitsForAgent = ({ kind, state }: RunStep): boolean =>
-  state === "pending" && (kind === "turn" || kind === "ask");
 
 export const isRequestOf = ({ name, owner }: AgentInfo, { endpoint, approval }: Approval): boolean =>
   endpoint === EndpointName.Manager && approval.source === `agent ${name}` && approval.owner === owner;

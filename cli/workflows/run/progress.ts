@@ -6,13 +6,14 @@ import { describeChange } from "../../../shared/agents/contract/change-summary.t
 import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Run, RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { takesAnswer, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { Exit } from "../../core/exit.ts";
 import type { Item, Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { formatAge, isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
 import { shellQuote } from "../../core/own-command.ts";
 import { budgetLines, budgetQuestionLines } from "./budget.ts";
-import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
+import { heldAgentsPrinter } from "./held-agents.ts";
 import { type RunContext, questionAsker, takesKey } from "./questions.ts";
 
 const DETAIL_WIDTH = 70;
@@ -28,9 +29,6 @@ export const runItem = (run: RunSummary): Item => ({ kind: "run", ...withIsoTime
 export function stepItem({ kind, ...step }: RunStep): Item {
   return { kind: "step", type: kind, ...withIsoTimestamps(step, "startedAt", "endedAt", "deadline") };
 }
-
-export const takesAnswer = ({ kind, held, participant }: RunStep): boolean =>
-  kind === "checkpoint" || held === true || participant !== undefined;
 
 export const formatDuration = (ms: number): string => (ms < 1000 ? `${Math.max(0, ms)}ms` : formatAge(ms));
 

@@ -2,6 +2,7 @@
 import { type Command, Option } from "commander";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { usageCells, usageTable } from "../../agents/format.ts";
 import { Exit, wholeNumber } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -10,7 +11,7 @@ import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
-import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
+import { heldAgentsPrinter } from "./held-agents.ts";
 import {
   followRun,
   formatDuration,
@@ -88,19 +89,16 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     }
     const { steps } = await readAllSteps(runs, runId);
     printTimeline(out, run, steps, options.keys === true);
-    const pending =
-      run.endedAt === undefined ? steps.filter(({ state, kind }) => state === "pending" && kind !== "defer") : [];
-    // A nested step's key starts with its parent's key. Only steps without a pending child are shown as waiting.
-    const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
-    printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });
-    out.lines(...innermost.flatMap((step) => waitingLines(runId, step)));
+    const awaited = run.endedAt === undefined ? awaitedSteps(steps) : [];
+    printRun(out, run, { waitingFor: awaited.map(({ key }) => key) });
+    out.lines(...awaited.flatMap((step) => waitingLines(runId, step)));
     const { question } = run.budget ?? {};
     if (question !== undefined) out.lines(...budgetQuestionLines(question));
-    const hasQuestions = question !== undefined || innermost.some((step) => waitsForAgent(step) || takesKey(step));
+    const hasQuestions = question !== undefined || awaited.some((step) => waitsForAgent(step) || takesKey(step));
     const askQuestions = hasQuestions
       ? await questionAsker(context, runId, { budgetApproval: () => question?.id })
       : undefined;
-    if (innermost.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
+    if (awaited.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
     await askQuestions?.();
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");
     return Exit.Done;

@@ -2,6 +2,9 @@
 import { z } from "zod";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { type StepView, describeSteps, timelineOf } from "../../../shared/workflows/language/index.ts";
+import { STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";
+import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type * as shape from "../../../shared/workflows/contract/shapes.ts";
@@ -71,7 +74,7 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
       ? store.workflow.read(workflowKey.output(latest.runId, latest.programHash), OutputRow)
       : undefined,
     store.workflow.read(workflowKey.log(runId), LogRow),
-    args.program === true ? readProgram(store, row) : undefined,
+    args.program === true ? describeProgram(store, row) : undefined,
     readRunUsage(store, runId),
     budgetStatus(host, latest),
   ]);
@@ -86,6 +89,16 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
     usage,
     budget,
   };
+}
+
+/** Returns what is needed to start the run again. */
+async function describeProgram(store: HostContext["store"], row: RunRow): Promise<shape.Run["program"]> {
+  const [program, spec] = await Promise.all([
+    readProgram(store, row),
+    store.records.require(runRecordKey("run", row.runId, "spec"), RunSpec),
+  ]);
+  const language = spec.value.pins.languageVersion === STANDARD_LANGUAGE ? "2" : undefined;
+  return { ...program, language, budget: row.budget?.amounts };
 }
 
 async function requireProgram({ workflow }: HostContext["store"], { runId, programHash }: RunRow): Promise<void> {
@@ -144,7 +157,7 @@ async function readSteps(
   return { views: timelineOf(entries), position: lastSeq };
 }
 
-function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp }: RunRow): shape.RunStep {
+function stepOf({ key, entry, line = entry.line, file, input }: StepView, { cleanedUp }: RunRow): shape.RunStep {
   const { kind, name, scope, status, result, error, startedAt, endedAt, external } = entry;
   const limitMs = isObject(input) ? (input["duration"] ?? input["timeout"] ?? input["deadline"]) : undefined;
   return {
@@ -156,6 +169,7 @@ function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp 
     // A revoked run cannot record that its steps were stopped.
     state: status ?? (cleanedUp === true ? "cancelled" : "pending"),
     line,
+    file,
     input,
     result,
     error: error && { code: error.code, message: error.message },
@@ -167,6 +181,14 @@ function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp 
       (typeof limitMs === "number" && kind !== "defer" ? Math.ceil(startedAt + limitMs) : undefined),
     held: entry.hold === undefined ? undefined : true,
     participant: participantOfTurn(entry),
+    agent: agentOf(entry),
     child: kind === "child" ? (external as { run: string } | undefined)?.run : undefined,
   };
+}
+
+/** A fork's steps have the parent's agents in their inputs, so the name comes from what the host recorded. */
+function agentOf({ kind, external }: JournalEntry): string | undefined {
+  if (!isObject(external) || external["participant"] !== undefined) return undefined;
+  const name = kind === "spawn" ? external["name"] : kind === "turn" || kind === "ask" ? external["agent"] : undefined;
+  return typeof name === "string" ? name : undefined;
 }

@@ -73,7 +73,10 @@ export const Run = RunSummary.extend({
   stopping: z.boolean(),
   /** The most recent lines that the program wrote with `log`. */
   log: z.array(RunLogLine),
-  program: z.object({ source: z.string(), input: z.unknown() }).optional(),
+  /** `language` is absent for the default one. `budget` has the original limits, without what approvals have added. */
+  program: z
+    .object({ source: z.string(), input: z.unknown(), language: unlisted(z.literal("2")), budget: unlisted(Budget) })
+    .optional(),
   /** Updated when a turn or an agent ends. Absent until then. */
   usage: unlisted(RunUsage),
   /** Present if the run has a budget. */
@@ -95,6 +98,8 @@ export const RunStep = z.object({
   state: StepState,
   /** The line of the program that started the step, from 1. */
   line: count.optional(),
+  /** The imported file that `line` is in. Absent for the main file, and with `changedAfter`. */
+  file: unlisted(z.string()),
   input: z.unknown().optional(),
   result: z.unknown().optional(),
   error: RunError.optional(),
@@ -104,6 +109,8 @@ export const RunStep = z.object({
   deadline: count.optional(),
   /** The run that a `child` step started. */
   child: unlisted(runId),
+  /** The managed agent of a `spawn`, `turn` or `ask`. */
+  agent: unlisted(z.string()),
   /** True for an interrupted `ask` inside `once`, whose result a person is asked for. */
   held: unlisted(z.boolean()),
   /** Set on a `turn` or `ask` of the run's participant, as `owner.actor`, who answers it like a checkpoint. */

@@ -319,6 +319,8 @@ export type StepView = {
   readonly key: string;
   readonly entry: JournalEntry;
   readonly line?: number;
+  /** Set if the line is in an imported file. */
+  readonly file?: string | undefined;
   readonly input?: Json;
 };
 

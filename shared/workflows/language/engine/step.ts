@@ -69,7 +69,7 @@ export class Step {
     // After a fatal error, a branch ends as failed even if it is cancelled before this step of a `finally` block.
     if (!this.entry && branch.replaying)
       throw branch.fatal ? CANCELLED : this.diverged("is new in a scope that has already finished");
-    branch.walk.trace?.reached.set(this.key, { line: this.line, input });
+    branch.walk.trace?.reached.set(this.key, { line: this.line, file: branch.at.imported?.file, input });
   }
 
   /** The final entry, if there is one. A step that the host refused is not final: a resume tries it again. */

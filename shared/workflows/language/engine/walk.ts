@@ -26,7 +26,7 @@ export type Trace = {
   /** Whether to also replay the branches that a settled scope cancelled, such as the losers of a race. */
   readonly enterLosers: boolean;
   /** The source line and input of each step that the walk reached, by step key. */
-  readonly reached: Map<string, { readonly line: number; readonly input: Json }>;
+  readonly reached: Map<string, { readonly line: number; readonly file: string | undefined; readonly input: Json }>;
   /** The paths of branches whose steps need no replay. */
   readonly skipped: Set<string>;
 };

@@ -34,6 +34,8 @@ export function pack(main: string, files: readonly BundledFile[]): string {
   return main + sections.join("");
 }
 
+export const mainSource = (bundle: string): string => bundle.split(HEADER, 1)[0] ?? "";
+
 /** Returns the imported files by each of their paths. */
 export function unpack(bundle: string): Map<string, SourceFile> {
   const files = new Map<string, SourceFile>();
