@@ -2,33 +2,52 @@
 import type { VNode } from "preact";
 import type { AgentInfo, ControlAction } from "../../../shared/agents/client/index.ts";
 import { Composer } from "../conversations/composer.tsx";
-import { type Me, type Result, call } from "../data/api.ts";
-import { useAction, useLive, useQuery } from "../data/live.ts";
+import { type Me, call } from "../data/api.ts";
+import { useAction, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
+import { stepPath } from "../runs/links.ts";
+import { useSteps } from "../runs/steps.ts";
 import { Badge, Empty, Facts, Header, Loaded, Problem } from "../ui/elements.tsx";
-import { Feed } from "../ui/feed.tsx";
 import { capitalise, clock, money, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
-import { Markdown } from "../ui/markdown.tsx";
-
-const MAX_ENTRIES = 500;
+import { Transcript } from "./transcript.tsx";
 
 export function AgentView({ name, me }: { name: string; me: Me }): VNode {
   const uid = useParam("uid")[0] || undefined;
+  const owner = useParam("owner")[0] || undefined;
+  const [run] = useParam("run");
+  const [step] = useParam("step");
+  const live = useQuery("agent", { agent: { name, owner, uid } }, ["agents"]);
+  if (run !== "" && live.error?.code === "not-found") {
+    return (
+      <Empty icon="agents" title={`${name} was not found`}>
+        A manager forgets an agent and its transcript some time after it has ended. Its results are still in{" "}
+        <a href={stepPath(run, step)}>the run</a>.
+      </Empty>
+    );
+  }
   return (
-    <Loaded live={useQuery("agent", { agent: { name, uid } }, ["agents"])} needs="spawn">
+    <Loaded live={live} needs="spawn">
       {(agent) => <Agent key={agent.uid} agent={agent} me={me} />}
     </Loaded>
   );
 }
 
 function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
-  const { name, owner, state, ended, run } = agent;
+  const { name, owner, state, ended } = agent;
+  // A fork that adopted the agent links to it with its own id.
+  const run = useParam("run")[0] || agent.run;
+  const turns = useSteps(run).data?.rows.filter((row) => row.agent === name);
+  const step = turns?.find((row) => row.state === "pending") ?? turns?.toSorted((a, b) => a.index - b.index).at(-1);
   const action = useAction();
   const id = `${owner}.${name}`;
   const activity = useQuery("peers", {}, ["peers"]).data?.find((peer) => peer.id === id)?.activity;
   const controls: ControlAction[] = ["interrupt", state === "paused" ? "resume" : "pause", "restart"];
   const facts = {
+    Run: run && <a href={pathOf("runs", run)}>{run}</a>,
+    [step?.state === "pending" ? "Step" : "Last step"]: run && step && (
+      <a href={stepPath(run, step.key)}>{step.name ?? step.kind}</a>
+    ),
     Persona: agent.persona,
     Program: agent.agent,
     Sandbox: agent.sandbox === undefined ? "no" : "yes",
@@ -39,12 +58,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
     Tokens: agent.tokens?.toLocaleString() ?? "not reported",
     Cost: money(agent.cost),
     Branch: agent.worktree?.branch,
-    Started: (
-      <>
-        {clock(agent.spawnedAt)} by{" "}
-        {run ? <a href={pathOf("runs", run)}>a workflow run</a> : shortId(agent.spawnedBy, me)}
-      </>
-    ),
+    Started: `${clock(agent.spawnedAt)} by ${agent.run ? "a workflow run" : shortId(agent.spawnedBy, me)}`,
   };
   return (
     <>
@@ -81,7 +95,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
           </DialogButton>
         )}
       </Header>
-      <div class="summary stack">
+      <div class="summary stack agent-facts" role="group" aria-label="Details" tabIndex={0}>
         <Facts facts={facts} />
         <Problem error={action.error} />
       </div>
@@ -89,41 +103,10 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
         <iframe title={`Terminal of ${name}`} src={`/terminal.html?agent=${id}`} />
       ) : (
         <>
-          <Transcript agent={agent} />
+          <Transcript agent={agent} runId={run} turns={turns} />
           {!ended && <Composer target={{ kind: "dm", to: id }} />}
         </>
       )}
     </>
-  );
-}
-
-function Transcript({ agent }: { agent: AgentInfo }): VNode {
-  const load = async (previous?: Result<"transcript">): Promise<Result<"transcript">> => {
-    const page = await call("transcript", { agent, limit: MAX_ENTRIES, after: previous?.entries.at(-1)?.seq });
-    if (previous === undefined) return page;
-    return page.entries.length === 0 && !previous.truncated
-      ? previous
-      : { ...page, entries: [...previous.entries, ...page.entries].slice(-MAX_ENTRIES) };
-  };
-  return (
-    <Loaded live={useLive("", load, [`log:${agent.name}`], { hasMore: ({ truncated }) => truncated })} needs="approve">
-      {({ entries }) =>
-        entries.length === 0 ? (
-          <Empty icon="agents" title="Nothing has happened yet">
-            Send {agent.name} a message to start a turn.
-          </Empty>
-        ) : (
-          <Feed label="Transcript">
-            {entries.map(({ seq, at, kind, text }) => (
-              <div key={seq} class="entry" data-kind={kind}>
-                <small>{clock(at)}</small>
-                <small>{kind === "text" ? "agent" : kind}</small>
-                {kind === "text" ? <Markdown text={text} /> : <p>{text}</p>}
-              </div>
-            ))}
-          </Feed>
-        )
-      }
-    </Loaded>
   );
 }

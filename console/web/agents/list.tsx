@@ -80,11 +80,16 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
       <td>
         <a href={pathOf("agents", agent.name) + (agent.ended && agent.uid ? `?uid=${agent.uid}` : "")}>{agent.name}</a>{" "}
         <small>{agent.role}</small>
+        {agent.run && (
+          <small class="below">
+            in run <a href={pathOf("runs", agent.run)}>{agent.run}</a>
+          </small>
+        )}
       </td>
       <td>
         <Badge state={agent.state} />
       </td>
-      <td class="wide">{agent.ended?.reason ?? agent.detail ?? activity ?? "–"}</td>
+      <td class="wide">{agent.ended?.reason ?? agent.detail ?? activity}</td>
       <td>{agent.sandbox === undefined ? agent.agent : `${agent.agent} (sandboxed)`}</td>
       <td>{agent.turns}</td>
       <td>{agent.restarts}</td>
@@ -95,7 +100,7 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
 }
 
 function LatestEntry({ agent: { name } }: { agent: AgentInfo }): VNode {
-  return <>{useQuery("transcript", { agent: { name }, limit: 1 }, [`log:${name}`]).data?.entries[0]?.text ?? "–"}</>;
+  return <>{useQuery("transcript", { agent: { name }, limit: 1 }, [`log:${name}`]).data?.entries[0]?.text}</>;
 }
 
 function Peers({ peers }: { peers: Result<"peers"> }): VNode {
@@ -111,7 +116,7 @@ function Peers({ peers }: { peers: Result<"peers"> }): VNode {
             <td>
               <Badge state={status} />
             </td>
-            <td class="wide">{activity ?? "–"}</td>
+            <td class="wide">{activity}</td>
           </tr>
         ))}
       </Table>

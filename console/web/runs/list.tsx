@@ -1,14 +1,18 @@
-/** The filtered list of runs, and the form that starts one. */
+/** The filtered list of runs, with the schedules in a second tab. */
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import type { RunState, RunSummary } from "../../../shared/workflows/client/index.ts";
-import { type Me, call } from "../data/api.ts";
-import { useQuery } from "../data/live.ts";
-import { navigate, pathOf, useParam } from "../data/router.ts";
+import { useEffect, useState } from "preact/hooks";
+import type { RunState } from "../../../shared/workflows/client/index.ts";
+import type { RunStatus } from "../../server/runs/status.ts";
+import type { Me } from "../data/api.ts";
+import { type Topic, useQuery } from "../data/live.ts";
+import { pathOf, useParam } from "../data/router.ts";
 import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "../ui/elements.tsx";
 import { clock, duration, shortId } from "../ui/format.ts";
-import { DialogButton, Field, type Values, parseJsonField } from "../ui/forms.tsx";
+import { Schedules } from "./schedules.tsx";
+import { StartRun } from "./start.tsx";
+import { costText, waitText } from "./text.ts";
 
+const MAX_FOLLOWED = 10;
 const FILTERS = {
   "": "All",
   "running,waiting": "Active",
@@ -17,21 +21,38 @@ const FILTERS = {
   failed: "Failed",
   cancelled: "Cancelled",
 };
-const EXAMPLE = 'const answer = await checkpoint("ship", "Ship it?");\ncotal.output(answer.value);\n';
 
 export function RunList({ me }: { me: Me }): VNode {
+  const [tab, setTab] = useParam("tab");
+  return (
+    <>
+      <Header title="Runs">
+        <Choices label="Show" options={{ "": "Runs", schedules: "Schedules" }} value={tab} onChange={setTab} />
+        <StartRun />
+      </Header>
+      <div class="page">{tab === "schedules" ? <Schedules me={me} /> : <Runs me={me} />}</div>
+    </>
+  );
+}
+
+function Runs({ me }: { me: Me }): VNode {
   const [name, setName] = useParam("q");
   const [state, setState] = useParam("state");
+  const [schedule, setSchedule] = useParam("schedule");
   const [cursor, setCursor] = useParam("cursor");
-  const live = useQuery(
-    "runs",
-    {
-      name: name || undefined,
-      states: state ? (state.split(",") as RunState[]) : undefined,
-      cursor: cursor || undefined,
-    },
-    ["runs"],
-  );
+  const filter = {
+    name: name || undefined,
+    states: state ? (state.split(",") as RunState[]) : undefined,
+    schedule: schedule || undefined,
+    cursor: cursor || undefined,
+  };
+  // The topic `runs` reports a change of state, but not the steps that a run takes while it stays `running`.
+  const [followed, follow] = useState<Topic[]>([]);
+  const live = useQuery("runList", filter, ["runs", "approvals", "agents", ...followed]);
+  useEffect(() => {
+    const running = live.data?.runs.filter((run) => run.state === "running") ?? [];
+    follow(running.slice(0, MAX_FOLLOWED).map(({ runId }) => `run:${runId}` as const));
+  }, [live.data]);
   const older = live.data?.cursor;
   const fromFirstPage = (set: typeof setName) => (value: string) => {
     setCursor("");
@@ -39,103 +60,79 @@ export function RunList({ me }: { me: Me }): VNode {
   };
   return (
     <>
-      <Header title="Runs" detail={live.data && `${live.data.total} found`}>
-        <DialogButton title="Start run" confirm="Start" tone="primary" onSubmit={start}>
-          <StartFields />
-        </DialogButton>
-      </Header>
-      <div class="page">
-        <div class="row">
-          <Search label="Filter by name" value={name} onChange={fromFirstPage(setName)} />
-          <Choices label="State" options={FILTERS} value={state} onChange={fromFirstPage(setState)} />
-        </div>
-        <Loaded live={live} needs="run">
-          {({ runs }) =>
-            runs.length > 0 ? (
-              <RunTable runs={runs} me={me} />
-            ) : (
-              <Empty icon="runs" title={name || state ? "No runs match" : "No runs yet"}>
-                Choose Start run, or use <code>cotal run start review.js</code>.
-              </Empty>
-            )
-          }
-        </Loaded>
-        <div class="row end">
-          {cursor && <button onClick={() => setCursor("")}>Newest</button>}
-          {older && <button onClick={() => setCursor(older)}>Older</button>}
-        </div>
+      <div class="row">
+        <Search label="Filter by name" value={name} onChange={fromFirstPage(setName)} />
+        <Choices label="State" options={FILTERS} value={state} onChange={fromFirstPage(setState)} />
+        {schedule && (
+          <button title="Remove this filter" onClick={() => fromFirstPage(setSchedule)("")}>
+            Schedule: {schedule} ✕
+          </button>
+        )}
+        <small>{live.data && `${live.data.total} found`}</small>
+      </div>
+      <Loaded live={live} needs="run">
+        {({ runs }) =>
+          runs.length > 0 ? (
+            <RunTable runs={runs} me={me} />
+          ) : (
+            <Empty icon="runs" title={name || state || schedule ? "No runs match" : "No runs yet"}>
+              Choose Start run, or use <code>cotal run start review.js</code>.
+            </Empty>
+          )
+        }
+      </Loaded>
+      <div class="row end">
+        {cursor && <button onClick={() => setCursor("")}>Newest</button>}
+        {older && <button onClick={() => setCursor(older)}>Older</button>}
       </div>
     </>
   );
 }
 
-function RunTable({ runs, me }: { runs: RunSummary[]; me: Me }): VNode {
+function RunTable({ runs, me }: { runs: RunStatus[]; me: Me }): VNode {
   const now = useNow();
   return (
-    <Table label="Runs" columns={["Workflow", "State", "Detail", "Started", "Duration", "By", "ID"]}>
+    <Table label="Runs" columns={["Workflow", "State", "Detail", "Cost", "Started", "Duration"]}>
       {runs.map((run) => (
         <tr key={run.runId}>
           <td>
-            <a href={pathOf("runs", run.runId)}>{run.name}</a>
+            <a class="name" href={pathOf("runs", run.runId)} title={run.name}>
+              {run.name}
+            </a>{" "}
+            <small class="mono">{run.runId}</small>
           </td>
           <td>
-            <Badge state={run.state} />
+            <Badge state={run.continuedAs === undefined ? run.state : "continued"} />
           </td>
-          <td class="wide">{run.error?.message ?? (run.forkedFrom ? `Fork of ${run.forkedFrom.run}` : "–")}</td>
-          <td>{clock(run.createdAt)}</td>
+          <td class="wide wrap">
+            <Detail run={run} me={me} />
+          </td>
+          <td class={run.usage?.cost ? undefined : "muted"}>
+            {run.unread === undefined ? costText(run.usage) : "unknown"}
+          </td>
+          <td>
+            {clock(run.createdAt)} <small class="below">by {run.schedule ?? shortId(run.startedBy, me)}</small>
+          </td>
           <td>{duration((run.endedAt ?? now) - run.createdAt)}</td>
-          <td>{run.schedule ?? shortId(run.startedBy, me)}</td>
-          <td class="mono muted">{run.runId}</td>
         </tr>
       ))}
     </Table>
   );
 }
 
-async function start(values: Values): Promise<void> {
-  const input = parseJsonField("the input", values("input"));
-  const { runId } = await call("startRun", {
-    source: values("source") ?? "",
-    name: values("name"),
-    key: values("key"),
-    input,
-  });
-  navigate(pathOf("runs", runId));
-}
-
-function StartFields(): VNode {
-  const [name, setName] = useState("");
-  const [source, setSource] = useState(EXAMPLE);
-  // An idempotency key, so that submitting again after a lost reply finds the same run.
-  const [key] = useState(() => crypto.randomUUID());
-  const read = async (file: File | undefined): Promise<void> => {
-    if (file === undefined) return;
-    setName(file.name);
-    setSource(await file.text());
-  };
-  return (
-    <>
-      <input type="hidden" name="key" value={key} />
-      <Field label="File" hint="or type below">
-        <input type="file" accept=".js" onChange={(event) => void read(event.currentTarget.files?.[0])} />
-      </Field>
-      <Field label="Name" hint="optional">
-        <input name="name" value={name} onInput={(event) => setName(event.currentTarget.value)} />
-      </Field>
-      <Field label="Program">
-        <textarea
-          name="source"
-          class="mono"
-          rows={9}
-          required
-          spellcheck={false}
-          value={source}
-          onInput={(event) => setSource(event.currentTarget.value)}
-        />
-      </Field>
-      <Field label="Input" hint="optional JSON">
-        <textarea name="input" class="mono" />
-      </Field>
-    </>
-  );
+function Detail({ run, me }: { run: RunStatus; me: Me }): VNode | null {
+  const { state, error, unread, forkedFrom, parent, continuedAs, cancelledBy } = run;
+  const [wait, ...others] = run.waits;
+  const reason = wait && `${waitText(wait)}${others.length > 0 ? ` (and ${others.length} more)` : ""}`;
+  if (wait?.on === "you") return <div class="needs-you warn">{reason}</div>;
+  const text = [
+    error && (state === "waiting" ? `Retrying after: ${error.message}` : state !== "running" && error.message),
+    unread && `Cannot read this run: ${unread}`,
+    reason,
+    cancelledBy && `Cancelled by ${shortId(cancelledBy, me)}`,
+    continuedAs && `Continued as ${continuedAs}`,
+    parent && `Child of ${parent.run}`,
+    forkedFrom && `Fork of ${forkedFrom.run}`,
+  ].find(Boolean);
+  return text ? <div title={text}>{text}</div> : null;
 }

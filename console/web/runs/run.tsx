@@ -5,64 +5,63 @@ import { budgetWarnings, describeSpent } from "../../../shared/workflows/contrac
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
-import { type Me, call } from "../data/api.ts";
-import { useAction, useLive } from "../data/live.ts";
+import { type Me, type Result, call } from "../data/api.ts";
+import { type Live, useAction, useLive, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
 import { Badge, Choices, Empty, Facts, Header, Json, Loaded, Problem, Search, useNow } from "../ui/elements.tsx";
-import { clock, duration, money, shortId } from "../ui/format.ts";
+import { clock, duration, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
-import { Source, StepPanel } from "./step-panel.tsx";
-import { useSteps } from "./steps.ts";
+import { placeOf } from "./failure.ts";
+import { agentPath, stepPath } from "./links.ts";
+import { type Mark, Program } from "./source.tsx";
+import { RunAgain } from "./start.tsx";
+import { StepPanel, useStep } from "./step-panel.tsx";
+import { type Row, type Steps, useSteps, withFailure } from "./steps.ts";
+import { costText, waitText } from "./text.ts";
 import { Timeline } from "./timeline.tsx";
 
 const TABS = { "": "Timeline", data: "Input and output", source: "Source", log: "Log" };
 const MAX_APPROVALS = 3;
+const MAX_WAITS = 3;
+const MAX_AGENTS = 6;
+
+type Props = { run: Run; steps: Live<Steps>; program: Live<Result<"program">> };
 
 export function RunView({ runId, me, approvals }: { runId: string; me: Me; approvals: Approval[] }): VNode {
-  const load = async (previous?: Run): Promise<Run> => {
-    const run = previous && (await call("run", { runId }));
-    // Fetch the program only on the first load, or if a migration has replaced it.
-    return run && run.programHash === previous?.programHash
-      ? { ...run, program: previous.program }
-      : call("run", { runId, program: true });
-  };
-  const live = useLive(runId, load, [`run:${runId}`]);
-  const open = approvals.filter((item) => runOf(item)?.runId === runId).slice(0, MAX_APPROVALS);
+  const open = approvals.filter((item) => runOf(item)?.runId === runId);
+  const live = useQuery("run", { runId }, [`run:${runId}`]);
   return (
     <Loaded live={live} needs="run">
-      {(run) => (
-        <>
-          <Summary run={run} me={me} />
-          <div class="page">
-            <Problem error={run.error} />
-            {open.map((item) => (
-              <ApprovalCard key={item.id} item={item} />
-            ))}
-            <Tabs key={run.programHash} run={run} />
-          </div>
-        </>
-      )}
+      {(run) => <LoadedRun key={run.programHash} run={run} me={me} approvals={open} />}
     </Loaded>
   );
 }
 
-function Summary({ run, me }: { run: Run; me: Me }): VNode {
-  const { runId, state, createdAt, endedAt, forkedFrom, cancelledBy } = run;
+function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approval[] }): VNode {
+  const { runId, state, error } = run;
+  const steps = useSteps(runId);
+  const program = useLive(runId, async (previous?: Result<"program">) => previous ?? call("program", { runId }), []);
+  const isActive = state === "running" || state === "waiting";
+  return (
+    <>
+      <Actions run={run} program={program.data} />
+      <div class="page">
+        <Summary run={run} me={me} rows={steps.data?.rows ?? []} />
+        <Problem error={error && isActive ? { ...error, message: `Retried after: ${error.message}` } : error} />
+        {approvals.slice(0, MAX_APPROVALS).map((item) => (
+          <ApprovalCard key={item.id} item={item} />
+        ))}
+        {approvals.length > MAX_APPROVALS && <a href="/approvals">{approvals.length - MAX_APPROVALS} more to answer</a>}
+        {isActive && approvals.length === 0 && <Waits runId={runId} />}
+        <Tabs run={run} steps={steps} program={program} />
+      </div>
+    </>
+  );
+}
+
+function Actions({ run, program }: { run: Run; program: Result<"program"> | undefined }): VNode {
+  const { runId, state, endedAt } = run;
   const action = useAction();
-  const now = useNow();
-  const facts = {
-    Started: `${clock(createdAt)} by ${run.schedule ?? shortId(run.startedBy, me)}`,
-    Duration: duration((endedAt ?? now) - createdAt),
-    Tokens: run.usage && (run.usage.tokens?.toLocaleString() ?? "unknown"),
-    Cost: run.usage && money(run.usage.cost),
-    Budget:
-      run.budget && [`${run.budget.limits.map(describeSpent).join(", ")}.`, ...budgetWarnings(run.budget)].join(" "),
-    ID: runId,
-    "Forked from": forkedFrom && (
-      <a href={`${pathOf("runs", forkedFrom.run)}?step=${encodeURIComponent(forkedFrom.step)}`}>{forkedFrom.run}</a>
-    ),
-    "Cancelled by": cancelledBy && shortId(cancelledBy, me),
-  };
   return (
     <>
       <Header title={run.name} detail={<Badge state={state} />}>
@@ -71,6 +70,7 @@ function Summary({ run, me }: { run: Run; me: Me }): VNode {
             Resume
           </button>
         )}
+        {program && <RunAgain runId={runId} program={program} />}
         {endedAt === undefined && (
           <DialogButton
             title="Cancel run"
@@ -82,27 +82,90 @@ function Summary({ run, me }: { run: Run; me: Me }): VNode {
           </DialogButton>
         )}
       </Header>
-      <div class="summary stack">
-        <Facts facts={facts} />
-        <Problem error={action.error} />
-      </div>
+      {action.error && (
+        <div class="summary">
+          <Problem error={action.error} />
+        </div>
+      )}
     </>
   );
 }
 
-function Tabs({ run }: { run: Run }): VNode {
+function Summary({ run, me, rows }: { run: Run; me: Me; rows: readonly Row[] }): VNode {
+  const { runId, createdAt, endedAt, forkedFrom, parent, continuedFrom, continuedAs, cancelledBy, schedule } = run;
+  const now = useNow();
+  const agents = [...new Set(rows.flatMap(({ agent }) => agent ?? []))];
+  const hasChildren = rows.some(({ child }) => child !== undefined);
+  const params = { owner: run.startedBy.split(".")[0], run: runId };
+  const facts = {
+    Started: `${clock(createdAt)} by ${schedule === undefined ? shortId(run.startedBy, me) : `the schedule ${schedule}`}`,
+    Duration: duration((endedAt ?? now) - createdAt),
+    Tokens: run.usage && (run.usage.tokens?.toLocaleString() ?? "unknown"),
+    Cost: run.usage && `${costText(run.usage)}${hasChildren ? ", without child runs" : ""}`,
+    Budget:
+      run.budget && [`${run.budget.limits.map(describeSpent).join(", ")}.`, ...budgetWarnings(run.budget)].join(" "),
+    ID: runId,
+    Agents:
+      agents.length === 0 ? undefined : (
+        <>
+          {agents
+            .slice(0, MAX_AGENTS)
+            .map((name, index) => [index > 0 && ", ", <a href={agentPath(name, params)}>{name}</a>])}
+          {agents.length > MAX_AGENTS && ` and ${agents.length - MAX_AGENTS} more`}
+        </>
+      ),
+    "Forked from": forkedFrom && <a href={stepPath(forkedFrom.run, forkedFrom.step)}>{forkedFrom.run}</a>,
+    "Child of": parent && <a href={stepPath(parent.run, parent.step)}>{parent.run}</a>,
+    Continues: continuedFrom && <a href={pathOf("runs", continuedFrom)}>{continuedFrom}</a>,
+    "Continued as": continuedAs && <a href={pathOf("runs", continuedAs)}>{continuedAs}</a>,
+    "Cancelled by": cancelledBy && shortId(cancelledBy, me),
+  };
+  return <Facts facts={facts} />;
+}
+
+function Waits({ runId }: { runId: string }): VNode | null {
+  const { data, error } = useQuery("runWaits", { runId }, [`run:${runId}`, "approvals", "agents"]);
+  const unread = error?.message ?? data?.unread;
+  if (unread !== undefined)
+    return <Problem error={{ message: `cannot read what the run is waiting for: ${unread}` }} />;
+  const waits = data?.waits ?? [];
+  return waits.length === 0 ? null : (
+    <div class={`notice waits ${waits[0]?.on === "you" ? "warn" : "neutral"}`}>
+      {waits.slice(0, MAX_WAITS).map((wait) => (
+        <div>
+          {waitText(wait)} {wait.on === "you" && <a href="/approvals">See approvals</a>}
+        </div>
+      ))}
+      {waits.length > MAX_WAITS && <div>and {waits.length - MAX_WAITS} more</div>}
+    </div>
+  );
+}
+
+function Tabs({ run, steps, program }: Props): VNode {
   const [tab, setTab] = useParam("tab");
   const [search, setSearch] = useParam("q");
   const [key, select] = useParam("step");
-  const steps = useSteps(run.runId);
+  const all = useMemo(() => withFailure(run, steps.data?.rows ?? []), [steps.data, run]);
   const rows = useMemo(
-    () =>
-      steps.data?.rows.filter((row) => `${row.key} ${row.state}`.toLowerCase().includes(search.toLowerCase())) ?? [],
-    [steps.data, search],
+    () => all.rows.filter((row) => `${row.key} ${row.state}`.toLowerCase().includes(search.toLowerCase())),
+    [all, search],
   );
-  const notable = run.state === "failed" ? "failed" : "pending";
-  const selected = rows.find((row) => row.key === key) ?? rows.findLast(({ state }) => state === notable) ?? rows[0];
-  const source = run.program?.source ?? "";
+  const selected =
+    rows.find((row) => row.key === key) ??
+    rows.find((row) => row === all.failing) ??
+    rows.findLast(({ state, kind }) => state === "pending" && kind !== "defer") ??
+    rows[0];
+  const step = useStep(run.runId, selected);
+  const files = program.data?.files ?? [];
+  const failure = all.failing && run.error && placeOf(run.error);
+  const { line, file = "" } = step.data ?? {};
+  const mark: Mark | undefined =
+    failure && (selected === all.failing || tab === "source")
+      ? { ...failure, isFailure: true }
+      : line === undefined
+        ? undefined
+        : { file, line, isFailure: selected?.state === "failed" };
+  const count = rows.filter(({ index }) => index >= 0).length;
   return (
     <>
       <div class="row">
@@ -111,7 +174,7 @@ function Tabs({ run }: { run: Run }): VNode {
         {tab === "" && (
           <>
             <small>
-              {rows.length.toLocaleString()} {rows.length === 1 ? "step" : "steps"}
+              {count.toLocaleString()} {count === 1 ? "step" : "steps"}
             </small>
             <Search label="Filter by step or state" value={search} onChange={setSearch} />
           </>
@@ -127,7 +190,7 @@ function Tabs({ run }: { run: Run }): VNode {
             ) : (
               <div class="run">
                 <Timeline run={run} rows={rows} selected={selected} onSelect={select} />
-                <StepPanel runId={run.runId} row={selected} source={source} />
+                <StepPanel run={run} row={selected} live={step} files={files} mark={mark} />
               </div>
             )
           }
@@ -135,7 +198,7 @@ function Tabs({ run }: { run: Run }): VNode {
       )}
       {tab === "data" && (
         <>
-          <Json title="Input" value={run.program?.input ?? null} />
+          <Loaded live={program}>{({ input }) => <Json title="Input" value={input ?? null} />}</Loaded>
           {run.state === "completed" ? (
             <Json title="Output" value={run.output} />
           ) : (
@@ -143,7 +206,9 @@ function Tabs({ run }: { run: Run }): VNode {
           )}
         </>
       )}
-      {tab === "source" && <Source text={source} line={run.error?.line ?? selected?.line} />}
+      {tab === "source" && (
+        <Loaded live={program}>{() => <Program name={run.name} files={files} mark={mark} />}</Loaded>
+      )}
       {tab === "log" &&
         (run.log.length > 0 ? (
           <pre>{run.log.map(({ at, text }) => `${clock(at)}  ${text}\n`)}</pre>

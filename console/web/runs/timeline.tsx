@@ -4,7 +4,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import { toneOf, useNow } from "../ui/elements.tsx";
 import { duration } from "../ui/format.ts";
-import { type Row, waitsFor } from "./steps.ts";
+import { PROGRAM_KEY, type Row, waitsFor } from "./steps.ts";
 
 const ROW_PX = 34;
 const SPARE_ROWS = 10;
@@ -65,7 +65,7 @@ export function Timeline({ run, rows, selected, onSelect }: Props): VNode {
             <div
               key={row.key}
               id={`step-${row.index}`}
-              class={`step ${toneOf(row.state)}`}
+              class={`step ${row.setback ? "warn" : toneOf(row.state)}`}
               style={{ height: `${ROW_PX}px` }}
               role="option"
               aria-selected={row === selected}
@@ -95,24 +95,24 @@ function axisOf(rows: readonly Row[], now: number): Axis {
 const MARKS = { ok: "✓", pending: "●", failed: "✕", refused: "✕", cancelled: "–" };
 
 function Cells({ row, axis: { start, span, now } }: { row: Row; axis: Axis }): VNode {
-  const { kind, name, branch, depth, state, startedAt, endedAt = now } = row;
+  const { kind, name, branch, depth, state, setback, startedAt, endedAt = now } = row;
   const percent = (ms: number): string => `${Math.max(0, (100 * ms) / span)}%`;
   return (
     <>
       <span class="clip" style={{ paddingLeft: `${Math.min(depth, 6) * 18}px` }}>
-        <span class="mark" role="img" aria-label={state}>
-          {MARKS[state]}
+        <span class="mark" role="img" aria-label={setback ?? state}>
+          {setback ? "!" : MARKS[state]}
         </span>
-        {branch && <code>{branch}</code>} {name ?? kind} <small>{name && kind}</small>
+        {branch && <code>{branch}</code>} {name ?? kind} <small>{setback ?? (name && kind)}</small>
       </span>
       <span class="track">
         <span
-          class={`bar ${state}`}
+          class={`bar ${setback ? "setback" : state}`}
           title={state === "pending" ? waitsFor(row) : undefined}
           style={{ left: percent(startedAt - start), right: state === "pending" ? 0 : percent(start + span - endedAt) }}
         />
       </span>
-      <small>{duration(endedAt - startedAt)}</small>
+      <small>{row.key !== PROGRAM_KEY && duration(endedAt - startedAt)}</small>
     </>
   );
 }

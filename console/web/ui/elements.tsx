@@ -9,10 +9,10 @@ import { Icon, type IconName } from "./icon.tsx";
 export type Parent = { children?: ComponentChildren };
 
 const TONES = {
-  good: ["idle", "ok", "completed", "up"],
+  good: ["idle", "ok", "completed", "up", "active"],
   busy: ["starting", "working", "running"],
-  warn: ["waiting", "pending", "paused", "restarting", "warning"],
-  bad: ["failed", "escalated", "refused", "down", "error"],
+  warn: ["waiting", "pending", "paused", "restarting", "warning", "skipped"],
+  bad: ["failed", "escalated", "refused", "down", "error", "failing", "overdue"],
 };
 
 export const toneOf = (state: string): string =>
@@ -42,6 +42,10 @@ export function Empty({ icon, title, children }: Parent & { icon: IconName; titl
   );
 }
 
+/** Advice from the workflow compiler has code between backticks. */
+const withCode = (text: string): ComponentChildren =>
+  text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 === 0 ? part : <code>{part}</code>));
+
 export function Problem({
   error,
 }: {
@@ -51,7 +55,7 @@ export function Problem({
   return (
     <div class="notice bad" role="alert">
       <strong>{capitalise(error.message)}</strong>
-      {error.next && <div>{capitalise(error.next)}</div>}
+      {error.next && <div>{withCode(capitalise(error.next))}</div>}
     </div>
   );
 }
@@ -83,9 +87,14 @@ export function Loaded<T>({ live: { data, error }, needs, children }: LoadedProp
   );
 }
 
+/**
+ * On a phone, each row becomes a card. Its first two cells are the heading, a cell of the class `wide` takes a line,
+ * and the others, up to the eighth, are labelled with their column's name.
+ */
 export function Table({ label, columns, children }: Parent & { label: string; columns: string[] }): VNode {
+  const names = Object.fromEntries(columns.map((name, index) => [`--column-${index + 1}`, JSON.stringify(name)]));
   return (
-    <div class="card table" role="group" aria-label={label} tabIndex={0}>
+    <div class="card table" role="group" aria-label={label} tabIndex={0} style={names}>
       <table>
         <thead>
           <tr>

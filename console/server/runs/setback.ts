@@ -1,0 +1,27 @@
+/** Finds the steps that ended normally but with bad news, so that the timeline does not show them as successes. */
+import { ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { RunStep } from "../../../shared/workflows/client/index.ts";
+
+export function setbackOf({ kind, state, result }: RunStep): string | undefined {
+  if (state !== "ok") return undefined;
+  const { status, value } = isObject(result) ? result : {};
+  switch (kind) {
+    case "turn":
+      return status === "blocked" ? "blocked" : undefined;
+    case "checkpoint":
+      if (status === "expired") return "expired";
+      return isObject(value) && value["approved"] === false ? "denied" : undefined;
+    case "exec": {
+      const exec = ExecResult.safeParse(result).data;
+      if (exec?.stopped !== undefined) return `stopped: ${exec.stopped}`;
+      return exec === undefined || exec.exitCode === 0 ? undefined : `exit code ${exec.exitCode}`;
+    }
+    case "land": {
+      const land = LandResult.safeParse(result).data;
+      return land?.landed === false && land.url === undefined ? "not landed" : undefined;
+    }
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,42 @@
+/** Turns what a person typed into a run's input. */
+
+export const INPUT_FORMATS = { auto: "Automatic", text: "Text", task: "Task", json: "JSON" };
+export type InputFormat = keyof typeof INPUT_FORMATS;
+
+/** Matches `cotal.input.task` and `const { task } = cotal.input`, with or without types. */
+const READS_TASK = /\binput\b(?: as [^;\n]*?\))?[?!]?\.task\b|\{[^{}]*\btask\b[^{}]*\}[^=;\n]*=\s*\(?cotal\.input\b/;
+
+/**
+ * `task` gives `{ task: text }`. `auto` reads JSON as JSON, and other text as a task if the program reads one. Text that
+ * starts like a JSON object or array must be valid, so that a typing error does not start a run with the wrong input.
+ */
+export function parseInput(text: string, format: InputFormat, source: string): unknown {
+  if (text.trim() === "") return undefined;
+  if (format === "text") return text;
+  if (format === "task") return { task: text };
+  const mustBeJson = format === "json" || /^\s*(?:\{|\[\s*(?:["'[\]{\d-]|true|false|null))/.test(text);
+  if (!mustBeJson && READS_TASK.test(source)) return { task: text };
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (thrown) {
+    if (!mustBeJson) return text;
+    const next = "correct it, or choose to read it as text";
+    throw Object.assign(new Error(`the input is not valid JSON: ${(thrown as Error).message}`), { next });
+  }
+  const inexact = text.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.e+-]*/gi)?.find(isInexactNumber);
+  if (inexact === undefined) return value;
+  if (!mustBeJson) return text;
+  throw Object.assign(new Error(`the number ${inexact} is too large for JSON`), { next: "put it in quotes" });
+}
+
+const isInexactNumber = (token: string): boolean =>
+  !token.startsWith('"') && !(/^-?\d+$/.test(token) ? Number.isSafeInteger : Number.isFinite)(Number(token));
+
+/** Returns text that `parseInput` reads as this input again. */
+export function formatInput(input: unknown): { text: string; format: InputFormat } {
+  if (input === null || input === undefined) return { text: "", format: "auto" };
+  // A text field changes carriage returns, and blank text means no input.
+  const isPlain = typeof input === "string" && input.trim() !== "" && !input.includes("\r");
+  return isPlain ? { text: input, format: "text" } : { text: JSON.stringify(input, undefined, 2), format: "json" };
+}
