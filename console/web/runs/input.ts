@@ -4,7 +4,7 @@ export const INPUT_FORMATS = { auto: "Automatic", text: "Text", task: "Task", js
 export type InputFormat = keyof typeof INPUT_FORMATS;
 
 /** Matches `cotal.input.task` and `const { task } = cotal.input`, with or without types. */
-const READS_TASK = /\binput\b(?: as [^;\n]*?\))?[?!]?\.task\b|\{[^{}]*\btask\b[^{}]*\}[^=;\n]*=\s*\(?cotal\.input\b/;
+const READS_TASK = /\binput\b(?: as [^;\n]*?\))?[?!]?\.task\b|\{[^{}]*\btask\b[^{}]*\}[^=;\n]*=\s*\(?\w+\.input\b/;
 
 /**
  * `task` gives `{ task: text }`. `auto` reads JSON as JSON, and other text as a task if the program reads one. Text that
