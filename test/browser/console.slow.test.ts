@@ -14,12 +14,30 @@ import { streamCases } from "./cases/stream.ts";
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 });
 shareSpace();
 
-describe("first page", () => firstPageCases());
-describe("conversations", () => conversationCases());
-describe("agents", () => agentCases());
-describe("runs", () => runCases());
-describe("inbox", () => inboxCases());
-describe("health", () => healthCases());
-describe("stream", () => streamCases());
-describe("access", () => accessCases());
-describe("broker restart", () => restartCases());
+describe("first page", () => {
+  firstPageCases();
+});
+describe("conversations", () => {
+  conversationCases();
+});
+describe("agents", () => {
+  agentCases();
+});
+describe("runs", () => {
+  runCases();
+});
+describe("inbox", () => {
+  inboxCases();
+});
+describe("health", () => {
+  healthCases();
+});
+describe("stream", () => {
+  streamCases();
+});
+describe("access", () => {
+  accessCases();
+});
+describe("broker restart", () => {
+  restartCases();
+});
