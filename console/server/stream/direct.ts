@@ -19,27 +19,28 @@ const POLL_MS = 500;
 const waits = pLimit(32);
 
 export function directSource({ login, onEvent, signal }: SourceContext): Source {
+  /** Returns the last sequence of all direct messages. With `after`, it first waits for one to the user. */
+  const watch = async (after?: number): Promise<number | undefined> => {
+    const args = { ...DIRECT_WATCH, wait: true, ...(after !== undefined && { cursor: after }) };
+    return (await callBuiltin(login.session.call, READS_CLUSTER, "watch", args).catch(() => undefined))?.cursor;
+  };
   let cursor: number | undefined;
   // The service answers at least every 5 seconds, so the reads also find what the user has sent from elsewhere.
   void repeat({ delay: () => (cursor === undefined ? POLL_MS : GAP_MS), signal }, async () => {
-    const args = { ...DIRECT_WATCH, wait: true, ...(cursor !== undefined && { cursor }) };
-    const wait = () => callBuiltin(login.session.call, READS_CLUSTER, "watch", args).catch(() => undefined);
     const hasSlot = waits.activeCount + waits.pendingCount < waits.concurrency;
-    cursor = hasSlot ? (await waits(wait))?.cursor : undefined;
+    cursor = hasSlot ? await waits(watch, cursor) : undefined;
     onEvent();
   });
 
-  let nextSeq = 1;
-  let hasRead = false;
+  let nextSeq: number | undefined;
   const read = async (): Promise<Reading> => {
+    nextSeq ??= ((await watch()) ?? 0) + 1;
     let payload: NewDirectMessages;
     do {
       payload = { fromSeq: nextSeq, page: await CONVERSATIONS.directMessages(login, { fromSeq: nextSeq }) };
       ({ nextSeq } = payload.page);
     } while (payload.page.hasMore && !signal.aborted);
-    const isNew = hasRead && payload.page.messages.length > 0;
-    hasRead = true;
-    return { version: nextSeq, payload: isNew ? payload : undefined };
+    return { version: nextSeq, payload: payload.page.messages.length > 0 ? payload : undefined };
   };
   return { read, everyMs: 10_000, gapMs: GAP_MS };
 }
