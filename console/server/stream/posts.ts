@@ -2,7 +2,7 @@
  * Detects new posts. A live post is only a signal to read the store: it has no sequence, and may never be stored. The
  * subscriptions are not joins, so they create no membership and acknowledge nothing.
  */
-import { channelPattern, concreteChannel } from "../../../shared/core/contract/channels.ts";
+import { concreteChannel } from "../../../shared/core/contract/channels.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { createReads } from "../../../shared/messaging/client/reads.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -17,13 +17,16 @@ export type NewMessages = { readonly afterSeq: number; readonly messages: readon
 
 /** Finds a post whose live copy was lost. */
 const FALLBACK_MS = 30_000;
+const POLL_MS = 1000;
+/** More than one, because a post that is too large or is not text is returned without its sequence. */
+const LAST_POSTS = 5;
 /** The page fetches a larger batch itself. */
 const MAX_PUSHED = 50;
 const READ_MS = 10_000;
 
 export function channelSource(context: SourceContext, name: string): Source {
   const { session } = context.login;
-  const subscribe = subscriber(context);
+  const { subscribe, everyMs } = createSubscriber(context);
   let lastSeq: number | undefined;
   const read = async (): Promise<Reading> => {
     const channel = concreteChannel(name, { existing: true });
@@ -38,42 +41,48 @@ export function channelSource(context: SourceContext, name: string): Source {
     const payload: NewMessages = { afterSeq, messages: added.map((item) => messageOf(session, item)) };
     return { version: lastSeq, payload };
   };
-  return { read, everyMs: FALLBACK_MS, gapMs: 50, hasEarlyEvents: true };
+  return { read, everyMs, gapMs: 50, hasEarlyEvents: true };
 }
 
 export function postsSource(context: SourceContext): Source {
   const { session } = context.login;
-  const subscribe = subscriber(context);
+  const { subscribe, everyMs } = createSubscriber(context);
   const reads = createReads(session.call, READ_MS);
-  const patterns = session.me.allowSubscribe ?? [">"];
-  let isDenied = false;
-  const read = async (): Promise<Reading> => {
-    if (patterns[0] === undefined) return { version: 0 };
+  /** A signed-in session does not know its read list, so it can subscribe only if that covers every channel. */
+  const findPatterns = async (): Promise<readonly string[]> => {
     try {
-      const { frontier } = await reads.frontier(channelPattern(patterns[0]));
-      for (const pattern of patterns) subscribe(pattern);
-      return { version: frontier };
+      await reads.frontier(">");
+      return [">"];
     } catch (thrown) {
-      isDenied = isCode(thrown, ErrorCode.PermissionDenied);
-      if (!isDenied) throw thrown;
-      return { version: Math.floor(Date.now() / 5000) };
+      if (isCode(thrown, ErrorCode.PermissionDenied)) return session.me.allowSubscribe ?? [];
+      throw thrown;
     }
   };
-  return { read, everyMs: () => (isDenied ? 5000 : FALLBACK_MS), hasEarlyEvents: true };
+  let patterns: readonly string[] | undefined;
+  let lastSeq = 0;
+  const read = async (): Promise<Reading> => {
+    patterns ??= await findPatterns();
+    const page = await reads.history({ channel: ">", readable: true, last: LAST_POSTS, fromSeq: lastSeq + 1 });
+    lastSeq = page.messages.at(-1)?.seq ?? lastSeq;
+    for (const pattern of patterns) subscribe(pattern);
+    return { version: [lastSeq, page.unreadable] };
+  };
+  return { read, everyMs, hasEarlyEvents: true };
 }
 
 /**
- * Returns a function that subscribes to a pattern unless it already has. Call it after each successful read, because
- * the broker ends a subscription when the user loses the right to it.
+ * `subscribe` does nothing if the subscription exists. Call it after each successful read, because the broker ends a
+ * subscription when the user loses the right to it. `everyMs` gives a short interval while one is missing.
  */
-function subscriber({ login: { session }, onEvent, signal }: SourceContext): (pattern: string) => void {
+function createSubscriber({ login: { session }, onEvent, signal }: SourceContext) {
   const subscriptions = new Map<string, { readonly unsubscribe: () => void }>();
   const refusedAt = new Map<string, number>();
   signal.addEventListener("abort", () => subscriptions.forEach((subscription) => subscription.unsubscribe()));
-  return (pattern) => {
+  const subscribe = (pattern: string): void => {
     if (signal.aborted || subscriptions.has(pattern)) return;
     // The delivery service can allow a read that the connection's older permissions do not.
-    if (performance.now() - (refusedAt.get(pattern) ?? -Infinity) < 1000) return;
+    if (performance.now() - (refusedAt.get(pattern) ?? -Infinity) < FALLBACK_MS) return;
+    refusedAt.delete(pattern);
     const callback = (error: Error | null): void => {
       if (error !== null) {
         subscriptions.delete(pattern);
@@ -86,4 +95,5 @@ function subscriber({ login: { session }, onEvent, signal }: SourceContext): (pa
     // A post may have arrived between the read and the subscription.
     onEvent();
   };
+  return { subscribe, everyMs: (): number => (subscriptions.size > 0 && refusedAt.size === 0 ? FALLBACK_MS : POLL_MS) };
 }

@@ -40,7 +40,7 @@ export function accessCases(): void {
   });
 
   test("a user sees only what is granted, and revocation clears an open page", async () => {
-    await space.json("actor", "grant", "guest", "--subscribe", "lobby");
+    await space.json("actor", "grant", "guest", "--subscribe", "lobby,side.>");
     await space.json("channel", "set", "lobby", "--description", MARKUP);
     await alice.send("lobby", "welcome");
     const { page: guest, command } = await space.signInAs("guest");
@@ -55,9 +55,15 @@ export function accessCases(): void {
     await expectText(guest, ".header", MARKUP);
     // This makes the server ask the command for a new bearer token.
     await space.run("actor", "rotate", "guest");
-    await alice.dm(`${alice.me.principal.owner}.guest`, "hello guest");
+    const sent = await alice.dm(`${alice.me.principal.owner}.guest`, "hello guest");
     await expectText(guest, "nav", "@alice");
+    expect((await alice.proof.trace(sent)).found).toMatchObject([{ recipients: [{ state: "waiting" }] }]);
     await expectText(guest, ".message", "welcome");
+    await alice.send("lobby", "still here?");
+    await expectText(guest, ".message", "still here?");
+    // The server cannot subscribe to all of this user's channels, so it has to poll for this post.
+    await alice.send("side.room", "psst");
+    await expectText(guest, "nav", "#side.room");
     const reader = await connectAs("guest");
     expect((await readDirectMessages(reader)).messages.map(({ text }) => text)).toEqual(["hello guest"]);
 

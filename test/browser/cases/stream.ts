@@ -5,7 +5,7 @@ import type { Page, Request } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 import { expectText } from "../browser.ts";
 import { numbered } from "../sizes.ts";
-import { alice, connectAs, headersOf, page, space, statusOf } from "./shared.ts";
+import { alice, headersOf, page, space, statusOf } from "./shared.ts";
 
 /** Longer than the intervals at which the server polls for a page that shows a channel. */
 const IDLE_MS = 5500;
@@ -35,15 +35,6 @@ export function streamCases(): void {
     await Promise.all(numbered(0, 200).map((text) => alice.send("idle", text)));
     const stored = (await alice.history("idle")).map(({ text }) => text);
     await expect.poll(() => page.locator(".markdown").allTextContents(), { timeout: 60_000 }).toEqual(stored);
-  });
-
-  test("a direct message is pushed to the page, and stays in the user's inbox", async () => {
-    const sender = await connectAs("pusher");
-    await page.goto(`/conversations/dm/${sender.me.id}`);
-    await expectText(page, ".empty", "No messages yet");
-    const sent = await sender.dm(space.session.me.id, "pushed");
-    await expectText(page, ".message", "pushed");
-    expect((await sender.proof.trace(sent)).found).toMatchObject([{ recipients: [{ state: "waiting" }] }]);
   });
 
   test("tabs share one stream, which another tab takes over", async () => {
