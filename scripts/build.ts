@@ -3,10 +3,12 @@
  * With `--js-only` it builds just the programs, which is enough for tests that start them.
  */
 import { execFileSync } from "node:child_process";
-import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { BUNDLED_BROKER, brokerFromNpm } from "../launcher/broker-binary.ts";
+import { builtinPublication, publicationFile } from "../services/provisioner/endpoints/builtin-artifacts.ts";
+import { BUILTIN_CLUSTERS } from "../shared/profiles/builtin-contracts.ts";
 import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
 import { licenseNotices } from "./build/notices.ts";
 
@@ -16,6 +18,11 @@ const dir = resolve(values.out ?? join(ROOT, "dist"));
 if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
 cpSync(join(ROOT, "examples", "workflows"), join(dir, "examples", "workflows"), { recursive: true });
+for (const endpoint of new Set(BUILTIN_CLUSTERS.map((cluster) => cluster.endpoint))) {
+  const file = join(dir, publicationFile(endpoint));
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, JSON.stringify(builtinPublication(endpoint)));
+}
 
 if (values["js-only"] !== true) {
   await bundleLibrary(dir);

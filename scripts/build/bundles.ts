@@ -6,9 +6,10 @@
  */
 import { globSync } from "node:fs";
 import { dirname, isAbsolute, join, relative } from "node:path";
-import { type RolldownOutput, build } from "rolldown";
+import { type Plugin, type RolldownOutput, build } from "rolldown";
 import { COMMAND_GROUPS } from "../../cli/command-table.ts";
 import { lazyImports } from "./lazy-imports.ts";
+import { lazyShapes } from "./lazy-shapes.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 
@@ -27,6 +28,17 @@ const CACHEABLE = {
   comments: { legal: true, annotation: false, jsdoc: false },
 } as const;
 
+/** `asciiOnly` leaves licence comments as they are, and one other character doubles the memory of a chunk's source. */
+const asciiComments: Plugin = {
+  name: "ascii-comments",
+  generateBundle(_options, bundle) {
+    const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+    for (const file of Object.values(bundle)) {
+      if (file.type === "chunk") file.code = file.code.replaceAll(/[\u0080-\uffff]/g, escape);
+    }
+  },
+};
+
 /** Bundles the CLI and its dependencies into one script that evaluates commands on demand. Returns the bundled files. */
 export async function bundleCli(dir: string): Promise<string[]> {
   const bundle = await build({
@@ -34,7 +46,7 @@ export async function bundleCli(dir: string): Promise<string[]> {
     input: { "cli/main": "./cli/main.ts" },
     // Large, and imported only when a proxy is configured.
     external: ["undici"],
-    plugins: [lazyImports(RARELY_USED)],
+    plugins: [lazyImports(RARELY_USED), lazyShapes()],
     output: { ...CACHEABLE, dir, entryFileNames: "cli/bundle-[hash].cjs", codeSplitting: false },
   });
   await writeLoaders(dir, bundle, "cli");
@@ -47,7 +59,7 @@ export async function bundleServices(dir: string): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`])),
-    plugins: [lazyImports(RARELY_USED)],
+    plugins: [lazyImports(RARELY_USED), lazyShapes(), asciiComments],
     output: {
       ...CACHEABLE,
       dir,

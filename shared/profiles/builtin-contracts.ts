@@ -3,7 +3,8 @@
  *
  * Their descriptors are public. The profiles control who may call each command.
  */
-import { type Contract, compileContract } from "../endpoints/contract/schema/contract.ts";
+import type { Contract } from "../endpoints/contract/schema/contract.ts";
+import { lazyContract } from "../endpoints/contract/schema/lazy-contract.ts";
 import { AUTH_CLUSTER } from "../identity/contract/commands.ts";
 import { DELIVERY_CLUSTER } from "../messaging/contract/delivery.ts";
 import type { EndpointName } from "../endpoints/contract/wire/names.ts";
@@ -63,7 +64,7 @@ export function builtinContract(endpoint: EndpointName): Contract {
   const cached = compiled.get(endpoint);
   if (cached !== undefined) return cached;
   // A unit test checks that these schemas compile, so daemons need not verify that at every start.
-  const contract = compileContract(BUILTIN_CLUSTERS.filter((cluster) => cluster.endpoint === endpoint));
+  const contract = lazyContract(BUILTIN_CLUSTERS.filter((cluster) => cluster.endpoint === endpoint));
   compiled.set(endpoint, contract);
   return contract;
 }

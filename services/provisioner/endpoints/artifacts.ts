@@ -4,29 +4,34 @@
  *
  * Invariant: an artifact never changes. Publishing the same bytes again succeeds, and different bytes are rejected.
  */
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import type { Artifact } from "../../../shared/endpoints/contract/schema/artifact.ts";
 import type { FetchArtifact } from "../../../shared/endpoints/contract/schema/closure.ts";
 import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import type { SpaceContext } from "../context.ts";
+import type { ArtifactText } from "./builtin-artifacts.ts";
+
+const CONCURRENCY = 64;
 
 type Store = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
 
 /** Returns how many artifacts were new. */
-export async function publishArtifacts(store: Store, artifacts: readonly Artifact[]): Promise<number> {
-  const existing = await Promise.all(artifacts.map(({ digest }) => readStored(store, digest)));
-  let added = 0;
-  for (const [index, artifact] of artifacts.entries()) {
-    const bytes = existing[index];
-    if (bytes === undefined) added += await publish(store, artifact);
-    else assertSameBytes(artifact, bytes);
-  }
-  return added;
+export async function publishArtifacts(store: Store, artifacts: readonly ArtifactText[]): Promise<number> {
+  const last = artifacts.at(-1);
+  // If the last is missing, most are, and reading each one first would double the requests.
+  const isNew = last !== undefined && (await readStored(store, last.digest)) === undefined;
+  const added = await mapConcurrent(artifacts, CONCURRENCY, async (artifact) => {
+    const bytes = isNew ? undefined : await readStored(store, artifact.digest);
+    if (bytes === undefined) return publish(store, artifact);
+    assertSameBytes(artifact, bytes);
+    return 0;
+  });
+  return added.filter(Boolean).length;
 }
 
 /** Returns 1, or 0 if another writer stored the same bytes first. */
-async function publish(store: Store, artifact: Artifact): Promise<number> {
+async function publish(store: Store, artifact: ArtifactText): Promise<number> {
   try {
     const subject = subjectOf(store, artifact.digest);
     await store.writer.create(store.names.epc, subject, new TextEncoder().encode(artifact.text));
@@ -39,7 +44,7 @@ async function publish(store: Store, artifact: Artifact): Promise<number> {
   }
 }
 
-function assertSameBytes({ digest, text }: Artifact, bytes: Uint8Array): void {
+function assertSameBytes({ digest, text }: ArtifactText, bytes: Uint8Array): void {
   if (Buffer.compare(Buffer.from(text), bytes) === 0) return;
   throw new CotalError(ErrorCode.ContractMismatch, `different content is already stored under ${digest}`, {
     outcome: Outcome.NotExecuted,

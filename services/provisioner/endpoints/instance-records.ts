@@ -10,10 +10,10 @@ import { type BucketContext, bucketOf } from "../../../shared/core/broker/storag
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
-import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationSpec, RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import { publishArtifacts } from "./artifacts.ts";
+import { builtinPublication } from "./builtin-artifacts.ts";
 import type { SpaceContext } from "../context.ts";
 import type { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 
@@ -31,7 +31,7 @@ export type Instance = {
  * that the spec's digests always resolve.
  */
 export async function registerInstance(store: Store, { endpoint, instanceId, owner }: Instance): Promise<number> {
-  const contract = builtinContract(endpoint);
+  const contract = builtinPublication(endpoint);
   await publishArtifacts(store, contract.artifacts);
   return writeSpec(store, instanceId, specOf(endpoint, owner, contract.clusterDigests));
 }

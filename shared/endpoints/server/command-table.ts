@@ -48,7 +48,16 @@ export function servedCommands(
       const handle = isPool ? () => Promise.reject(unservable(`only workers run the items of ${name}`)) : given;
       if (handle === undefined) throw unservable(`the command ${name} has no handler`);
       checkServable(compiled, handle, checksTargets);
-      return [name, { compiled, contract: contractOf(compiled), handle: tracedHandler(name, handle) }];
+      let checked: CommandContract | undefined;
+      const served = {
+        compiled,
+        // Reading the digests compiles a built-in command's schemas.
+        get contract() {
+          return (checked ??= contractOf(compiled));
+        },
+        handle: tracedHandler(name, handle),
+      };
+      return [name, served];
     }),
   );
 }

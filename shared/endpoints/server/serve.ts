@@ -187,7 +187,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
   // Journal commands arrive through `shared/actions`. A user-defined endpoint subscribes to them anyway, so that a
   // direct call gets the error `class-mismatch`.
   const called = [...commands].filter(
-    ([, { contract }]) => contract.class === "ephemeral" || !isCoreEndpoint(endpoint),
+    ([, { compiled }]) => compiled.document.class === "ephemeral" || !isCoreEndpoint(endpoint),
   );
   const subscriptions = [...called.map(([name]) => name), DESCRIBE].flatMap((command) =>
     subjects

@@ -113,13 +113,18 @@ type ClosureCollector = {
 function compileCommand(cluster: string, declaration: CommandDeclaration, collect: ClosureCollector): CompiledCommand {
   const input = collect.schema(`the input of ${declaration.name}`, declaration.input, declaration.class === "journal");
   const output = collect.schema(`the output of ${declaration.name}`, declaration.output);
+  const document = { ...commandFields(declaration), inputDigest: input.digest, outputDigest: output.digest };
+  const contractDigest = collect.document(contractDocument(cluster, document));
+  return { declaration, cluster, document, input, output, contractDigest };
+}
+
+/** The part of a command's document that does not depend on its schemas. */
+export function commandFields(declaration: CommandDeclaration) {
   const { name, class: kind, effect, modes, capability, traits = [], action, pool, admissionCeiling } = declaration;
-  const document: CommandDocument = {
+  return {
     name,
     class: kind,
     effect,
-    inputDigest: input.digest,
-    outputDigest: output.digest,
     targeted: modes !== undefined,
     ...(modes === undefined ? {} : { modes: modes.toSorted() }),
     ...(capability === undefined ? {} : { capability }),
@@ -128,8 +133,6 @@ function compileCommand(cluster: string, declaration: CommandDeclaration, collec
     ...(pool === undefined ? {} : { pool }),
     ...(admissionCeiling === undefined ? {} : { admissionCeiling }),
   };
-  const contractDigest = collect.document(contractDocument(cluster, document));
-  return { declaration, cluster, document, input, output, contractDigest };
 }
 
 /** Builds the document that a command's `contractDigest` identifies. */
