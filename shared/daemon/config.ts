@@ -38,6 +38,13 @@ function spaceDaemonSettings(name: DaemonName, { concurrency, perCaller }: Reque
       doc: `The ${DAEMONS[name].title}'s key folder; \`{space}\` is replaced by the space's name. Open spaces have no keys.`,
       example: "/run/secrets/{space}",
     }),
+    pingMs: setting({
+      env: "COTAL_BROKER_PING_MS",
+      schema: wholeNumber(100, 600_000),
+      default: 5000,
+      doc: "Interval of the pings that detect a lost connection to the broker, which takes three intervals. The launcher sets 60000, because a local broker's exit is noticed at once.",
+      example: "10000",
+    }),
     concurrency: limit("CONCURRENCY", concurrency, "space"),
     perCaller: limit("PER_CALLER", perCaller, "caller"),
     requestRate: setting({

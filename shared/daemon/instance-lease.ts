@@ -11,7 +11,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { deferred } from "../core/async/deferred.ts";
-import { pause, waitAtMost } from "../core/async/wait.ts";
+import { alignedDelay, pause, waitAtMost } from "../core/async/wait.ts";
 import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, countHeld, takeLease } from "../core/broker/leases/lease.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
 import { MAX_DAEMON_INSTANCES, daemonInstance } from "../endpoints/contract/wire/instances.ts";
@@ -57,7 +57,7 @@ function maintainInstance(id: string, lease: HeldLease): Omit<Instance, "peers">
       // `true` marks the lease as ready. `renew` throws if the broker is unreachable, which does not end the lease.
       const isHeld = await lease.renew(true).catch(() => lease.isHeld());
       if (!isHeld) return lose(leaseLostError());
-      await pause(LEASE_RENEW_MS, stopping.signal);
+      await pause(alignedDelay(LEASE_RENEW_MS), stopping.signal);
     }
   };
   const running = renewLoop();

@@ -3,7 +3,7 @@ import { ownUsers } from "../profiles/self-minted-credential.ts";
 import type { Config } from "./process/config.ts";
 import { type Context, runDaemon } from "./process/lifecycle.ts";
 import type { Fields } from "./process/log.ts";
-import { spacesWithKeys } from "../identity/keys/daemon-folder.ts";
+import { spacesFolder, spacesWithKeys } from "../identity/keys/daemon-folder.ts";
 import type { DaemonName } from "../identity/keys/daemons.ts";
 import type { DaemonValues } from "./config.ts";
 import { addRegistrationCheck } from "./registration-check.ts";
@@ -26,9 +26,9 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
   setUp: (context: Context<Values>) => (scope: SpaceScope) => Promise<OpenedSpace>,
 ): Promise<void> {
   const start = (context: Context<Values>) => {
-    const { spaces, mode, servers, keys, concurrency, perCaller, requestRate, floodResponse } = context.values;
+    const { spaces, mode, servers, keys, concurrency, perCaller, requestRate, floodResponse, pingMs } = context.values;
     const limits = { concurrency, perCaller, requestRate, floodResponse };
-    const common = { daemon: name, servers, keysPattern: keys, ...limits, users: ownUsers() };
+    const common = { daemon: name, servers, keysPattern: keys, pingMs, ...limits, users: ownUsers() };
     const count = countServed(context.metrics);
     const violations = violationTelemetry(context.metrics);
     const open = setUp(context);
@@ -36,7 +36,7 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
     const { stopIntake } = superviseSpaces({
       context,
       spaces,
-      ...(mode === "open" ? {} : { discover }),
+      ...(mode === "open" ? {} : { discover, folder: spacesFolder(keys) }),
       open: async (hooks) => {
         const log = context.log.child({ space: hooks.space });
         const onServed: ScopeOptions["onServed"] = (event) => {

@@ -33,6 +33,8 @@ export type ScopeOptions = SpaceHooks &
     readonly onRegistered?: () => void;
     /** Lifetime of the service's own credentials. Default: one day. */
     readonly lifeSeconds?: number;
+    /** The interval of each connection's pings to the broker. */
+    readonly pingMs?: number;
   };
 
 type Login = Pick<ConnectOptions, "authenticator" | "inboxPrefix">;
@@ -130,13 +132,13 @@ export function stopSignal({ onStop }: Pick<SpaceScope, "onStop">): AbortSignal 
 }
 
 function connectOptions(
-  { daemon, space, servers, signal }: ScopeOptions,
+  { daemon, space, servers, signal, pingMs }: ScopeOptions,
   name: string,
   { authenticator, inboxPrefix }: Login,
   reconnect: Reconnect,
 ): ConnectOptions {
   const options = { servers, signal, name: `${daemon} ${space} ${name}`, reconnect, inboxPrefix, isRenewed: true };
-  return authenticator === undefined ? options : { ...options, authenticator };
+  return { ...options, ...(authenticator && { authenticator }), ...(pingMs === undefined ? {} : { pingMs }) };
 }
 
 /** `run` waits for every callback, then rejects with the first error. */

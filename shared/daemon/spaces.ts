@@ -10,6 +10,7 @@ import type { Check, Health } from "./process/health.ts";
 import type { Loop, LoopEnd } from "./process/supervise.ts";
 import type { Context } from "./process/lifecycle.ts";
 import type { Fields, Log } from "./process/log.ts";
+import { scanPause } from "./space-scan.ts";
 import { renewalInterval } from "../core/keys/lifetimes.ts";
 import { ADDED_SPACES } from "../identity/keys/added-spaces.ts";
 import { setupCommand } from "../core/keys/deployment.ts";
@@ -17,8 +18,6 @@ import { setupCommand } from "../core/keys/deployment.ts";
 /** In a list of spaces, matches every space, including those added later. */
 export const EVERY_SPACE = "*";
 
-/** How often to check for new spaces. */
-const SCAN_MS = pollInterval(500);
 const renewalDelays = () => ({ ms: renewalInterval(60_000), retryMs: renewalInterval(pollInterval(5_000)) });
 
 const NO_SPACE_ADVICE = `create one with ${setupCommand()}, or check this daemon's key folder`;
@@ -47,6 +46,8 @@ export type SuperviseSpacesOptions<Values> = {
   readonly spaces: readonly string[];
   /** Lists the current spaces, for `*` or `+`. Omitted if they cannot be discovered. */
   readonly discover?: () => readonly string[];
+  /** The folder in which new spaces appear. Watching it lets `discover` run less often. */
+  readonly folder?: string | undefined;
   readonly open: (hooks: SpaceHooks) => Promise<ServedSpace>;
   /** The delay after a successful renewal, and after a failed one. */
   readonly renewEvery?: { readonly ms: number; readonly retryMs: number };
@@ -67,13 +68,15 @@ export function superviseSpaces<Values>(options: SuperviseSpacesOptions<Values>)
   for (const space of named) addSpace(space);
   if (named.length < spaces.length && discover !== undefined) {
     let hasScanned = false;
+    let untilNextScan: ReturnType<typeof scanPause> | undefined;
     context.supervise("spaces", async (loop): Promise<LoopEnd> => {
       while (!loop.stopping.aborted) {
+        untilNextScan ??= scanPause(options.folder, loop.stopping);
         for (const space of discover()) addSpace(space);
         loop.ok(`${known.size} spaces`);
         if (known.size === 0 && !hasScanned) context.log.warn("No space has keys yet", { next: NO_SPACE_ADVICE });
         hasScanned = true;
-        await pause(SCAN_MS, loop.stopping);
+        await untilNextScan();
       }
       return { kind: "done" };
     });

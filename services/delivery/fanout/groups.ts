@@ -10,7 +10,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import { alignedDelay, pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import {
   type LeaseHolder,
   type LeaseId,
@@ -65,7 +65,8 @@ export type RequestedChange =
   | { readonly kind: "leave"; readonly pattern: string };
 
 /** Poll interval for the group count. */
-const POLL_MS = pollInterval(1000);
+const POLL_MS = pollInterval(2500);
+const RETRY_MS = pollInterval(1000);
 /** Poll interval while another process is regrouping. */
 const BUSY_MS = 250;
 const STOP_MS = 1500;
@@ -114,7 +115,7 @@ async function supervise(options: GroupsOptions, supervisor: Supervisor): Promis
       else if (!(await regroupWithLease(options, supervisor))) await pause(BUSY_MS, stopping);
     } catch (thrown) {
       options.onEvent({ type: "failed", group: 0, error: toCotalError(thrown) });
-      await pause(POLL_MS, stopping);
+      await pause(RETRY_MS, stopping);
     }
   }
 }
@@ -151,7 +152,7 @@ async function runGroups(options: GroupsOptions, supervisor: Supervisor, groups:
   supervisor.holding = holding;
   try {
     while (!ending.signal.aborted && !stopping.aborted) {
-      await pause(POLL_MS, pollEarly.signal);
+      await pause(alignedDelay(POLL_MS), pollEarly.signal);
       pollEarly = new AbortController();
       if (await isCountStable(options, groups).catch(() => true)) continue;
       const current = await readGroupCount(options).catch(() => undefined);

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A wake-up is only a hint. Writers read the store for themselves, and also wake periodically.
- * 2. Every post and read list change wakes all writers.
+ * 2. Every post, read list change and reconnect wakes all writers.
  * 3. A subscription sees a post slightly before the stream can return it. One shared poller therefore rechecks the
  *    store's last sequences with backoff, and wakes the writers again if they have advanced.
  */
@@ -29,7 +29,7 @@ export type WakeSignal = {
 const IDLE_MS = 5000;
 const ignore = (): void => undefined;
 /** Poll delays after a wake-up. The last one repeats. */
-const POLL_DELAYS_MS = [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 1000];
+const POLL_DELAYS_MS = [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 1000, 1000, 1000, 1000, 30_000];
 
 export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal {
   const { chat, bucket } = spaceNames(space);
@@ -45,6 +45,7 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
   };
   const subjects = [spaceSubjects(space).chatAll, kvAll(bucket.acl)];
   const subscriptions: Subscription[] = subjects.map((subject) => nc.subscribe(subject, { callback: onActivity }));
+  void onReconnect(nc, onActivity);
   // Only the ACL bucket's last sequence is needed, to detect a changed read list, so its rows are ignored.
   const lists = follow(nc, bucket.acl, ignore, ignore);
   const readPositions = async (): Promise<string> => {
@@ -73,6 +74,11 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
     stopping.abort();
     onActivity();
   });
+}
+
+/** The subscriptions miss what is stored while the connection is down. */
+async function onReconnect(nc: NatsConnection, callback: () => void): Promise<void> {
+  for await (const { type } of nc.status()) if (type === "reconnect") callback();
 }
 
 type PollDeps = {

@@ -8,13 +8,15 @@
 import { randomBytes } from "node:crypto";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
+import { alignedDelay, pause } from "../../../shared/core/async/wait.ts";
 import { storeExports } from "../../../shared/core/contract/exports.ts";
 import { dotForm, generateNonce } from "../../../shared/core/contract/principals.ts";
 import { MONITOR_QUEUE, routeProbeSubject, senderOf } from "../../../shared/messaging/contract/senders.ts";
 import type { ServerWatch } from "./types.ts";
 
 const PROBE_MS = Math.max(250, pollInterval(1000));
+/** Until a reply is dropped. Probes stay pending in between, so no drop is missed. */
+const QUIET_PROBE_MS = Math.max(250, pollInterval(5000));
 const INSPECT_MS = 300_000;
 /** Counted within `INSPECT_MS`. One or two drops are normal when account JWTs are updated, as in a revocation. */
 const DROPS_BEFORE_INSPECTING = 3;
@@ -32,7 +34,7 @@ export async function watchWildcardReplies(watch: ServerWatch): Promise<void> {
     drops = drops.filter((at) => performance.now() - at < INSPECT_MS);
     if (drops.length >= DROPS_BEFORE_INSPECTING && inspection.length === 0) inspection = inspect(watch);
     if (drops.length === 0) for (const subscription of inspection.splice(0)) subscription.unsubscribe();
-    await pause(PROBE_MS, watch.signal);
+    await pause(drops.length === 0 ? alignedDelay(QUIET_PROBE_MS) : PROBE_MS, watch.signal);
   }
 }
 

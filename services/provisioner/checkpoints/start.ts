@@ -4,7 +4,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import { alignedDelay, pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/core/broker/consumers/drain.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
@@ -91,7 +91,7 @@ async function reconcileUntilStopped(context: CheckpointContext, hooks: TimerHoo
     wake = new AbortController();
     await reconcile(context, waiting, hooks).catch(onFault);
     await context.commits.state.sweep().catch(onFault);
-    await pause(RECONCILE_MS, wake.signal);
+    await pause(alignedDelay(RECONCILE_MS), wake.signal);
   }
 }
 

@@ -23,6 +23,16 @@ export function pause(ms: number, signal: AbortSignal | undefined): Promise<unde
   return sleep(timerDelay(ms), undefined, { signal }).catch(() => undefined);
 }
 
+/**
+ * The delay until the clock next reaches a multiple of `ms`, which is at most `ms`. Periodic tasks that use it run
+ * together, in every process, and waking up costs an idle machine more than their work does.
+ */
+export function alignedDelay(ms: number): number {
+  const leftMs = ms - (Date.now() % ms);
+  // A timer can fire a little early, and the task must not then run twice.
+  return leftMs < ms / 10 ? ms : leftMs;
+}
+
 /** Rejects with `timeoutError()` if `promise` has not settled in time. The work itself is not cancelled. */
 export function withTimeout<T>(promise: Promise<T>, ms: number, timeoutError: () => Error): Promise<T> {
   return raceTimer(promise, ms, (_, reject) => reject(timeoutError()));

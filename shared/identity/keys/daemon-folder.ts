@@ -74,12 +74,17 @@ export function keyFolder(daemon: DaemonName, pattern: string, space: string): K
   };
 }
 
+/** The folder that has an entry for each space, if the pattern has a placeholder. It is created with the first space. */
+export function spacesFolder(pattern: string): string | undefined {
+  const [prefix = "", ...rest] = pattern.split(PLACEHOLDER);
+  if (rest.length === 0) return undefined;
+  return prefix.endsWith("/") ? prefix : dirname(prefix);
+}
+
 /** Lists the spaces that have a complete key folder. */
 export function spacesWithKeys(pattern: string): string[] {
-  const [prefix = "", ...rest] = pattern.split(PLACEHOLDER);
-  if (rest.length === 0) return [];
-  // The parent folder is created with the first space.
-  return tryListFolder(prefix.endsWith("/") ? prefix : dirname(prefix)).filter(
+  const folder = spacesFolder(pattern);
+  return (folder === undefined ? [] : tryListFolder(folder)).filter(
     (name) => SPACE_TOKEN.test(name) && existsSync(join(pattern.replace(PLACEHOLDER, name), KeyFile.Space)),
   );
 }
