@@ -34,6 +34,8 @@ export type ChildOptions = {
   /** Resolves when the child is ready. `ended` aborts when it exits. */
   readonly untilReady: (ended: AbortSignal) => Promise<void>;
   readonly readyTimeoutMs: number;
+  /** The time limit begins when this resolves. */
+  readonly released?: Promise<unknown> | undefined;
   /** Returns the cause of a slow start, if known. */
   readonly startupDelay?: () => StartupDelay | undefined;
   /** Creates the error for an exit during start-up. */
@@ -84,7 +86,9 @@ async function untilReady(options: ChildOptions, ended: Promise<ChildExit>, exit
   });
   // `options.untilReady` also resolves when the child exits, which must not count as ready.
   const ready = options.untilReady(exited).then(() => (exited.aborted ? failed : undefined));
-  await withTimeout(Promise.race([ready, failed]), readyTimeoutMs, () => startupTimeoutError(options));
+  const started = Promise.race([ready, failed]);
+  await Promise.race([options.released, started]);
+  await withTimeout(started, readyTimeoutMs, () => startupTimeoutError(options));
 }
 
 function startupTimeoutError({ name, log, readyTimeoutMs, startupDelay }: ChildOptions): CotalError {

@@ -20,6 +20,8 @@ export type DaemonProcessOptions = {
   readonly program: string;
   readonly env: Readonly<Record<string, string>>;
   readonly log: string;
+  /** If given, the daemon loads its code at once, but starts only when this resolves. It must not reject. */
+  readonly released?: Promise<unknown> | undefined;
   readonly listening: (healthPort: number) => void;
   /** Called during a slow start, whenever the first failing health check changes. */
   readonly waiting: (why: string) => void;
@@ -32,12 +34,14 @@ export type DaemonProcessOptions = {
 
 const READY_TIMEOUT_MS = 30_000;
 const HEALTH_POLL_MS = 3000;
+/** A connection on loopback does not fail silently, and `cotal status` probes the broker itself. */
+const BROKER_PING_MS = 60_000;
 
 /** Time for a daemon to finish in-flight work. The whole shutdown must fit in ten seconds. */
 export const DAEMON_DRAIN_MS = 6000;
 
 export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
-  const { name, program, env, log } = options;
+  const { name, program, env, log, released } = options;
   let delay: StartupDelay | undefined;
   const waiting = (why: string, next: string): void => {
     if (why !== delay?.why) options.waiting(why);
@@ -52,6 +56,8 @@ export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
       ...memory.env,
       ...env,
       COTAL_PARENT_IPC: "true",
+      COTAL_PARENT_HOLD: String(released !== undefined),
+      COTAL_BROKER_PING_MS: String(BROKER_PING_MS),
       COTAL_HEALTH_PORT: "0",
       COTAL_DRAIN_MS: String(DAEMON_DRAIN_MS),
     }),
@@ -66,6 +72,7 @@ export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
     untilReady: (ended) => untilReady(child, ended, { ...options, waiting }),
     startupDelay: () => delay,
     readyTimeoutMs: READY_TIMEOUT_MS,
+    released,
     exitError: (end) => exitError(name, log, end, file),
   });
 }
@@ -89,11 +96,19 @@ function untilReady(child: ChildProcess, ended: AbortSignal, options: ReadinessO
       options.waiting(`${first.name}: ${first.detail}`, first.next);
       if (options.canIgnore(failing)) settle();
     };
+    const release = async (port: number): Promise<void> => {
+      if (options.released !== undefined) {
+        await options.released;
+        // If sending fails, the daemon has exited, which is reported separately.
+        child.send("start", () => undefined);
+      }
+      if (!ended.aborted) timer ??= setInterval(() => void pollHealth(port), HEALTH_POLL_MS);
+    };
     ended.addEventListener("abort", settle, { once: true });
     child.on("message", (event: DaemonEvent) => {
       if (event.kind === "ready") return settle();
       options.listening(event.health);
-      timer ??= setInterval(() => void pollHealth(event.health), HEALTH_POLL_MS);
+      void release(event.health);
     });
   });
 }

@@ -36,6 +36,8 @@ export const PlaneRecord = z.looseObject({
   startedAt: z.string(),
   /** The daemons that should be running. Missing if written by a version that had no optional daemons. */
   daemons: z.array(z.string()).optional(),
+  /** The daemons that start when a command needs them (`standby.ts`). They then move to `daemons`. */
+  standby: z.array(z.string()).optional(),
   /** Missing if no manager runs, or if written by a version that had no projects. */
   manager: ManagerStart.optional(),
   children: z.array(ChildRecord),

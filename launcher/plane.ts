@@ -11,7 +11,8 @@
  * 4. Only the trust program reads keys; the launcher never does.
  */
 import { join } from "node:path";
-import { unlessAborted } from "../shared/core/async/wait.ts";
+import { deferred } from "../shared/core/async/deferred.ts";
+import { unlessAborted, waitSettled } from "../shared/core/async/wait.ts";
 import { DAEMONS, type DaemonName, daemonsFor } from "../shared/identity/keys/daemons.ts";
 import { compareVersions } from "../shared/core/broker/connection/minimum-version.ts";
 import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
@@ -29,6 +30,7 @@ import { type Recorder, createRecorder } from "./recorder.ts";
 import { liveChildren, runningPlane, readPlane, removePlane } from "./plane-record.ts";
 import { terminateProcess, ownIdentity } from "../shared/daemon/process/process-identity.ts";
 import { DEFAULT_SPACE, LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
+import { GATEWAY, endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "./standby.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
 import { programPath } from "./program-path.ts";
@@ -68,6 +70,8 @@ export type Plane = {
 const daemonProgram = (daemon: string): string => programPath(`services/${daemon}/main`);
 const BROKER = "broker";
 const BROKER_GRACE_MS = 2500;
+/** After this time, daemons start even if the auth service is not ready, and report what they are waiting for. */
+const ISSUER_WAIT_MS = 3000;
 
 /** Resolves when the plane is ready. On failure it stops every child before rejecting. */
 export async function startPlane(options: PlaneOptions): Promise<Plane> {
@@ -121,13 +125,64 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   const server = `nats://${LOOPBACK}:${port}`;
   const timed = stepTimer(report);
   const isOpen = auth === "open";
-  const daemons = daemonsFor(auth, options.without);
+  standByIfNew(state);
+  const wanted = daemonsFor(auth, options.without);
+  const hasStandby = wanted.includes(GATEWAY) && isOnStandby(state);
+  if (wanted.includes(GATEWAY) && !hasStandby) endStandby(state);
+  const daemons = hasStandby ? wanted.filter((name) => name !== GATEWAY) : wanted;
   const manager = daemons.includes("manager") ? managerStart(options.personas) : undefined;
+
+  const startChild = (name: string, launch: () => Promise<Child>): Promise<void> => {
+    const supervised = supervise({
+      name,
+      launch: () => launchUnlessCancelled(signal, launch),
+      report,
+      changed: recorder.write,
+    });
+    // The broker stays first, and an earlier attempt to start the child is replaced.
+    const earlier = children.findIndex((child) => child.name === name);
+    if (earlier >= 0) children[earlier] = supervised;
+    else children.splice(name === BROKER ? 0 : children.length, 0, supervised);
+    return supervised.started;
+  };
+  const startDaemon = (name: DaemonName, released?: Promise<unknown>): Promise<void> =>
+    startChild(name, () => {
+      recorder.health(name, undefined);
+      return launchDaemon({
+        name,
+        program: daemonProgram(name),
+        log: planePaths(state).log(name),
+        env: {
+          ...daemonEnv(name, state, server, { auth, spaces }),
+          ...(name === "manager" && managerEnv(state, options.personas)),
+        },
+        released,
+        listening: (healthPort) => recorder.health(name, healthPort),
+        waiting: (why) => report({ kind: "waiting", child: name, why }),
+        canIgnore: (failing) => failing.every((check) => belongsToOtherSpace(check.name, space)),
+      });
+    });
+  const untilRegistered = (names: readonly DaemonName[]): Promise<void> =>
+    waitForRegistration(names, { space, healthPort: recorder.healthPort, report, signal });
+
+  // Daemons load their code during the earlier steps, a few at a time so that they do not slow those down.
+  const accountsReady = deferred<void>();
+  const loading = new Map<DaemonName, Promise<void>>();
+  const load = (names: readonly DaemonName[]): void => {
+    for (const name of names) {
+      // The others get their credentials from the auth service, and would only poll it.
+      const issuer = name === "provisioner" ? undefined : loading.get("auth");
+      const released = accountsReady.promise.then(() => issuer && waitSettled(issuer, ISSUER_WAIT_MS));
+      loading.set(name, startDaemon(name, released));
+    }
+  };
 
   const binary = findBroker(process.env);
   const version = await timed("trust", "keys and broker configuration", async () => {
     const found = await brokerVersion(binary);
-    await initTrust(options, port, isOpen, found);
+    const initialised = initTrust(options, port, isOpen, found);
+    load(["provisioner"]);
+    await initialised;
     return found;
   });
   const space =
@@ -145,19 +200,10 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     brokerVersion: version,
     startedAt: new Date().toISOString(),
     daemons,
+    ...(hasStandby && { standby: [GATEWAY] }),
     manager,
     children: [],
   });
-  const startChild = async (name: string, launch: () => Promise<Child>): Promise<void> => {
-    const supervised = supervise({
-      name,
-      launch: () => launchUnlessCancelled(signal, launch),
-      report,
-      changed: recorder.write,
-    });
-    children.push(supervised);
-    await supervised.started;
-  };
 
   // The trust program retries its first connection, so it can start alongside the broker. `auth` is passed only for a
   // new space, because an existing one keeps its mode.
@@ -169,30 +215,21 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   await timed("broker", `${binary.from} nats-server ${version}, ${server}`, () =>
     startChild(BROKER, () => launchBroker(brokerOptions(state, binary, port))),
   );
+  load(daemons.filter((name) => name === "auth"));
   if (spaceCreated !== undefined) await timed("space", `accounts and keys for ${space}`, () => spaceCreated);
   if (!isOpen) void renewUntilStopped(options);
   writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : {}) });
-  const startDaemon = (name: DaemonName): Promise<void> =>
-    startChild(name, () => {
-      recorder.health(name, undefined);
-      return launchDaemon({
-        name,
-        program: daemonProgram(name),
-        log: planePaths(state).log(name),
-        env: {
-          ...daemonEnv(name, state, server, { auth, spaces }),
-          ...(name === "manager" && managerEnv(state, options.personas)),
-        },
-        listening: (healthPort) => recorder.health(name, healthPort),
-        waiting: (why) => report({ kind: "waiting", child: name, why }),
-        canIgnore: (failing) => failing.every((check) => belongsToOtherSpace(check.name, space)),
-      });
-    });
+  load(daemons.filter((name) => !loading.has(name)));
+  accountsReady.resolve();
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
-  await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, () => startDaemon(name))));
-  await waitForRegistration(daemons, { space, healthPort: recorder.healthPort, report, signal });
+  await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, async () => loading.get(name))));
+  await untilRegistered(daemons);
   signal.throwIfAborted();
   recorder.phase("ready");
+  if (hasStandby) {
+    const start = (): Promise<void> => startDaemon(GATEWAY).then(() => untilRegistered([GATEWAY]));
+    void startWhenNeeded(options, start, recorder.endStandby);
+  }
   if (!isOpen) superviseNotifier(options, children, recorder);
   if (!isOpen) void updateOtherSpaces(options, server, space);
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };

@@ -3,12 +3,15 @@
  *
  * A child is recorded as soon as it has a PID, so it can be found if the launcher is killed. `end` stops all writes.
  */
+import { isDeepStrictEqual } from "node:util";
 import { type PlaneRecord, removePlane, writePlane } from "./plane-record.ts";
 import type { Supervised } from "./supervisor.ts";
 
 export type Recorder = {
   readonly begin: (record: PlaneRecord) => void;
   readonly phase: (phase: PlaneRecord["phase"]) => void;
+  /** Moves the daemons on standby to those that should be running. */
+  readonly endStandby: () => void;
   /** Sets a child's health port, or clears it while the child restarts. */
   readonly health: (child: string, port: number | undefined) => void;
   readonly healthPort: (child: string) => number | undefined;
@@ -19,6 +22,7 @@ export type Recorder = {
 
 export function createRecorder(state: string, supervised: readonly Supervised[]): Recorder {
   let record: PlaneRecord | undefined;
+  let written: PlaneRecord | undefined;
   const ports = new Map<string, number>();
   const children = (): PlaneRecord["children"] =>
     supervised.flatMap(({ name, child, restarts }) => {
@@ -35,7 +39,11 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
       ];
     });
   const write = (): void => {
-    if (record !== undefined) writePlane(state, { ...record, children: children() });
+    if (record === undefined) return;
+    const next = { ...record, children: children() };
+    // Each write waits for the disk.
+    if (!isDeepStrictEqual(next, written)) writePlane(state, next);
+    written = next;
   };
   return {
     begin: (initial) => {
@@ -44,6 +52,12 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
     },
     phase: (phase) => {
       if (record !== undefined) record = { ...record, phase };
+      write();
+    },
+    endStandby: () => {
+      if (record === undefined) return;
+      const { standby = [], daemons = [], ...rest } = record;
+      record = { ...rest, daemons: [...daemons, ...standby] };
       write();
     },
     health: (child, port) => {

@@ -15,7 +15,7 @@ type RegistrationWait = {
 };
 
 const TIMEOUT_MS = 20_000;
-const POLL_MS = 50;
+const POLL_MS = 25;
 
 /** After the time limit it only warns, because repairing the cause, such as a full store, needs a running space. */
 export async function waitForRegistration(daemons: readonly DaemonName[], wait: RegistrationWait): Promise<void> {

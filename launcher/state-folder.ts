@@ -42,6 +42,7 @@ export function planePaths(state: string) {
     run: join(state, "run"),
     record: join(state, "run", "plane.json"),
     servingPort: join(state, "run", "serving.port"),
+    servingStandby: join(state, "run", "serving.standby"),
     logs: join(state, "logs"),
     log,
     /** Holds the token exchange's URL and its access secret, which changes at each start. */

@@ -25,6 +25,8 @@ import { examples } from "../core/output/help.ts";
 import { tableWithHeader } from "../core/output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 import { operationId } from "./caller.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { startIfOnStandby } from "../core/connection/wait-for-space.ts";
 import { askServing } from "./ask.ts";
 
 type ChangeOptions = { readonly expect?: number; readonly active?: number };
@@ -161,7 +163,7 @@ async function resolveActor(target: Target, name: string): Promise<Principal> {
   );
 }
 
-function call<S extends z.ZodType>(
+async function call<S extends z.ZodType>(
   target: Target,
   command: ServingCommand,
   args: object,
@@ -174,5 +176,6 @@ function call<S extends z.ZodType>(
       "use a space with sign-in or credentials files",
     );
   }
+  await startIfOnStandby(target, EndpointName.Serving);
   return withClient(target, operatorCredentials(target), (client) => askServing(client, command, args, answer));
 }

@@ -7,6 +7,8 @@ const TIMEOUT_MS = 60_000;
 /** Shorter waits are normal at startup and are not reported. */
 const REPORT_AFTER_MS = 3_000;
 const POLL_MS = 100;
+/** `cotal up` waits for the first few attempts. */
+const FIRST_POLLS_MS = [10, 20, 30, 40, 40, 40, 40, 40];
 
 export type Wait = {
   /** Reported with `next` if the wait is long, and thrown if it times out or is aborted. */
@@ -24,7 +26,7 @@ export async function waitFor<T>(
 ): Promise<T> {
   const startedAt = Date.now();
   let reported = false;
-  const delay = (_: number, cause?: CotalError): number => {
+  const delay = (retries: number, cause?: CotalError): number => {
     const elapsedMs = Date.now() - startedAt;
     if (signal.aborted || elapsedMs > TIMEOUT_MS) {
       throw new CotalError(cause?.code ?? ErrorCode.Unavailable, problem, { next, cause });
@@ -33,7 +35,7 @@ export async function waitFor<T>(
       reported = true;
       waiting(problem, next);
     }
-    return POLL_MS;
+    return FIRST_POLLS_MS[retries] ?? POLL_MS;
   };
   return (await retry(
     { retryIf, until: (result) => result !== undefined, delay, wakeSignal: signal, wrapsErrors: true },

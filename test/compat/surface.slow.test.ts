@@ -35,6 +35,8 @@ function breakingChanges(released: ReadonlySet<string>, current: ReadonlySet<str
 test("every released name still exists, and endpoint commands and personas keep their fields", async () => {
   const cli = cliAt(CHECKOUT, scratchDirectory());
   await cli.up();
+  // Starts the gateway, which is on standby until it is used.
+  await cli.json("serving", "list");
   const current = new Set(await currentSurface(cli.state));
   for (const file of ["surface.txt", `surface-${SECOND_RELEASE}.txt`]) {
     const released = readFileSync(join(import.meta.dirname, file), "utf8").trimEnd();

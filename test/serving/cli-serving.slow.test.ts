@@ -18,9 +18,16 @@ const folder = mkdtempSync(join(tmpdir(), "cotal-serving-"));
 const handled: string[] = [];
 let space: LocalSpace;
 let host: Host;
+/** The space before its first `cotal serving` command. */
+let unused: object;
 
 beforeAll(async () => {
   space = await startLocalSpace(withDaemons("serving"));
+  unused = {
+    doctor: (await space.run("doctor")).code,
+    status: (await space.json("status"))[0],
+    pid: space.pid("serving"),
+  };
   host = await publishJobs(space, ({ payload }) => {
     if (String(payload) === "stuck") throw new Error("stuck");
     handled.push(String(payload));
@@ -110,6 +117,13 @@ test("S.06 a narrowed, rotated or revoked caller cannot read its earlier results
     ["send", "1", "a"],
   ])
     expect(await ci(...args)).toMatchObject(refused("revoked"));
+});
+
+test("the gateway is on standby until a command needs it", async () => {
+  expect(unused).toMatchObject({ doctor: 0, status: { standby: ["serving"] }, pid: 0 });
+  const [status] = await space.json("status");
+  expect(status).not.toHaveProperty("standby");
+  expect(status?.["parts"]).toContainEqual(expect.objectContaining({ name: "serving", pid: space.pid("serving") }));
 });
 
 test("commands complete at the same address after the broker or the gateway is killed", async () => {

@@ -28,7 +28,7 @@ import { printFinding } from "../../spaces/doctor/findings.ts";
 import { backupConnectOptions } from "../connection.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { waitForSpace } from "../../core/connection/wait-for-space.ts";
+import { startLocalGateway, waitForSpace } from "../../core/connection/wait-for-space.ts";
 import { type Target, resolveTarget, stateOf } from "../../core/connection/target.ts";
 import { table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
@@ -68,6 +68,8 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   const lock = await takeLock(trustPaths(state).spaces);
   if (lock === undefined) throw restoreInProgress(state);
   try {
+    // The backup may have published services.
+    await startLocalGateway(state);
     if (options.server === undefined) recordRestoredSpace(state, manifest.space, ".");
     if (options.server !== undefined || runningPlane(state) !== undefined) {
       printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));

@@ -2,6 +2,7 @@
 import { type RetryPolicy, retry } from "../../../shared/core/async/retry.ts";
 import { runningPlane } from "../../../launcher/plane-record.ts";
 import { servesSpace } from "../../../launcher/readyz.ts";
+import { GATEWAY, endStandby } from "../../../launcher/standby.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { DAEMONS, type DaemonName, daemonsFor } from "../../../shared/identity/keys/daemons.ts";
 import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
@@ -38,6 +39,19 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
 export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Promise<void> {
   if (runningPlane(target.state)?.server !== target.server) return;
   await retry(USUAL_WAIT, () => assertLocalDaemonsServe(target, [daemon]));
+}
+
+/** Ends the serving gateway's standby, and waits for a running launcher to start it. */
+export async function startLocalGateway(state: string): Promise<void> {
+  endStandby(state);
+  await retry({ ...UNTIL_READY, until: Boolean, delay: 25 }, () => runningPlane(state)?.standby === undefined);
+}
+
+/** Call it before sending a request to an endpoint. */
+export async function startIfOnStandby(target: Target, endpoint: string): Promise<void> {
+  if (endpoint !== GATEWAY || runningPlane(target.state)?.standby === undefined) return;
+  await startLocalGateway(target.state);
+  await waitForLocalDaemon(target, GATEWAY);
 }
 
 /** A daemon serves a space a moment before it has registered there. Until then, `describe` is unavailable. */

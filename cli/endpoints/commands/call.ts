@@ -13,6 +13,7 @@ import { Exit, UsageError } from "../../core/exit.ts";
 import { adminCredentials } from "../../identity/identity.ts";
 import { jsonArgument, durationOption } from "../../core/json-argument.ts";
 import { type CommandClient, withClient } from "../../core/connection/operator.ts";
+import { startIfOnStandby } from "../../core/connection/wait-for-space.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
@@ -87,6 +88,7 @@ async function withEndpoint<T>(
   const args = await jsonArgument("--args", options.args);
   const callTarget = parseTarget(options);
   const location = target();
+  await startIfOnStandby(location, endpoint);
   const credentials = await adminCredentials(location, options, out, {});
   const { deadline } = options;
   const commandOptions: CommandOptions = {

@@ -6,6 +6,7 @@ import { endpointToken } from "../../../shared/endpoints/contract/wire/grammar.t
 import { argument } from "../../core/exit.ts";
 import { adminCredentials } from "../../identity/identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
+import { startIfOnStandby } from "../../core/connection/wait-for-space.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { indented, oneLine, table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
@@ -60,6 +61,7 @@ async function describe(
 ): Promise<void> {
   const target = getTarget();
   const endpoint = endpointName(name);
+  await startIfOnStandby(target, endpoint);
   const credentials = await adminCredentials(target, options, out, {});
   await withClient(target, credentials, async (client) => {
     if (command !== undefined) {

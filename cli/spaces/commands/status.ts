@@ -62,14 +62,14 @@ async function probeDelivery(state: string, launcher: PlaneStatus): Promise<Live
 
 function toJson(state: string, launcher: PlaneStatus, delivery: LivenessGrade | undefined): Item {
   if (launcher.kind === "none") return { kind: "status", running: false, state };
-  const { server, port, space, auth, phase, startedAt, brokerVersion } = launcher.record;
+  const { server, port, space, auth, phase, startedAt, brokerVersion, standby } = launcher.record;
   const details = { state, server, port, space, auth, startedAt, brokerVersion };
   if (launcher.kind === "crashed") {
     const orphans = launcher.left.map(({ name, process }) => ({ name, pid: process.pid }));
     return { kind: "status", running: false, crashed: true, ...details, left: orphans };
   }
   const planes = delivery === undefined ? {} : { planes: { delivery } };
-  return { kind: "status", running: true, phase, ...details, parts: launcher.children, ...planes };
+  return { kind: "status", running: true, phase, ...details, parts: launcher.children, standby, ...planes };
 }
 
 function toLines(out: Output, state: string, launcher: PlaneStatus, delivery: LivenessGrade | undefined): string[] {
@@ -99,6 +99,7 @@ function toLines(out: Output, state: string, launcher: PlaneStatus, delivery: Li
     pid === 0 ? "" : `process ${pid}`,
     restarts === 0 ? "" : `restarts ${restarts}`,
   ]);
+  for (const name of launcher.record.standby ?? []) processes.push([name, "standby", "starts when it is first used"]);
   const planes = delivery === undefined ? [] : ["", `Message delivery: ${DELIVERY_TEXT[delivery.responder]}`];
   return [...summary, "", ...table(processes), ...launcher.children.flatMap(failingCheckLines), ...planes];
 }

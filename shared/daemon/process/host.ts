@@ -26,6 +26,8 @@ export type Host = {
   readonly onUncaught: (listener: (cause: unknown, origin: string) => void) => () => void;
   /** Fires when the IPC channel to the parent closes, or if it is already closed. */
   readonly onParentGone: (listener: () => void) => () => void;
+  /** Resolves at the parent's first IPC message, or at once without a channel. */
+  readonly parentMessage: () => Promise<unknown>;
   /** Does nothing without a parent. */
   readonly notifyParent: (event: DaemonEvent) => void;
   readonly exit: (code: number) => void;
@@ -56,6 +58,8 @@ export function processHost(): Host {
       process.on("disconnect", listener);
       return () => process.off("disconnect", listener);
     },
+    parentMessage: () =>
+      process.send === undefined ? Promise.resolve() : new Promise((resolve) => process.once("message", resolve)),
     notifyParent: (event) => {
       // A send error means that the parent has exited, which `disconnect` already reports.
       process.send?.(event, undefined, {}, () => undefined);

@@ -9,6 +9,7 @@
  * 4. Loops and connections acquired by a failed startup are still released.
  */
 import { TIMINGS, TIMINGS_VARIABLE } from "../../core/async/timings.ts";
+import { unlessAborted } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import { type BackoffOptions, createBackoff } from "../../core/async/backoff.ts";
 import type { Config, ConfigSource } from "./config.ts";
@@ -30,6 +31,8 @@ export type Running = {
   /** Settles when no work is in progress. `giveUp` is aborted at the deadline. */
   readonly drain: (giveUp: AbortSignal) => Promise<void> | void;
 };
+
+const NOTHING_RUNNING: Running = { stopIntake: () => undefined, drain: () => undefined };
 
 /** Passed to a daemon's `start`. */
 export type Context<V> = {
@@ -166,6 +169,10 @@ async function runUntilStopped<V extends CommonValues>(
           host.notifyParent({ kind: "ready", health: server.port });
         },
       );
+      if (values.parentHold) {
+        await unlessAborted(host.parentMessage(), stopping.signal);
+        if (stopping.signal.aborted) return { kind: "running", running: NOTHING_RUNNING };
+      }
       return { kind: "running", running: await daemon.start(context) };
     } catch (cause) {
       return { kind: "start-failed", cause };

@@ -116,6 +116,13 @@ export const COMMON_SETTINGS = {
     doc: "Exit when the parent process closes the IPC channel. Set by the launcher.",
     example: "true",
   }),
+  parentHold: setting({
+    env: "COTAL_PARENT_HOLD",
+    schema: onOff,
+    default: false,
+    doc: "Load, but do not start until the parent process sends a message over the IPC channel. Set by the launcher.",
+    example: "true",
+  }),
 } satisfies Record<string, Setting<unknown>>;
 
 /** For daemons that also support open spaces. */

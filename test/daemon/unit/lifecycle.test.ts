@@ -173,6 +173,15 @@ describe("forced shutdown", () => {
   });
 });
 
+test("a held daemon does not start without its parent's message, and stops cleanly", async () => {
+  const stopped = start("plain", { COTAL_PARENT_HOLD: "true" });
+  await stopped.told("listening");
+  stopped.child.kill("SIGTERM");
+  expect((await stopped.ended).code).toBe(0);
+  expect(messages(stopped)).not.toContain("started");
+  expect(messages(stopped)).not.toContain("intake stopped");
+});
+
 describe("when the parent exits", () => {
   test("a daemon that watches its parent drains", async () => {
     const life = start("plain", { COTAL_PARENT_IPC: "true" });
