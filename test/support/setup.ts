@@ -1,4 +1,5 @@
 /** Runs before every test file. */
+import "./resolve-source.ts";
 import fc from "fast-check";
 import { TEST_SEED } from "./seeded.ts";
 
