@@ -6,7 +6,7 @@
  * use its nearest one.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 
 export type Docker =
@@ -41,9 +41,11 @@ function useLocalImages(root: string): boolean {
     const pinned = new RegExp(`${setting}:-([^}]+)`).exec(compose)?.[1] ?? "";
     if (!dockerSucceeds("image", "inspect", pinned)) process.env[setting] ??= local;
   }
-  const binary = process.env["NATS_SERVER_BIN"] ?? "";
-  if (binary === "" || process.env["COTAL_BROKER_IMAGE"] !== LOCAL_IMAGES.COTAL_BROKER_IMAGE) return true;
+  const broker = process.env["NATS_SERVER_BIN"] ?? "";
+  if (broker === "" || process.env["COTAL_BROKER_IMAGE"] !== LOCAL_IMAGES.COTAL_BROKER_IMAGE) return true;
   process.env["COTAL_BROKER_IMAGE"] = LOCAL_BROKER;
+  // Docker does not follow a link out of its build context.
+  const binary = realpathSync(broker);
   const input = [
     // Debian's build of nats-server needs glibc.
     "FROM node:24-bookworm-slim",
