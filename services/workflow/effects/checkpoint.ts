@@ -3,6 +3,7 @@ import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { fullNoteOf } from "../../../shared/checkpoints/contract/long-note.ts";
 import {
   type ApprovalRequest,
   type Checkpoint,
@@ -94,7 +95,8 @@ function progressOf(run: EffectContext, { input }: EffectRequest<"checkpoint">, 
   if (state === "waiting") return untilSettled(run, stored);
   const at = Math.min(settledAt, deadline);
   if (answer === undefined) return succeeded({ status: "expired", at }, at);
-  const { by, note, artifact } = answer;
+  const { by, artifact } = answer;
+  const note = fullNoteOf(stored);
   // The state `resumed` means approved. A denial also resolves the step, with `approved: false`.
   const verdict = input.hold ? null : { approved: state === "resumed", ...(note !== undefined && { note }) };
   const value = state === "resumed" ? (answer.value ?? verdict) : verdict;
