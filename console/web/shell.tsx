@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useErrorBoundary } from "preact/hooks";
 import { AgentView } from "./agents/agent.tsx";
 import { AgentList } from "./agents/list.tsx";
+import { ApprovalView } from "./approvals/approval.tsx";
 import { Approvals } from "./approvals/approvals.tsx";
 import { Conversations } from "./conversations/conversations.tsx";
 import { Account, removeDrafts } from "./conversations/saved.ts";
@@ -105,7 +106,7 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
     case "agents":
       return id === undefined ? <AgentList me={me} /> : <AgentView key={id} name={id} me={me} />;
     case "approvals":
-      return <Approvals live={approvals} />;
+      return id === undefined ? <Approvals live={approvals} /> : <ApprovalView key={id} id={id} live={approvals} />;
     case "runs":
       return id === undefined ? <RunList me={me} /> : <RunView key={id} runId={id} me={me} approvals={waiting} />;
     case "health":

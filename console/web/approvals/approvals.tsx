@@ -1,17 +1,20 @@
 /** Permission requests and workflow checkpoints. A prompt is never Markdown, which could hide part of a command. */
 import type { VNode } from "preact";
-import { diffLines } from "../../../shared/agents/files/diff-lines.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
-import { type Live, useAction } from "../data/live.ts";
+import { type Live, useAction, useQuery } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
+import { shortQuestion } from "../review/question.ts";
+import { Revealed } from "../review/revealed.tsx";
+import "../styles/review.css";
 import { Empty, Header, Json, Loaded, Problem } from "../ui/elements.tsx";
-import { clock, isRecord } from "../ui/format.ts";
+import { clock, expiry, isRecord } from "../ui/format.ts";
 import { valuesOf } from "../ui/forms.tsx";
+import { useModule } from "./on-demand.ts";
 import { SchemaFields, answerOf } from "./schema-form.tsx";
+import { ToolCallText } from "./tool-call-text.tsx";
 
 const MAX_SHOWN = 100;
-const YEAR_MS = 365 * 86_400_000;
 
 /** Returns the run that asks for the approval. Any endpoint can write `details`, so only the workflow host's count. */
 export function runOf({ endpoint, approval: { details } }: Approval): { runId: string; workflow: string } | undefined {
@@ -20,21 +23,17 @@ export function runOf({ endpoint, approval: { details } }: Approval): { runId: s
     : undefined;
 }
 
-/** Shows control and formatting characters, which could otherwise reorder or hide text. */
-const reveal = (text: string): string =>
-  text.replace(
-    /(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
-    (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`,
-  );
+/** The workflow host ends a question about a change with its summary. The review checks that against the run's steps. */
+const CHANGE_SUMMARY = /\n\n(\d+ files? changed, \+\d+ -\d+), on .*(?:\n.+)*\nRead it with: git diff \w+ \w+$/;
 
-function ToolCall({ text }: { text: string }): VNode {
-  return (
-    <pre class="tool-call">
-      {diffLines(text).map((line, index) => (
-        <span key={index} data-line={line.kind}>{`${reveal(line.text)}\n`}</span>
-      ))}
-    </pre>
-  );
+/** A change is approved only in its review, which shows the diff. */
+export const isChange = (item: Approval): boolean =>
+  runOf(item) !== undefined && CHANGE_SUMMARY.test(item.approval.prompt);
+
+/** The text is complete without the colours, so it is also what shows while they load, or if they fail to. */
+function ToolCallWithDiff({ text }: { text: string }): VNode {
+  const { data } = useModule(() => import("../review/tool-call.tsx"));
+  return data ? <data.ToolCallDiff text={text} /> : <ToolCallText text={text} />;
 }
 
 export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
@@ -65,10 +64,78 @@ export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
 }
 
 export function ApprovalCard({ item }: { item: Approval }): VNode {
-  const { endpoint, token, schema, approval, createdAt, deadline } = item;
+  return isChange(item) ? <ChangeCard item={item} /> : <QuestionCard item={item} />;
+}
+
+function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
+  const { endpoint, approval, createdAt, deadline } = item;
+  const run = runOf(item);
+  return (
+    <div class="row">
+      <span class="badge warn">{kind}</span>
+      <span class="grow">
+        {run ? (
+          <a href={pathOf("runs", run.runId)}>{run.workflow}</a>
+        ) : (
+          [endpoint !== "manager" && endpoint, approval.source].filter(Boolean).join(": ")
+        )}
+      </span>
+      <small>
+        Asked {clock(createdAt)} · {expiry(deadline)}
+      </small>
+    </div>
+  );
+}
+
+/** A change in one line. Its results are those of the run's steps, whatever its question says. */
+export function ChangeLine({ item }: { item: Approval }): VNode {
+  const { data: review } = useQuery("review", { id: item.id }, []);
+  const { prompt } = item.approval;
+  const parts = [
+    (review?.message ?? prompt).split("\n", 1)[0],
+    review && `Tests: ${review.tests.title.toLowerCase()}`,
+    review && `Reviewer: ${review.verdict.title.toLowerCase()}`,
+    CHANGE_SUMMARY.exec(prompt)?.[1],
+  ];
+  return <Revealed text={parts.filter(Boolean).join(" · ")} />;
+}
+
+function ChangeCard({ item }: { item: Approval }): VNode {
+  const { prompt } = item.approval;
+  const summary = CHANGE_SUMMARY.exec(prompt);
+  const { data: review } = useQuery("review", { id: item.id }, []);
+  const question = prompt.slice(0, summary?.index);
+  return (
+    <div class="card stack approval">
+      <Origin item={item} kind="change" />
+      <div>
+        {review?.message && (
+          <h2>
+            <Revealed text={review.message.split("\n", 1).join("")} />
+          </h2>
+        )}
+        <p class="prompt">
+          <Revealed text={shortQuestion(question)} />
+        </p>
+      </div>
+      <div class="row">
+        {review && <span class={`badge ${review.tests.tone}`}>Tests: {review.tests.title.toLowerCase()}</span>}
+        {review && <span class={`badge ${review.verdict.tone}`}>Reviewer: {review.verdict.title.toLowerCase()}</span>}
+        <span class="muted size">{summary?.[1]}</span>
+        <a class="button primary" href={pathOf("approvals", item.id)}>
+          Review change
+        </a>
+      </div>
+    </div>
+  );
+}
+
+function QuestionCard({ item }: { item: Approval }): VNode {
+  const { endpoint, token, schema, approval } = item;
   const action = useAction();
   const run = runOf(item);
   const isPermission = endpoint === "manager";
+  const ToolCall = approval.prompt.includes('\nFile "') ? ToolCallWithDiff : ToolCallText;
   // The buttons do not submit, so that Enter in a field cannot approve by accident.
   const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean): void => {
     const { form } = target as HTMLButtonElement;
@@ -87,21 +154,14 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
   };
   return (
     <form class="card stack approval" onSubmit={(event) => event.preventDefault()}>
-      <div class="row">
-        <span class="badge warn">{isPermission ? "permission" : "checkpoint"}</span>
-        <span class="grow">
-          {run ? (
-            <a href={pathOf("runs", run.runId)}>{run.workflow}</a>
-          ) : (
-            [!isPermission && endpoint, approval.source].filter(Boolean).join(": ")
-          )}
-        </span>
-        <small>
-          Asked {clock(createdAt)}
-          {deadline - createdAt < YEAR_MS && ` · expires ${clock(deadline)}`}
-        </small>
-      </div>
-      {isPermission ? <ToolCall text={approval.prompt} /> : <p class="prompt">{reveal(approval.prompt)}</p>}
+      <Origin item={item} kind={isPermission ? "permission" : "checkpoint"} />
+      {isPermission ? (
+        <ToolCall text={approval.prompt} />
+      ) : (
+        <p class="prompt">
+          <Revealed text={approval.prompt} />
+        </p>
+      )}
       {!run && !isPermission && approval.details !== undefined && (
         <details>
           <summary>Details</summary>

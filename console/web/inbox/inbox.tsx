@@ -4,12 +4,13 @@ import { useState } from "preact/hooks";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Concern } from "../../server/api/inbox.ts";
-import { runOf } from "../approvals/approvals.tsx";
+import { ChangeLine, isChange, runOf } from "../approvals/approvals.tsx";
 import { useActivity } from "../conversations/activity.ts";
 import { excerpt, messagePath, titleOf } from "../conversations/messages.ts";
 import type { Unread } from "../conversations/unread.ts";
 import type { Me } from "../data/api.ts";
 import { pathOf } from "../data/router.ts";
+import { TaskBox } from "../review/task-box.tsx";
 import { SearchBox } from "../search/search.tsx";
 import { Badge, Empty, Header, useNow } from "../ui/elements.tsx";
 import { clock, duration } from "../ui/format.ts";
@@ -33,6 +34,7 @@ export function Inbox({ me }: { me: Me }): VNode {
         <SearchBox />
       </Header>
       <div class="page inbox">
+        <TaskBox me={me} />
         {gaps.map(({ text, isFault }) => (
           <p key={text} class={`notice ${isFault ? "warn" : "neutral"}`} role="status">
             {text}
@@ -109,10 +111,14 @@ function ApprovalItem({ item }: { item: Approval }): VNode {
     <Item
       href={pathOf("approvals", item.id)}
       title={runOf(item)?.workflow ?? source}
-      badge={<span class="badge warn">{endpoint === "manager" ? "permission" : "checkpoint"}</span>}
+      badge={
+        <span class="badge warn">
+          {endpoint === "manager" ? "permission" : isChange(item) ? "change" : "checkpoint"}
+        </span>
+      }
       time={hasDeadline(deadline) ? due : "no deadline"}
     >
-      {approval.prompt.slice(0, 300)}
+      {isChange(item) ? <ChangeLine item={item} /> : approval.prompt.slice(0, 300)}
     </Item>
   );
 }

@@ -6,6 +6,7 @@ import type { RunStatus } from "../../server/runs/status.ts";
 import type { Me } from "../data/api.ts";
 import { type Topic, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
+import { TaskBox } from "../review/task-box.tsx";
 import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "../ui/elements.tsx";
 import { clock, duration, shortId } from "../ui/format.ts";
 import { Schedules } from "./schedules.tsx";
@@ -60,6 +61,7 @@ function Runs({ me }: { me: Me }): VNode {
   };
   return (
     <>
+      <TaskBox me={me} />
       <div class="row">
         <Search label="Filter by name" value={name} onChange={fromFirstPage(setName)} />
         <Choices label="State" options={FILTERS} value={state} onChange={fromFirstPage(setState)} />

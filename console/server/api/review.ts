@@ -1,0 +1,44 @@
+/** The console's procedures for reviewing a change that waits for approval. */
+import { z } from "zod";
+import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { ChangeRef } from "../../../shared/agents/contract/workspace.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { approvalsOf } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { changeOf, evidenceOf } from "../review-evidence.ts";
+import { procedure } from "./procedure.ts";
+
+/** The manager runs Git again for each part of a diff, so a longer one takes too long. */
+const MAX_PATCH_LENGTH = 2_000_000;
+
+export const REVIEW = {
+  /** Returns null if the approval is not a workflow's question about a change. */
+  review: procedure(z.object({ id: z.string() }), async ({ session }, { id }) => {
+    const { endpoint, approval } = await approvalsOf(session).get(id);
+    if (endpoint !== EndpointName.Workflow || !isObject(approval.details)) return null;
+    const { runId, step: name } = approval.details;
+    const runs = runsOf(session);
+    const [{ steps }, { usage, program }] = await Promise.all([
+      readAllSteps(runs, String(runId)),
+      runs.get(String(runId), { program: true }),
+    ]);
+    // Parallel checkpoints can have the same name, but each prompt ends with its own change.
+    const change = steps
+      .flatMap((step) => (step.state === "pending" && step.name === name && changeOf(step)) || [])
+      .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
+    if (change === undefined) return null;
+    const question = approval.prompt.slice(0, -describeChange(change).length).trimEnd();
+    return { question, change, usage, ...evidenceOf(steps, change, program?.input) };
+  }),
+  patch: procedure(z.object({ change: ChangeRef }), async ({ session }, { change }) => {
+    let text = "";
+    for await (const part of agentsOf(session).patch(change)) {
+      if (text.length >= MAX_PATCH_LENGTH) return { text, isCut: true };
+      text += part;
+    }
+    return { text, isCut: false };
+  }),
+};

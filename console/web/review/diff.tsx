@@ -1,0 +1,139 @@
+/** One file of a diff, with syntax colours. Long lines wrap, so that nothing is out of sight to the right. */
+import type { ComponentChildren, VNode } from "preact";
+import { useMemo } from "preact/hooks";
+import type { Token } from "../ui/code-tokens.ts";
+import { useTokens } from "../ui/code.tsx";
+import type { Parent } from "../ui/elements.tsx";
+import { hasHidden } from "./hidden.ts";
+import { type FileDiff, type Line, countLines } from "./patch.ts";
+import { Revealed } from "./revealed.tsx";
+
+/** A row is a line's position in its file's diff. */
+type Commenting = { readonly open: (row: number) => void; readonly below: (row: number) => ComponentChildren };
+type Props = Parent & { file: FileDiff; id?: string; limit?: number; commenting?: Commenting };
+
+const SIGNS = { added: "+", removed: "−", context: " ", remark: "" };
+
+const withoutCr = ({ text }: Line): string => text.replace(/\r$/, "");
+
+export function FileName({ file: { path, from } }: { file: FileDiff }): VNode {
+  const name = from === undefined ? path : `${from} → ${path}`;
+  return (
+    <span class="path">
+      <Revealed text={name.replaceAll("\n", "\\n")} />
+    </span>
+  );
+}
+
+export function Counts({ added, removed }: { added: number; removed: number }): VNode {
+  return (
+    <span class="counts">
+      <ins>+{added}</ins> <del>−{removed}</del>
+    </span>
+  );
+}
+
+export function FileMarks({ file }: { file: FileDiff }): VNode {
+  return useMemo(
+    () => (
+      <span class="marks">
+        {file.status && <span class="badge neutral">{file.status}</span>}
+        {file.hunks.flat().some((line) => line.kind === "added" && hasHidden(withoutCr(line))) && (
+          <span class="badge warn">hidden characters</span>
+        )}
+        {file.unshown && <span class="badge warn">not shown</span>}
+        {file.hunks.length > 0 && <Counts added={countLines(file, "added")} removed={countLines(file, "removed")} />}
+      </span>
+    ),
+    [file],
+  );
+}
+
+/** Shows the first `limit` lines, and then `children`. */
+export function FileView({ file, id, limit = Infinity, commenting, children }: Props): VNode {
+  const language = file.path.split(/[./]/).at(-1) ?? "";
+  const hunks = useMemo(() => {
+    let end = 0;
+    return file.hunks.flatMap((all) => {
+      const start = (end += all.length) - all.length;
+      return start < limit ? { start, lines: all.slice(0, limit - start) } : [];
+    });
+  }, [file, limit]);
+  const open = ({ target }: MouseEvent): void => {
+    const row = (target as Element).closest<HTMLElement>("[data-row]")?.dataset["row"];
+    if (row !== undefined) commenting?.open(Number(row));
+  };
+  return (
+    <div class="diff" id={id} onClick={open} onKeyDown={moveFocus}>
+      <div class="file-head">
+        <FileName file={file} />
+        <FileMarks file={file} />
+      </div>
+      {file.facts.length > 0 && <p class="file-note">{file.facts.join(" ")}</p>}
+      {file.unshown && <p class="file-note notice warn">{file.unshown}</p>}
+      {hunks.map((hunk) => (
+        <Hunk key={hunk.start} {...hunk} language={language} below={commenting?.below} />
+      ))}
+      {children}
+    </div>
+  );
+}
+
+/** Tab stops at one line of each file, and the arrow keys move between its lines. */
+function moveFocus(event: KeyboardEvent): void {
+  const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
+  if (step === undefined || !(event.target as Element).matches("[data-row]")) return;
+  const buttons = [...(event.currentTarget as Element).querySelectorAll<HTMLElement>("[data-row]")];
+  event.preventDefault();
+  buttons[buttons.indexOf(event.target as HTMLElement) + step]?.focus();
+}
+
+type HunkProps = { start: number; lines: readonly Line[]; language: string; below: Commenting["below"] | undefined };
+
+function Hunk({ start, lines, language, below }: HunkProps): VNode {
+  const side = (name: "before" | "after"): string =>
+    lines.flatMap((line) => (line[name] === undefined ? [] : withoutCr(line))).join("\n");
+  const [oldText, newText] = useMemo(() => [side("before"), side("after")] as const, [lines]);
+  const [oldTokens, newTokens] = [useTokens(oldText, language), useTokens(newText, language)];
+  const takesComments = below !== undefined;
+  // Typing a comment renders the hunk again, and Preact skips the nodes that are the same objects.
+  const rows = useMemo(() => {
+    const [before, after] = [oldTokens.values(), newTokens.values()];
+    return lines.map((line, index) => {
+      const old = line.before === undefined ? undefined : before.next().value;
+      const tokens = (line.after === undefined ? old : after.next().value) ?? [{ text: line.text }];
+      return renderLine(line, tokens, takesComments ? start + index : undefined);
+    });
+  }, [lines, oldTokens, newTokens, takesComments]);
+  return <div class="hunk">{rows.map((row, index) => [row, below?.(start + index)])}</div>;
+}
+
+function renderLine({ kind, text, before, after }: Line, tokens: readonly Token[], row: number | undefined): VNode {
+  const numbers = [<span data-number={before} />, <span data-number={after} />];
+  const label = after === undefined ? `Comment on removed line ${before}` : `Comment on line ${after}`;
+  const isChanged = kind === "added" || kind === "removed";
+  return (
+    <div class="line" data-line={kind}>
+      {row === undefined || kind === "remark" ? (
+        <span class="numbers">{numbers}</span>
+      ) : (
+        <button type="button" class="numbers" data-row={row} tabIndex={row === 0 ? 0 : -1} aria-label={label}>
+          {numbers}
+        </button>
+      )}
+      <span class="sign">{SIGNS[kind]}</span>
+      <span class="text">
+        {tokens.map((token) => (
+          <span class={token.kind}>
+            <Revealed text={token.text} />
+          </span>
+        ))}
+        {text.endsWith("\r") ? (
+          <span class="ending">CRLF</span>
+        ) : (
+          isChanged && /[ \t]$/.test(text) && <span class="ending">trailing space</span>
+        )}
+      </span>
+    </div>
+  );
+}
