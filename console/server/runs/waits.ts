@@ -36,10 +36,11 @@ export function waitsOf(run: Subject, steps: readonly RunStep[], context: WaitCo
   // A budget's question suspends the run's agents, so it comes before their turns.
   const waits = [
     ...(question === undefined ? [] : [forPerson(run, "the budget needs approval", isMine, context)]),
-    ...steps.map((step) => ({
-      ...waitOf(run, step, context),
-      until: hasDeadline(step.deadline) ? step.deadline : undefined,
-    })),
+    ...steps.map((step) => {
+      const wait = waitOf(run, step, context);
+      const until = Math.min(step.deadline ?? Infinity, wait.until ?? Infinity);
+      return { ...wait, until: hasDeadline(until) ? until : undefined };
+    }),
   ];
   return waits.toSorted((a, b) => Number(b.on === "you") - Number(a.on === "you"));
 }
@@ -69,8 +70,9 @@ function waitOf(run: Subject, step: RunStep, context: WaitContext): Wait {
   if (step.agent === undefined) return { on: "other", text: `Waiting for ${subjectOf(step)}` };
   if (kind === "spawn") return { on: "agent", text: `Waiting for ${step.agent} to start` };
   const agent = context.agents.find((each) => each.name === step.agent);
-  if (agent !== undefined && approvals.some((approval) => isRequestOf(agent, approval)))
-    return forPerson(run, `${agent.name} asks for permission`, true, context);
+  const request = agent && approvals.find((approval) => isRequestOf(agent, approval));
+  if (request !== undefined)
+    return { ...forPerson(run, `${step.agent} asks for permission`, true, context), until: request.deadline };
   const isHeld = agent !== undefined && agent.state !== "working" && agent.state !== "idle";
   const problem = agent?.detail ?? (isHeld ? agent.state : undefined);
   return { on: "agent", text: `Waiting for ${step.agent}: ${name}${problem === undefined ? "" : ` (${problem})`}` };

@@ -48,6 +48,11 @@ describe("the reason for waiting", () => {
     ["Waiting for a child run: part", step("child", { name: "part" }), {}],
   ])("%s (%#)", (text, pending, context) => expect(reasons([pending], context)).toEqual([text]));
 
+  test("a permission request has its own deadline, although the turn has none", () => {
+    const context = { agents: coder({}), approvals: [{ ...request, deadline: 1e12 }] };
+    expect(reasons([turn], context)[0]).toMatch(/asks for permission · expires .*2001/);
+  });
+
   test("another owner's checkpoint waits for someone else", () => {
     expect(reasons([ship], {}, { startedBy: "other.cli" })[0]).toContain("someone else");
   });
