@@ -111,6 +111,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     epoch: 1,
   },
   workflow: { ...holder("workflow", "workflowworkflowworkflowwo"), instanceId: "instanceinstanceinstancein", epoch: 1 },
+  "journal-writer": holder("workflow", "workflowworkflowworkflowwo"),
   "run-journal": { ...holder("run_example", "runrunrunrunrunrunrunrunru"), runId: "example" },
   "transfer-creator": { ...holder("provisioner", "provisionerprovisionerprov"), instanceId: LAPTOP },
   "transfer-reader": { ...holder("manager", "managermanagermanagermanag"), instanceId: LAPTOP },

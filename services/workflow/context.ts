@@ -39,6 +39,8 @@ export type HostContext = {
   /** The broker's clock in epoch milliseconds, so that all hosts agree on deadlines. */
   readonly now: () => number;
   readonly store: Store;
+  /** Appends to any journal. A run reaches it through `driver/run-access.ts`. */
+  readonly journals: Writer;
   readonly table: RunTable;
   /** Reports when the condition that a run waits for holds. */
   readonly watcher: Watcher;

@@ -3,6 +3,8 @@ import { setMaxListeners } from "node:events";
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { pause } from "../../shared/core/async/wait.ts";
+import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { createCheckpoints } from "../../shared/checkpoints/client/checkpoints.ts";
 import { retryTransient } from "../../shared/endpoints/client/transient.ts";
@@ -81,6 +83,9 @@ async function createHost(
   setMaxListeners(0, stopping.signal);
   scope.onStop(() => stopping.abort());
   const store = openStore(nc, scope.space);
+  const journalLogin = await credential({ profile: "journal-writer", account: "store", ...incarnation });
+  const journals = await scope.connect("journals", journalLogin);
+  for (const shared of [nc, journals.nc]) combineWrites(shared);
   const now = await brokerClock(scope, store);
   addBuiltinEndpoint(EndpointName.Provisioner, RETENTION_CLUSTER);
   const call = daemonCalls(front, scope.space, me);
@@ -95,6 +100,7 @@ async function createHost(
     stopping: stopping.signal,
     now,
     store,
+    journals: createWriter(journals),
     table,
     withinQuota: createRunQuota(store, table),
     callProvisioner: (command, args) =>

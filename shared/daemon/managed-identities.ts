@@ -95,6 +95,8 @@ export function runIdentities(call: Call): RunIdentities {
   };
 }
 
+type Closable = Pick<Connection, "close"> & { readonly closed: Promise<unknown> };
+
 async function logIn(
   sign: (nonce: Uint8Array) => Uint8Array,
   requestJwt: (inboxNonce: string) => Promise<shape.RunLoginAnswer>,
@@ -102,7 +104,7 @@ async function logIn(
   const inboxNonce = generateNonce(randomBytes);
   let issued = await requestJwt(inboxNonce);
   const { owner, actor, uid } = issued;
-  const renew = async (connection: Connection, closed: AbortSignal): Promise<void> => {
+  const renew = async (connection: Closable, closed: AbortSignal): Promise<void> => {
     for (;;) {
       await pause((issued.lifeSeconds * 1000) / 4, closed);
       if (closed.aborted) return;
@@ -118,7 +120,7 @@ async function logIn(
     authenticator: { jwt: () => issued.jwt, sign },
     inboxPrefix: inboxPrefix(uid, inboxNonce),
     /** Renews the JWT until the connection closes, and closes it if a renewal is denied. */
-    renewWhileOpen: (connection: Connection): void => {
+    renewWhileOpen: (connection: Closable): void => {
       const closed = new AbortController();
       void connection.closed.then(() => closed.abort());
       void renew(connection, closed.signal);

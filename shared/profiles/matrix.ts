@@ -26,7 +26,7 @@ import { jetstreamResponderRows } from "../messaging/permissions/jetstream-api.t
 import { trafficMonitorRows } from "../messaging/permissions/monitor.ts";
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows, watchRows } from "../checkpoints/permissions.ts";
-import { runJournalRows, runPrunerRows, workflowRows } from "../workflows/permissions/host.ts";
+import { journalWriterRows, runJournalRows, runPrunerRows, workflowRows } from "../workflows/permissions/host.ts";
 import { type ApplicationScope, servingCallerRows, servingRows } from "../serving/permissions.ts";
 import { supervisorRows } from "../agents/permissions/manager.ts";
 import {
@@ -355,8 +355,15 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Host,
     rows: combine(workflowRows, servesRows(EndpointName.Workflow)),
   }),
+  "journal-writer": built<HolderScope>({
+    summary: "the workflow host's connection that appends to the journals of all runs",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: journalWriterRows,
+  }),
   "run-journal": built<HolderScope & { readonly runId: string }>({
-    summary: "appends to the journal of one workflow run",
+    summary: "appends to the journal of one workflow run, for hosts of earlier releases",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,

@@ -43,7 +43,7 @@ import {
   transferWriter,
 } from "./expected/views.ts";
 import { servingCaller, servingGateway } from "./expected/serving.ts";
-import { runJournal, workflowFront, workflowStore } from "./expected/workflow.ts";
+import { journalWriter, runJournal, workflowFront, workflowStore } from "./expected/workflow.ts";
 import { remoteManager } from "./expected/remote-manager.ts";
 
 const SPACE = "main";
@@ -291,6 +291,12 @@ describe("daemons, each with one function", () => {
     }
     const journal = await daemonCredential(space, "run-journal", "store", { ...scope, runId: "mine" });
     await expectHeld(journal, runJournal(who(journal, "lab"), "mine"));
+  });
+
+  test("W9.14 the workflow host's journal connection", async () => {
+    const scope = { ...freshHolder(OWNER, "workflow"), space: "lab" };
+    const credential = await daemonCredential(space, "journal-writer", "store", scope);
+    await expectHeld(credential, journalWriter(who(credential, "lab")));
   });
 
   test("W9.14 PF.01 ledger", async () => {

@@ -15,18 +15,19 @@ import { ScheduleRow, workflowKey } from "../../shared/workflows/rows/runs.ts";
 import { matching } from "../support/cli.ts";
 import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflow-host.ts";
-import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
 
 vi.setConfig({ testTimeout: 60_000 });
 
 let space: WorkflowSpace;
 let first: TestHost;
+let second: TestHost;
 
 beforeAll(async () => {
   space = await startWorkflowSpace();
   first = await space.openHost();
-  await space.openHost();
+  second = await space.openHost();
 }, 90_000);
 
 afterAll(() => {
@@ -257,6 +258,24 @@ describe("permissions", () => {
     const denied = ["permission-denied", "permission-denied", matching(/not-found|permission-denied/)];
     expect((await space.runs.result(runId)).output).toEqual(denied);
     expect(space.callsWith("denied")).toEqual([]);
+  });
+
+  test("a run that stays loaded does not call with a permission that its starter lost before", async () => {
+    const setUnloadMs = (unloadMs) => [first, second].forEach(({ host }) => Object.assign(host.settings, { unloadMs }));
+    setUnloadMs(600_000);
+    onTestFinished(() => setUnloadMs(0));
+    const loser = runsOf(await space.actor("loser", ["run", ENDPOINT]));
+    const source = `await checkpoint("go", "Go?"); ${errorOf(callStep("write", "lost right"))}`;
+    const finish = async (meanwhile) => {
+      const { runId } = await loser.start({ source });
+      await until("the question is open", async () => (await approvalsFor(runId)).length > 0);
+      await meanwhile?.();
+      await space.runs.answer(runId);
+      return (await space.runs.result(runId)).output;
+    };
+    expect(await finish()).toBeNull();
+    expect(await finish(() => space.actor("loser", ["run"]))).toMatchObject({ code: "L4000" });
+    expect(space.callsWith("lost right")).toHaveLength(1);
   });
 
   test("F1.08 starting needs the capability, and revoking the starter ends its run for good", async () => {

@@ -64,7 +64,7 @@ export async function recordRevocation({ store, now }: HostContext, runId: strin
   await store.admission.tryCreate(admissionKey("revoked", runId), { version: 1, runId, revokedAt: now() });
 }
 
-/** With a `takeoverId`, logs in to the store account to use the run's journal. Otherwise, to the front account. */
+/** The login is to the front account. With a `takeoverId`, it allows only appends to the run's journal. */
 export async function logInAsRun(host: HostContext, runId: string, takeoverId?: string): Promise<RunLogin> {
   await assertNotRevoked(host.store, runId);
   try {

@@ -1,7 +1,6 @@
-/** A run that this host has claimed: its records, and its own connections, which open on first use. */
+/** A run that this host has claimed: its records, and its journal and connection, which open on first use. */
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
-import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { createGoals } from "../../../shared/actions/client/goals.ts";
 import { createSessionGoals } from "../../../shared/actions/client/session-goals.ts";
 import type { Goals } from "../../../shared/actions/client/types.ts";
@@ -14,14 +13,13 @@ import { watchDenials } from "../../../shared/core/broker/connection/denials.ts"
 import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { WORKSPACE_CLUSTER } from "../../../shared/agents/contract/workspace.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { generateNonce } from "../../../shared/core/contract/principals.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { type Admission, RunSpec, RunStatus, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { type JournalWriter, takeOverJournal } from "../store/journal-writer.ts";
-import { logInAsRun, readAdmission } from "./admission.ts";
+import { readAdmission } from "./admission.ts";
+import { createRunAccess } from "./run-access.ts";
 
 /** Acts in the space as the run. */
 export type RunClient = {
@@ -59,11 +57,12 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     readAdmission(store, row),
   ]);
   const driver = { holder: incarnation.instanceId, epoch: incarnation.epoch, fencingToken };
-  const { connect, close } = runConnections(host, runId);
+  const access = createRunAccess(host, runId);
   /** `high` is the number of the journal's last record, or -1 if it has none. */
   let progress: { readonly high: number } = { high: status?.value.journalHigh ?? -1 };
   let runningStatusWrite: Promise<unknown> = Promise.resolve();
   let journal: Promise<JournalWriter> | undefined;
+  let hasFinishedStep: (() => boolean) | undefined;
   let client: Promise<RunClient> | undefined;
 
   const putStatus: LoadedRun["writeStatus"] = (state) =>
@@ -75,7 +74,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     });
   const openJournal = async (): Promise<JournalWriter> => {
     const connectWriter = async () => {
-      const writer = createWriter(await connect("journal"));
+      const writer = await access.openJournal();
       return host.settings.wrapJournal?.(writer, runId) ?? writer;
     };
     const opened = await takeOverJournal(store, {
@@ -86,13 +85,17 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       now,
     });
     progress = opened.stored;
+    const { entries } = opened.stored;
+    const replayed = entries.length;
+    hasFinishedStep = () => entries.slice(replayed).some(({ state }) => state === "settled");
     // Replaying the journal does not wait for this write. A failure is ignored, because the status is written again
     // when the host releases the run, and that write reports its errors.
     if (row.end === undefined) runningStatusWrite = putStatus("running").catch(() => undefined);
     return opened;
   };
   const openClient = async (): Promise<RunClient> => {
-    const connecting = connect("client");
+    // The starter's permissions may have changed during an earlier step, such as a checkpoint.
+    const connecting = access.connect(hasFinishedStep?.() === false);
     const forget = (): void => void (client = undefined);
     connecting.then(({ closed }) => closed).then(forget, forget);
     return createClient(await connecting, admission);
@@ -105,32 +108,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     journal: () => (journal ??= openJournal()),
     client: () => (client ??= openClient()),
     writeStatus: (state) => runningStatusWrite.then(() => putStatus(state)),
-    close,
-  };
-}
-
-/** `close` also covers connections that are still opening. */
-function runConnections(host: HostContext, runId: string) {
-  const connections: Promise<Connection>[] = [];
-  let isClosed = false;
-  const open = async (purpose: "journal" | "client"): Promise<Connection> => {
-    if (isClosed) throw notExecuted(ErrorCode.Unavailable, "the run has been unloaded");
-    // The nonce is a takeover ID. With one, the login is to the store account; without, to the front account.
-    const login = await logInAsRun(host, runId, purpose === "journal" ? generateNonce(random) : undefined);
-    const connection = await host.connect(`run ${runId} ${purpose}`, login, { kind: "bounded", attempts: 3 });
-    login.renewWhileOpen(connection);
-    return connection;
-  };
-  return {
-    connect: (purpose: "journal" | "client"): Promise<Connection> => {
-      const opening = open(purpose);
-      connections.push(opening);
-      return opening;
-    },
-    close: async (): Promise<void> => {
-      isClosed = true;
-      await Promise.allSettled(connections.splice(0).map(async (opening) => (await opening).close()));
-    },
+    close: access.close,
   };
 }
 

@@ -31,7 +31,7 @@ export type Takeover = {
   readonly driver: Driver;
   /** The ordinal of the last record, according to the run's status. A shorter journal has lost records. */
   readonly journalHigh: number;
-  /** Opens the run's own connection. It is called once, while the journal is being read. */
+  /** Returns the writer, if the run may still act. It is called once, while the journal is being read. */
   readonly connect: () => Promise<Writer>;
   readonly now: () => number;
 };

@@ -53,7 +53,7 @@ const TABLE = {
     modes: ["user"],
     semiSpaceMib: 8,
     containers: ["workflow"],
-    issuedProfiles: ["workflow", "run-pruner"],
+    issuedProfiles: ["workflow", "journal-writer", "run-pruner"],
   },
   serving: {
     title: "serving gateway",

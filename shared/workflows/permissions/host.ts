@@ -1,8 +1,8 @@
 /**
  * NATS permissions of the workflow host.
  *
- * The host's own credential cannot append to a journal, post or call an endpoint. It gets those permissions one run at
- * a time from the auth service.
+ * The host's own credential cannot post or call an endpoint. It gets those permissions one run at a time from the auth
+ * service. Appending to journals and pruning each have a credential of their own.
  */
 import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
 import { bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.ts";
@@ -39,6 +39,10 @@ export function workflowRows(scope: HolderScope): Row[] {
     ),
     ...[pub, sub].map((allow) => allow(store, hostPingSubject(space, ">"), "check that other hosts are running")),
   ];
+}
+
+export function journalWriterRows(scope: HolderScope): Row[] {
+  return [inbox(store, scope), pub(store, spaceSubjects(scope.space).wfjAll, "§14 append to the journals of runs")];
 }
 
 /** Allows appending to one run's journal. */

@@ -1,16 +1,16 @@
 /** The undocumented parts of nats.js that the fast paths use. */
 import { connect, headers } from "@nats-io/transport-node";
 import { expect, onTestFinished, test } from "vitest";
-import { enablePooledWrites } from "../../../shared/core/broker/connection/pooled-writes.ts";
+import { combineWrites, enablePooledWrites } from "../../../shared/core/broker/connection/pooled-writes.ts";
 import { startBroker } from "../../support/nats-server.ts";
 import { tap } from "../../support/probe.ts";
 
-test("a connection with pooled writes sends subjects, headers and payloads of any size unchanged", async () => {
+test("a connection with pooled and combined writes sends subjects, headers and payloads of any size unchanged", async () => {
   const broker = await startBroker();
   onTestFinished(() => broker.stop());
   const nc = await connect({ servers: broker.url });
   onTestFinished(() => nc.close());
-  expect([enablePooledWrites(nc), enablePooledWrites(nc)]).toEqual([true, true]);
+  expect([enablePooledWrites(nc), enablePooledWrites(nc), combineWrites(nc)]).toEqual([true, true, true]);
   const { messages } = await tap(nc, "é.*");
   const sent = [0, 1, 5000, 100_000, 2].map((size) => [`é.${size}`, String(size), "ü".repeat(size)] as const);
   for (const [subject, size, payload] of sent) {

@@ -20,12 +20,13 @@ const COMMANDS = [
   "describe",
 ];
 
-const never = (who: Who) => [
+const neverBesideJournals = (who: Who) => [
   ...sub(">", `cotal.${who.space}.>`, `cotal.${who.space}.inst.>`, "$KV.>", "$JS.>", "$SYS.>", "_INBOX.>"),
-  ...pub(`cotal.${who.space}.wfj.other`, `cotal.${who.space}.chat.${dot(who)}.general`),
+  ...pub(`cotal.${who.space}.chat.${dot(who)}.general`),
   ...pub(`$KV.cotal_auth_${who.space}.actor.x`, `$JS.API.STREAM.MSG.GET.DM_${who.space}`),
   ...pub(`cotal.${who.space}.ep.one.auth.actor-grant.${caller(who)}.${NONCE}`),
 ];
+const never = (who: Who) => [...neverBesideJournals(who), ...pub(`cotal.${who.space}.wfj.other`)];
 
 export function workflowFront(who: Who): Expected {
   const { space: s, uid, epoch } = who;
@@ -61,4 +62,16 @@ export function workflowStore(who: Who): Expected {
 export function runJournal(who: Who, runId: string): Expected {
   const must = [...sub(`_INBOX_${who.connId}.>`), ...pub(`cotal.${who.space}.wfj.${runId}`)];
   return { account: "store", must, deny: [], mustNot: never(who) };
+}
+
+export function journalWriter(who: Who): Expected {
+  const { space: s } = who;
+  const must = [...sub(`_INBOX_${who.connId}.>`), ...pub(`cotal.${s}.wfj.*`)];
+  const mustNot = [
+    ...neverBesideJournals(who),
+    ...sub(`cotal.${s}.wfj.other`),
+    ...pub(`$KV.cotal_workflow_${s}.x`, `$KV.cotal_admission_${s}.x`),
+    ...pub(`$JS.API.STREAM.PURGE.WFJ_${s}`, `$JS.API.STREAM.MSG.GET.WFJ_${s}`),
+  ];
+  return { account: "store", must, deny: [], mustNot };
 }

@@ -129,6 +129,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "store-upgrader":
     case "membership-rw":
     case "backup-reader":
+    case "journal-writer":
     case "run-pruner":
     case "space-restorer":
       return daemon(profile, lab);

@@ -2,13 +2,14 @@
  * Makes a nats.js connection take its outgoing bytes from Node's buffer pool. Otherwise nats.js allocates an
  * `ArrayBuffer` for every protocol line and every flush, and a call writes three lines.
  *
- * This replaces two methods that nats.js does not document, on one connection only. If they are missing, the
+ * This replaces methods that nats.js does not document, on one connection only. If they are missing, the
  * connection is left as it is. `test/core/facts/pooled-writes.test.ts` fails if an upgrade changes them.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 
 type Protocol = {
   sendCommand?: (line: string | Uint8Array, ...payloads: Uint8Array[]) => void;
+  flushPending?: () => void;
   readonly outbound?: { buffers: Uint8Array[]; pack?: () => void };
 };
 
@@ -22,6 +23,26 @@ export function enablePooledWrites(nc: NatsConnection & { readonly protocol?: Pr
     sendCommand.call(protocol, typeof line === "string" ? Buffer.from(line) : line, ...payloads);
   outbound.pack = () => {
     if (outbound.buffers.length > 1) outbound.buffers = [Buffer.concat(outbound.buffers)];
+  };
+  return true;
+}
+
+/**
+ * Makes a connection write to its socket once per turn of the event loop. Otherwise nats.js writes after each event,
+ * which wastes system calls on a connection that many independent tasks share. Returns whether it could.
+ */
+export function combineWrites(nc: NatsConnection & { readonly protocol?: Protocol }): boolean {
+  const { protocol } = nc;
+  if (protocol?.flushPending === undefined) return false;
+  const { flushPending } = protocol;
+  let isScheduled = false;
+  const flush = (): void => {
+    isScheduled = false;
+    flushPending.call(protocol);
+  };
+  protocol.flushPending = () => {
+    if (!isScheduled) setImmediate(flush);
+    isScheduled = true;
   };
   return true;
 }
