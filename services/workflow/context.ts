@@ -2,6 +2,7 @@
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import type { Checkpoints } from "../../shared/checkpoints/client/checkpoints.ts";
 import type { Program } from "../../shared/workflows/language/index.ts";
+import type { VerifiedContracts } from "../../shared/endpoints/client/resolve.ts";
 import type { Incarnation } from "../../shared/endpoints/contract/wire/grammar.ts";
 import type { RunIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
@@ -48,6 +49,7 @@ export type HostContext = {
   readonly identities: RunIdentities;
   readonly withinQuota: RunQuota;
   readonly callProvisioner: (command: CommandName<typeof RETENTION_CLUSTER>, args: object) => Promise<unknown>;
+  readonly verified: VerifiedContracts;
   readonly checkpoints: Checkpoints;
   /** Validates and compiles a program, using a cache. */
   readonly compile: (source: string, name: string, language: string) => Program;

@@ -7,6 +7,7 @@ import { combineWrites } from "../../shared/core/broker/connection/pooled-writes
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { createCheckpoints } from "../../shared/checkpoints/client/checkpoints.ts";
+import { createVerifiedContracts } from "../../shared/endpoints/client/resolve.ts";
 import { retryTransient } from "../../shared/endpoints/client/transient.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
@@ -108,6 +109,7 @@ async function createHost(
     watcher: createWatcher(nc, now),
     telemetry,
     identities: runIdentities(call),
+    verified: createVerifiedContracts(),
     checkpoints,
     compile: createCompiler(),
     connect: scope.connectForTask,

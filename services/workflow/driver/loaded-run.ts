@@ -98,7 +98,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     const connecting = access.connect(hasFinishedStep?.() === false);
     const forget = (): void => void (client = undefined);
     connecting.then(({ closed }) => closed).then(forget, forget);
-    return createClient(await connecting, admission);
+    return createClient(host, await connecting, admission);
   };
   return {
     host,
@@ -112,17 +112,18 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   };
 }
 
-function createClient(connection: Connection, { space, identity: { owner, actor, uid } }: Admission): RunClient {
+function createClient({ verified }: HostContext, connection: Connection, { space, identity }: Admission): RunClient {
+  const { owner, actor, uid } = identity;
   const { nc, inboxPrefix } = connection;
   const sender = { nc, caller: { principal: { owner, actor }, uid }, name: actor };
   const transport = createTransport({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random });
-  const endpoints = createEndpointClient({ transport, validators });
+  const endpoints = createEndpointClient({ transport, validators, verified });
   const call = callOn(transport);
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, WORKSPACE_CLUSTER, CUSTOM_SPAWN_CLUSTER);
   // The manager's contract is built in. For other endpoints, `published` looks up the contract that they registered.
   const [builtIn, published] = [
     createGoals({ ...sender, transport }),
-    createSessionGoals({ ...sender, transport }, call),
+    createSessionGoals({ ...sender, transport, validators, verified }, call),
   ];
   return {
     connection,

@@ -11,6 +11,7 @@ import { DESCRIBE } from "../../endpoints/contract/wire/names.ts";
 import { createArtifacts } from "../../endpoints/client/artifacts.ts";
 import { builtinDigests } from "../../endpoints/client/builtin-digests.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
+import type { EndpointClientOptions } from "../../endpoints/client/endpoint-client.ts";
 import { checkArgs } from "../../endpoints/client/payloads.ts";
 import { readEndpoints } from "../../endpoints/client/registry.ts";
 import { type VerifiedCommand, createResolver } from "../../endpoints/client/resolve.ts";
@@ -20,14 +21,17 @@ import type { Goals } from "./types.ts";
 const DESCRIBE_TIMEOUT_MS = 3000;
 const READ_TIMEOUT_MS = 10_000;
 
-export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
+/** Caches that several clients can share. */
+type Caches = Pick<EndpointClientOptions, "validators" | "verified">;
+
+export function createSessionGoals(options: GoalsOptions & Caches, call: Call): Goals {
   let resolver: ReturnType<typeof createActionResolver> | undefined;
   const goals = createGoals({
     ...options,
     // A built-in action needs no lookup, so it can be submitted while its daemon is starting.
     resolve: (endpoint, command, ...rest) =>
       builtinDigests(endpoint, command) === undefined
-        ? (resolver ??= createActionResolver(call)).resolve(endpoint, command, ...rest)
+        ? (resolver ??= createActionResolver(call, options)).resolve(endpoint, command, ...rest)
         : builtinAction(endpoint, command),
   });
   return {
@@ -45,11 +49,11 @@ export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
   };
 }
 
-function createActionResolver(call: Call) {
-  const validators = createValidators();
+function createActionResolver(call: Call, { validators = createValidators(), verified }: Caches) {
   const fetch = createArtifacts({ call, deadlineMs: READ_TIMEOUT_MS });
   const resolver = createResolver({
     fetch,
+    verified,
     describe: async (endpoint) => {
       try {
         const { data, ...by } = await call(endpoint, DESCRIBE, undefined, { deadlineMs: DESCRIBE_TIMEOUT_MS });

@@ -41,6 +41,7 @@ export type EndpointClientOptions = {
   /** Replaces calling the endpoint's `describe`. */
   readonly describe?: ResolverOptions["describe"];
   readonly validators?: Validators;
+  readonly verified?: ResolverOptions["verified"];
   readonly clock?: Partial<RetryClock>;
 };
 
@@ -112,6 +113,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
   const { transport, reads = callOn(transport), validators = createValidators() } = options;
   const clock: RetryClock = { ...SYSTEM_CLOCK, ...options.clock };
   const resolver = createResolver({
+    verified: options.verified,
     fetch: createArtifacts({ call: reads, deadlineMs: READ_TIMEOUT_MS }),
     describe: async (endpoint) => {
       const address = { route: Route.One, endpoint, command: DESCRIBE } as const;

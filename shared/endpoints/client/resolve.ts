@@ -36,7 +36,16 @@ export type ResolverOptions = {
   readonly describe: (endpoint: string) => Promise<{ readonly data: unknown; readonly by: Incarnation }>;
   readonly fetch: FetchArtifact;
   readonly maxCached?: number;
+  readonly verified?: VerifiedContracts | undefined;
 };
+
+/**
+ * Commands that have been fetched and verified, for the clients of one space to share. Each client still calls
+ * `describe` itself, so it finds only the commands that it may use.
+ */
+export type VerifiedContracts = LRUCache<string, ResolvedCommand>;
+
+export const createVerifiedContracts = (): VerifiedContracts => new LRUCache({ max: MAX_CACHED_ENDPOINTS });
 
 export type Resolver = {
   /** Fetches the descriptor, bypassing the cache. */
@@ -55,7 +64,8 @@ type CacheEntry = DescribedEndpoint & {
   readonly ready: Map<string, VerifiedCommand>;
 };
 
-export function createResolver({ describe, fetch, maxCached = MAX_CACHED_ENDPOINTS }: ResolverOptions): Resolver {
+export function createResolver(options: ResolverOptions): Resolver {
+  const { describe, maxCached = MAX_CACHED_ENDPOINTS } = options;
   const cache = new LRUCache<string, CacheEntry>({ max: maxCached });
   const running = new Map<string, Promise<CacheEntry>>();
 
@@ -84,8 +94,7 @@ export function createResolver({ describe, fetch, maxCached = MAX_CACHED_ENDPOIN
     const cached = entry.commands.get(name);
     if (cached !== undefined) return cached;
     const { descriptor, by } = entry;
-    void prefetch(descriptor, name, fetch);
-    const promise = resolveCommand(descriptor, name, fetch).then((resolved) => ({
+    const promise = verify(descriptor, name, options).then((resolved) => ({
       ...resolved,
       by,
       registrationRevision: descriptor.registrationRevision,
@@ -118,6 +127,18 @@ export function createResolver({ describe, fetch, maxCached = MAX_CACHED_ENDPOIN
     forget: (endpoint) => void cache.delete(endpoint),
     cachedRevision: (endpoint) => cache.peek(endpoint)?.descriptor.registrationRevision,
   };
+}
+
+async function verify(descriptor: Descriptor, name: string, options: ResolverOptions): Promise<ResolvedCommand> {
+  const { fetch, verified } = options;
+  // Verification depends on nothing but these parts of the descriptor, and on artifacts that they name by digest.
+  const key = JSON.stringify([descriptor.commands.find((command) => command.name === name), descriptor.clusters]);
+  const known = verified?.get(key);
+  if (known !== undefined) return known;
+  void prefetch(descriptor, name, fetch);
+  const resolved = await resolveCommand(descriptor, name, fetch);
+  verified?.set(key, resolved);
+  return resolved;
 }
 
 /** Maximum number of artifacts prefetched per schema closure. */

@@ -88,8 +88,10 @@ export function filterDescriptor(descriptor: Descriptor, view: TrustedView): Des
   return { ...descriptor, commands, clusters: descriptor.clusters.filter(({ urn }) => visibleClusters.has(urn)) };
 }
 
+const Versioned = z.looseObject({ protocol: z.looseObject({ v: count }) });
+
 export function readDescriptor(answer: unknown): Descriptor {
-  const version = z.looseObject({ protocol: z.looseObject({ v: count }) }).safeParse(answer);
+  const version = Versioned.safeParse(answer);
   if (version.success && version.data.protocol.v !== PROTOCOL_VERSION) {
     throw new CotalError(
       ErrorCode.UnsupportedVersion,
