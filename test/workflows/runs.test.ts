@@ -164,6 +164,14 @@ describe("effects", () => {
     expect(new Set(space.callsWith("busy").map(({ requestId }) => requestId)).size).toBe(1);
   });
 
+  test("quick actions each run once, and return their result or error", async () => {
+    const { output } = await space.finish(`
+      const results = [await ${callStep("job", "quick 1")}, await ${callStep("job", "quick 2")}];
+      try { await ${callStep("job", "quota job")}; } catch (error) { cotal.output([...results, error.kind]); }`);
+    expect(output).toEqual([{ text: "quick 1" }, { text: "quick 2" }, "resource-exhausted"]);
+    expect(["quick 1", "quick 2", "quota job"].map((text) => space.callsWith(text).length)).toEqual([1, 1, 1]);
+  });
+
   test("a call to an action is awaited while the run is unloaded", async () => {
     const release = space.hold("long job");
     const runId = await space.startRun(`cotal.output(await ${callStep("job", "long job")});`);

@@ -123,7 +123,7 @@ function createClient({ verified }: HostContext, connection: Connection, { space
   // The manager's contract is built in. For other endpoints, `published` looks up the contract that they registered.
   const [builtIn, published] = [
     createGoals({ ...sender, transport }),
-    createSessionGoals({ ...sender, transport, validators, verified }, call),
+    createSessionGoals({ ...sender, transport, validators, verified, idsAreNew: true }, call),
   ];
   return {
     connection,

@@ -25,7 +25,7 @@ import { stepTrace } from "../tracing.ts";
 import { CallWindow } from "./call-window.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { failedStep, runErrorOf } from "./failures.ts";
-import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
+import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal, startGoal } from "./goals.ts";
 
 type Request = EffectRequest<"call">;
 
@@ -123,7 +123,13 @@ async function attempt(run: EffectContext, request: Request, { nextAt, ...before
   if (sent.status === "error") return afterFailure(run, request, before, sent.error, sent.effect);
   window.accepted();
   if (sent.status !== "action") return sent;
-  await writeAttempts(run, request, { ...before, submittedTo: request.input.endpoint });
+  const submitted = { ...before, submittedTo: request.input.endpoint };
+  // A step that has just begun has no row, and its pending entry has just shown that this host drives the run.
+  const key = workflowKey.retry(run.row.runId, request.requestId);
+  if (!request.resumed && (await run.host.store.workflow.tryCreate(key, submitted)) !== undefined) {
+    return submit(run, request, startGoal);
+  }
+  await writeAttempts(run, request, submitted);
   return submit(run, request);
 }
 
@@ -202,9 +208,9 @@ function unknownOutcome({ input }: Request, what: string, code: ErrorCode = Erro
   });
 }
 
-async function submit(run: EffectContext, request: Request): Promise<Progress> {
+async function submit(run: EffectContext, request: Request, advance = advanceGoal): Promise<Progress> {
   const { endpoint, command, args } = request.input;
-  return outcomeOf(await advanceGoal(run, { ...request, endpoint }, command, args));
+  return outcomeOf(await advance(run, { ...request, endpoint }, command, args));
 }
 
 function outcomeOf(goal: GoalProgress): Progress {

@@ -1,4 +1,5 @@
 /** Performs a step as a goal whose id is the step's request id, so that submitting it again changes nothing. */
+import type { Goal } from "../../../shared/actions/client/types.ts";
 import { readDecision, readEffect, readResult } from "../../../shared/actions/server/facts.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -7,6 +8,9 @@ import { effectSubject, resultSubject } from "../../../shared/actions/contract/s
 import { stepTrace } from "../tracing.ts";
 import { type EffectContext, type Progress, type Waiting, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
+
+/** How long a new goal is awaited by its notice, before the host watches the fact stream instead. */
+const NOTICE_MS = 250;
 
 export type GoalStep = { readonly endpoint: string; readonly requestId: string; readonly dueAt?: number | undefined };
 export type EndedGoal = GoalOutcome & { readonly status: "ended"; readonly at: number };
@@ -53,10 +57,37 @@ export async function advanceGoal(
 ): Promise<GoalProgress> {
   const existing = await readGoal(run, step);
   if (existing !== undefined) return existing;
-  const options = { id: step.requestId, ...stepTrace(run.row, step.requestId) };
-  await (await run.client()).goalsAt(step.endpoint).submit(step.endpoint, command, args, options);
-  return (await readGoal(run, step)) ?? waiting({ at: run.host.now() });
+  await submitGoal(run, step, command, args);
+  return readSubmittedGoal(run, step);
 }
+
+/** Like `advanceGoal`, for a step that has just begun. An action that succeeds quickly then needs no reads. */
+export async function startGoal(
+  run: EffectContext,
+  step: GoalStep,
+  command: string,
+  args: unknown,
+): Promise<GoalProgress> {
+  const { dueAt = Infinity } = step;
+  if (run.host.now() >= dueAt) return advanceGoal(run, step, command, args);
+  const goal = await submitGoal(run, step, command, args);
+  const giveUp = new AbortController();
+  const timer = setTimeout(() => giveUp.abort(), Math.max(0, Math.min(NOTICE_MS, dueAt - run.host.now())));
+  // Whatever ends this wait, the facts still have the outcome.
+  const status = await goal.outcome({ signal: giveUp.signal }).catch(() => undefined);
+  clearTimeout(timer);
+  const { state, data, error, goalId, finishedAt: at = Infinity } = status ?? {};
+  const hasSucceeded = state === "succeeded" && error === undefined && goalId !== undefined && at < dueAt;
+  return hasSucceeded ? { status: "ended", state, data, at } : readSubmittedGoal(run, step);
+}
+
+async function submitGoal(run: EffectContext, step: GoalStep, command: string, args: unknown): Promise<Goal> {
+  const options = { id: step.requestId, ...stepTrace(run.row, step.requestId) };
+  return (await run.client()).goalsAt(step.endpoint).submit(step.endpoint, command, args, options);
+}
+
+const readSubmittedGoal = async (run: EffectContext, step: GoalStep): Promise<GoalProgress> =>
+  (await readGoal(run, step)) ?? waiting({ at: run.host.now() });
 
 export async function cancelGoal(run: EffectContext, { endpoint, requestId }: GoalStep): Promise<void> {
   await (

@@ -23,6 +23,8 @@ export type GoalsOptions = {
   readonly caller: Caller;
   /** The caller's display name, sent in the `from` field of each submission. */
   readonly name: string;
+  /** Set if the caller submits only ids that it expects to be new, so that a goal's first poll can wait for a notice. */
+  readonly idsAreNew?: boolean;
   /** Finds a command's contract and checks the arguments. By default only untargeted built-in actions are known. */
   readonly resolve?: (
     endpoint: string,
@@ -34,7 +36,7 @@ export type GoalsOptions = {
 
 const READ_TIMEOUT_MS = 5000;
 
-export function createGoals({ nc, transport, caller, name, resolve = builtinAction }: GoalsOptions): Goals {
+export function createGoals({ nc, transport, caller, name, idsAreNew, resolve = builtinAction }: GoalsOptions): Goals {
   const call = callOn(transport);
   const submitter = submitterOf(caller);
   let notices: Notices | undefined;
@@ -60,7 +62,7 @@ export function createGoals({ nc, transport, caller, name, resolve = builtinActi
       const submission = encodeSubmission(deps, endpoint, contract, args, { ...options, deadlineMs });
       await sendSubmission(deps, submission, deadline);
       // A generated id is always a new goal. An id that the caller chose may name an existing one.
-      return openGoal(deps, endpoint, submission.id, options.id === undefined);
+      return openGoal(deps, endpoint, submission.id, idsAreNew ?? options.id === undefined);
     },
     list: async function* (filter = {}) {
       const read = async (at: object) =>
