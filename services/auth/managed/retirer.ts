@@ -8,9 +8,10 @@ import pLimit from "p-limit";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
+import { operationStore } from "../../../shared/identity/server/operation-store.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
 import type { ResumeEvent, UnfinishedOperation } from "../plane/operations.ts";
-import { finishActorRetirement, startActorRetirement } from "../plane/retire.ts";
+import { finishStartedRetirement, startActorRetirement } from "../plane/retire.ts";
 
 const BACKOFF = { baseMs: 1_000, capMs: 60_000, jitter: 0.5 };
 /** A retirement spends almost all of its time waiting. */
@@ -23,16 +24,18 @@ export function createRetirer(deps: PlaneDeps, onEvent: (event: ResumeEvent) => 
   const limit = pLimit(CONCURRENCY);
   const inProgress = new Set<string>();
   const finish = async (gate: UnfinishedOperation): Promise<void> => {
-    const { owner, actor, lifecycleUid } = gate;
+    const { owner, actor, lifecycleUid, opId } = gate;
     const onError = (error: unknown): void => onEvent({ kind: "waiting", gate, why: toCotalError(error).message });
     await repeat({ delay: BACKOFF, signal: stopping, onError }, async () => {
-      if (deps.holdsPlane()) await limit(() => finishActorRetirement(deps, { owner, actor }, lifecycleUid));
+      if (deps.holdsPlane()) await limit(() => finishStartedRetirement(deps, { owner, actor }, lifecycleUid, opId));
       return "done";
     });
   };
   return async ({ owner, actor, uid }) => {
     if (inProgress.has(uid)) return;
-    const started = await deps.lifecycleQueue(uid, () => startActorRetirement(deps, { owner, actor }, uid));
+    const started = await deps.lifecycleQueue(uid, () =>
+      startActorRetirement({ ...deps, ledger: operationStore(deps.ledger) }, { owner, actor }, uid),
+    );
     if (started === undefined) return;
     inProgress.add(uid);
     const gate = { owner, actor, lifecycleUid: uid, opId: started.opId, kind: "retirement" } as const;

@@ -13,6 +13,7 @@ import { recordRootCredential } from "../../../shared/identity/server/credential
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
 import { reserve } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import { operationStore } from "../../../shared/identity/server/operation-store.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
 import { readGate, readHead } from "../../../shared/identity/server/transitions.ts";
 import {
@@ -105,8 +106,10 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const { runId, takeoverId, userKey, inboxNonce } = args;
   const { run, starter, lists } = await requireRun(ledger, runActor(runId));
   const holder = { principal: principal(run.owner, run.actor), uid: run.uid };
-  if ((await readGate(ledger, run.uid))?.value.state !== "open") {
-    await activate(ledger, activationRequestFor(deps, "enrol", holder.principal, run.uid), () => Promise.resolve());
+  // Recording the credential ends with a compare-and-set on the gate, which fails if these rows have changed.
+  const lifecycle = operationStore(ledger);
+  if ((await readGate(lifecycle, run.uid))?.value.state !== "open") {
+    await activate(lifecycle, activationRequestFor(deps, "enrol", holder.principal, run.uid), () => Promise.resolve());
   }
   const lifeSeconds = limitLifetime(CredentialLifetime.OneShot);
   const expires = Math.floor(deps.now() / 1000) + lifeSeconds;
@@ -119,7 +122,7 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
     userKey,
     expires,
   });
-  await recordRootCredential(ledger, { ...holder, credentialId: userKey, expires });
+  await recordRootCredential(lifecycle, { ...holder, credentialId: userKey, expires });
   if ((await readRun(ledger, run.actor))?.value.state !== "active") throw runEnded();
   return { ...holder.principal, uid: run.uid, jwt, lifeSeconds };
 }

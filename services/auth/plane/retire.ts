@@ -79,9 +79,21 @@ export async function finishActorRetirement(deps: PlaneDeps, who: Principal, uid
 async function finishOnce(deps: PlaneDeps, who: Principal, uid: string): Promise<void> {
   // Deny new connections first, or the check below would prove nothing.
   const retirement = await startActorRetirement(deps, who, uid);
-  if (retirement === undefined) return;
+  if (retirement !== undefined) await disconnectAndComplete(deps, who, uid, retirement.opId);
+}
+
+/** Like `finishActorRetirement`, after `startActorRetirement` has returned `opId`. */
+export function finishStartedRetirement(deps: PlaneDeps, who: Principal, uid: string, opId: string): Promise<void> {
+  return deps.lifecycleQueue(uid, async () => {
+    const head = (await readHead(deps.ledger, who))?.value;
+    // Another attempt may have finished it, and the name may have a new holder.
+    if (head?.lifecycleUid === uid && head.state !== "retired") await disconnectAndComplete(deps, who, uid, opId);
+  });
+}
+
+async function disconnectAndComplete(deps: PlaneDeps, who: Principal, uid: string, opId: string): Promise<void> {
   assertDisconnected(await disconnectLifecycle(deps, who, uid), who, deps.now());
-  await complete(deps, who, uid, retirement.opId);
+  await complete(deps, who, uid, opId);
 }
 
 /** `remains` explains why the retirement is unfinished. */

@@ -178,6 +178,32 @@ describe("F1.10 a run", () => {
     await expect(login()).rejects.toMatchObject(DENIED);
   });
 
+  test("gets no credential if another process retires it between any two writes of its first login", async () => {
+    const results = [];
+    for (let at = 1; !results.includes("allowed"); at += 1) {
+      const { ledger, admit, retireRun } = await setUp();
+      await admit();
+      const store = ledger.store();
+      let writes = 0;
+      const interrupted =
+        (write) =>
+        async (...args) => {
+          if ((writes += 1) === at) await retireRun();
+          return write(...args);
+        };
+      const { login } = openPlane(ledger, {
+        ledger: { ...store, create: interrupted(store.create), cas: interrupted(store.cas) },
+      });
+      const result = await login().then(
+        () => "allowed",
+        () => "denied",
+      );
+      expect(result).toBe(writes < at ? "allowed" : "denied");
+      results.push(result);
+    }
+    expect(results.length).toBeGreaterThan(5);
+  });
+
   test("leaves its agents to its starter, and is admitted again only with its ceiling", async () => {
     const { admit, login, retireRun, enrol, bob, spawner, authority } = await setUp();
     const { ceiling, uid } = await admit();

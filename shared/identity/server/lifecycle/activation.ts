@@ -55,8 +55,8 @@ export async function activate(
 ): Promise<ActivatedLifecycle> {
   const { owner, actor } = request.principal;
   const proposedUid = request.uid ?? generateLifecycleUid(request.random);
-  // Called only because it throws if the UID is reserved for a service (invariant 4).
-  await readReservation(store, proposedUid);
+  // Throws if the UID is reserved for a service (invariant 4).
+  const reserved = await readReservation(store, proposedUid);
   // Record the intent. A retry reads the first attempt's row, and so reuses its UID and nonce.
   const staged = await createOrRead(store, "auth", ledgerKey.stage(request.opId), ActivationStage, {
     v: 1,
@@ -76,14 +76,9 @@ export async function activate(
   const { lifecycleUid: uid, inboxNonce } = staged.value;
   const op = { opId: request.opId, kind: "activation" } as const;
 
-  const reservation = await reserve(store, {
-    v: 1,
-    lifecycleUid: uid,
-    owner,
-    actor,
-    opId: request.opId,
-    at: request.now,
-  });
+  const reservation =
+    (uid === proposedUid ? reserved?.value : undefined) ??
+    (await reserve(store, { v: 1, lifecycleUid: uid, owner, actor, opId: request.opId, at: request.now }));
   if (reservation.opId !== request.opId) throw conflict("the lifecycle UID is taken");
 
   const created = await moveGate(store, uid, { to: "frozen", op });
