@@ -9,6 +9,7 @@ import { useActivity } from "../conversations/activity.ts";
 import { excerpt, messagePath, titleOf } from "../conversations/messages.ts";
 import type { Unread } from "../conversations/unread.ts";
 import type { Me } from "../data/api.ts";
+import { staleQueries } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
 import { TaskBox } from "../review/task-box.tsx";
 import { SearchBox } from "../search/search.tsx";
@@ -22,6 +23,7 @@ const SHOWN = 10;
 export function Inbox({ me }: { me: Me }): VNode {
   const { approvals, runs, agents, count, isLoading, gaps } = useAttention();
   const { unread, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
+  const isStale = staleQueries.use().size > 0 || !me.isConnected;
   const conversations = (kind: Unread["kind"]): VNode[] =>
     unread
       .filter((each) => each.kind === kind && each.addressed.length > 0)
@@ -61,9 +63,9 @@ export function Inbox({ me }: { me: Me }): VNode {
         )}
         {isLoading ? (
           <p class="empty loading">Loading…</p>
-        ) : count > 0 ? null : gaps.length > 0 || hasUnchecked ? (
+        ) : count > 0 ? null : gaps.length > 0 || hasUnchecked || isStale ? (
           <Empty icon="inbox" title="Not everything could be checked">
-            The rest has nothing for you.
+            Nothing was found so far, but something may still need you.
           </Empty>
         ) : (
           <Empty icon="inbox" title="Nothing needs you">
