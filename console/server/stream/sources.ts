@@ -3,7 +3,9 @@
  * have events. The other topics have none that a user may receive, so they are polled, by cursor where there is one.
  */
 import { agentsOf } from "../../../shared/agents/client/index.ts";
-import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { refOf } from "../../../shared/agents/client/agents.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode, badRequest } from "../../../shared/core/contract/errors.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
@@ -36,8 +38,8 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   runs: runsSource,
   run: runSource,
   approvals: ({ login }) => polled(1000, () => approvalsOf(login.session).list()),
-  agents: ({ login }) => polled(1000, () => agentsOf(login.session).list({ ended: true })),
-  log: ({ login }, name) => polled(500, () => AGENTS.transcript(login, { agent: { name }, limit: 1 })),
+  agents: agentsSource,
+  log: ({ login }, address) => polled(500, async () => AGENTS.transcript(login, { agent: refOf(address), limit: 1 })),
   channels: ({ login }) => polled(5000, () => login.session.channels()),
   personas: ({ login }) => polled(5000, () => agentsOf(login.session).personas()),
   schedules: ({ login }) => polled(5000, () => runsOf(login.session).schedules()),
@@ -60,6 +62,21 @@ function peersSource({ login, onEvent, signal }: SourceContext): Source {
   });
   signal.addEventListener("abort", watch.stop);
   return { everyMs: Infinity, read: () => ({ version }) };
+}
+
+/** An admin can open the agents of other owners, so those are included if the user may list them. */
+function agentsSource({ login }: SourceContext): Source {
+  const agents = agentsOf(login.session);
+  let mayListAll = true;
+  return polled(1000, async () => {
+    try {
+      if (mayListAll) return await agents.list({ ended: true, allOwners: true });
+    } catch (thrown) {
+      if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
+      mayListAll = false;
+    }
+    return agents.list({ ended: true });
+  });
 }
 
 function deliverySource({ login }: SourceContext, argument: string): Source {
@@ -102,7 +119,11 @@ function runSource({ login }: SourceContext, runId: string): Source {
       ]);
       ({ position } = steps);
       hasEnded = run.endedAt !== undefined && !run.stopping;
-      return [run, position];
+      // The time spent changes at every read, so only its minutes count.
+      const limits = run.budget?.limits.map((limit) =>
+        limit.measure === "timeMs" ? { ...limit, spent: Math.floor(limit.spent / 60_000) } : limit,
+      );
+      return [{ ...run, budget: { ...run.budget, limits } }, position];
     },
   );
 }

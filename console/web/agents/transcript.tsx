@@ -30,7 +30,9 @@ export function Transcript({ agent, runId, turns }: Props): VNode {
     const entries = [...(previous?.entries ?? []), ...page.entries].slice(showsAll ? 0 : -PAGE);
     return { ...page, entries, hasMore: page.truncated || page.entries.length === PAGE };
   };
-  const live = useLive(String(showsAll), load, [`log:${agent.name}`], { hasMore: ({ hasMore }) => hasMore });
+  const live = useLive(String(showsAll), load, [`log:${agent.owner}.${agent.name}`], {
+    hasMore: ({ hasMore }) => hasMore,
+  });
   const stepOf = (entry: LogEntry): Row | undefined =>
     runOfEntry(entry) === runId && runId !== undefined ? stepOfEntry(entry, turns ?? []) : undefined;
   const isComplete = live.data?.hasMore === false && turns !== undefined;
