@@ -7,6 +7,7 @@ import { firstPageCases } from "./cases/first-page.ts";
 import { healthCases } from "./cases/health.ts";
 import { inboxCases } from "./cases/inbox.ts";
 import { restartCases } from "./cases/restart.ts";
+import { reviewCases } from "./cases/review.ts";
 import { runCases } from "./cases/runs.ts";
 import { shareSpace } from "./cases/shared.ts";
 import { streamCases } from "./cases/stream.ts";
@@ -37,6 +38,9 @@ describe("stream", () => {
 });
 describe("access", () => {
   accessCases();
+});
+describe("review", () => {
+  reviewCases();
 });
 describe("broker restart", () => {
   restartCases();

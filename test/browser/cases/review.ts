@@ -1,0 +1,167 @@
+/** From a typed task to a landed commit, and the review of changes that are hard to show. */
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { execaSync } from "execa";
+import type { Page } from "playwright-core";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { approvalsOf } from "../../../shared/sdk/index.ts";
+import { startCli } from "../../support/cli.ts";
+import { collect, sigkill } from "../../support/managed-space.ts";
+import { createRepository, git, writeFiles } from "../../support/repository.ts";
+import { click, expectText } from "../browser.ts";
+import { numbered } from "../sizes.ts";
+import { linkOf } from "../space.ts";
+import { MARKUP, alice, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
+
+const PATIENT = { timeout: 80_000, interval: 200 };
+const inRoot = (name: string): string => join(space.root, name);
+
+/** Signs in through a command whose PATH has no agent program, so that tasks get the scripted agent. */
+async function openWithoutAgents(): Promise<Page> {
+  mkdirSync(inRoot("bin"));
+  symlinkSync(execaSync("which", ["git"]).stdout, inRoot("bin/git"));
+  const args = ["console", "--json", "--state", space.state, "--url", space.url];
+  const command = startCli(args, { cwd: space.workspace, env: { PATH: inRoot("bin") } });
+  const own = await space.visit(await linkOf(command));
+  onTestFinished(async () => {
+    await own.close();
+    command.process.kill("SIGTERM");
+  });
+  return own;
+}
+
+/** Kills the broker, and keeps the launcher from restarting it until `meanwhile` ends. */
+async function restartBroker(subject: Page, meanwhile: () => Promise<void>): Promise<void> {
+  const launcher = space.pid("launcher");
+  expect(launcher).toBeGreaterThan(0);
+  process.kill(launcher, "SIGSTOP");
+  try {
+    sigkill(space.pid("broker"));
+    await expectText(subject, ".stale", "out of date");
+    await meanwhile();
+  } finally {
+    process.kill(launcher, "SIGCONT");
+  }
+  await expect.poll(() => alice.send("probe", "up?"), PATIENT).toMatchObject({ kind: "chat" });
+  await subject.locator(".stale").waitFor({ state: "detached" });
+}
+
+const waitingOf = async (runId: string): Promise<unknown[]> =>
+  (await approvalsOf(space.session).list()).filter(({ approval }) => approval.source === `run ${runId}`);
+
+async function post(from: number, to: number): Promise<void> {
+  for (const text of numbered(from, to)) await alice.send("task", text);
+}
+
+export function reviewCases(): void {
+  beforeAll(() => {
+    // The tests wait while the file `hold` exists.
+    const script = `touch ${inRoot("testing")}; while [ -e ${inRoot("hold")} ]; do sleep 0.1; done; echo all good`;
+    const commands = { test: { command: ["sh", "-c", script], repeatable: true }, write: ["cp", "-R"] };
+    createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
+  });
+
+  test("takes a task through line comments and a broker restart to a landed commit", async () => {
+    const own = await openWithoutAgents();
+    const before = git(space.workspace, "rev-parse", "HEAD");
+    await own.setViewportSize({ width: 390, height: 800 });
+    await own.getByLabel("Task", { exact: true }).fill("x".repeat(10_001));
+    await own.keyboard.press("Enter");
+    await expectText(own, ".task-box [role=alert]", "The task must have 1 to 10000 characters");
+    await own.getByLabel("Task", { exact: true }).fill(`Greet ${MARKUP}`);
+    await own.keyboard.press("Enter");
+    await expectText(own, ".started", /Coder.*scripted.*Lands on.*main/);
+    await own.getByRole("link", { name: "Follow its run" }).click();
+    const runId = new URL(own.url()).pathname.split("/").at(-1) ?? "";
+    await own.goto("/approvals");
+    await expectText(own, ".approval", "no deadline");
+    await own.getByRole("link", { name: "Review change" }).click();
+    const line = `The scripted agent noted this, but did not do it: Greet ${MARKUP}`;
+    await expectText(own, "[data-line=added]", line);
+    await expectText(own, ".result.good", "Passed");
+    await expectText(own, ".result.warn", "Not reviewed");
+    await expectText(own, ".result.warn", "Unknown");
+
+    // With the quoted line, this is longer than an ordinary note may be.
+    const comment = `Say hello instead. ${"Please! ".repeat(250)}Thanks.`;
+    await click(own, "Comment on line 1");
+    await own.getByLabel("Comment on SCRIPTED.md:1").fill(comment);
+    await own.click("nav a[href='/approvals']");
+    await own.getByRole("link", { name: "Review change" }).click();
+    await own.reload();
+    expect(await own.getByLabel("Comment on SCRIPTED.md:1").inputValue()).toBe(comment);
+    await click(own, "Approve");
+    await expectText(own, ".decision", "Approving discards your comments");
+    await click(own, "Go back");
+
+    rmSync(inRoot("testing"));
+    writeFileSync(inRoot("hold"), "");
+    await click(own, "Request changes (1)");
+    await own.waitForURL(`**/runs/${runId}*`);
+    await own.click("nav a[href='/approvals']");
+    await expect.poll(() => existsSync(inRoot("testing")), PATIENT).toBe(true);
+    const { agents } = await space.agents.list({ run: runId });
+    const coder = agents.find(({ persona }) => persona.startsWith("do-coder"))?.name ?? "";
+    await page.goto("/conversations/channel/task");
+    await post(0, 3);
+    await restartBroker(own, async () => rmSync(inRoot("hold")));
+    await post(3, 6);
+
+    // The open page shows the second round by itself.
+    await own.getByRole("link", { name: "Review change" }).click();
+    await expectText(own, "[data-line=added]", "Your change needs more work");
+    expect(await own.locator(".comment, main :is(img, b)").count()).toBe(0);
+    await expect.poll(() => waitingOf(runId), PATIENT).toHaveLength(1);
+    const prompts = async (): Promise<boolean[]> =>
+      (await collect(space.agents.logs(coder)))
+        .filter(({ kind }) => kind === "prompt")
+        .map(({ text }) => text.replaceAll("\\n", "\n").includes(`SCRIPTED.md:1\n> ${line}\n${comment}`));
+    await expect.poll(prompts, PATIENT).toEqual([false, true]);
+    expect(git(space.workspace, "rev-parse", "HEAD")).toBe(before);
+    const shown = await own.locator("[data-line=added] .text").allTextContents();
+    await click(own, "Approve");
+    await expectText(own, ".header .badge", "completed");
+
+    expect((await space.runs.get(runId)).output).toMatchObject({ landed: true, rounds: 2 });
+    const round = ["code", "change", "test", "review", "accept"];
+    const { steps } = await space.runs.steps(runId);
+    expect(steps.map(({ name }) => name)).toEqual(["coder", "reviewer", ...round, ...round, "land"]);
+    expect(git(space.workspace, "log", "--format=%s", `${before}..main`).split("\n")).toEqual([
+      `Revise: [scripted] Greet ${MARKUP}`,
+      `[scripted] Greet ${MARKUP}`,
+    ]);
+    expect(shown).toHaveLength(2);
+    expect(readFileSync(join(space.workspace, "SCRIPTED.md"), "utf8")).toBe(`${shown.join("\n")}\n`);
+    expect(await waitingOf(runId)).toEqual([]);
+    await expectText(page, ".message", "message 5");
+    expect(await page.locator(".markdown").allTextContents()).toEqual(numbered(0, 6));
+  });
+
+  test("says what it has not shown of a change, and asks before approving that", async () => {
+    writeFiles(inRoot("odd"), {
+      "a.ts": `const admin = "\u202e${MARKUP}";\r\nlet long = "${"x".repeat(900)}";\n`,
+      "b.bin": Uint8Array.of(0, 1),
+      "c.txt": "line\n".repeat(1001),
+    });
+    const source = `await cotal.exec("write", { name: "write", worktree: "odd", args: [cotal.input, "."] });
+      const change = await cotal.diff("odd", { name: "change" });
+      cotal.output((await checkpoint("accept", "The tests pass. Land it?", { change })).value);`;
+    const { runId } = await space.runs.start({ source, input: `${inRoot("odd")}/.` });
+    await page.goto("/approvals");
+    await page.getByRole("link", { name: "Review change" }).click();
+    await expectMarkupAsText(".line");
+    await expectText(page, ".line .hljs-keyword", "const");
+    await expectText(page, ".line", /\\u\{202e\}.*CRLF/);
+    expect(await page.locator(".result.good").count()).toBe(0);
+    await expectText(page, ".review > .notice", "Not completely shown: 2 files of 3");
+    await click(page, "Show 1 more");
+    await click(page, "Approve");
+    await expectText(page, ".decision", "Not completely shown: 1 file of 3");
+    await click(page, "Comment on line 1001");
+    // Checking a thousand lines would take axe a long time.
+    await page.locator("#file-2 .line").evaluateAll((lines) => lines.forEach((each) => each.replaceChildren()));
+    await expectAccessible();
+    await click(page, "Approve anyway");
+    expect(await space.runs.result(runId)).toMatchObject({ output: { approved: true } });
+  });
+}
