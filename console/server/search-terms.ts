@@ -7,9 +7,9 @@ export const MAX_QUERY_LENGTH = 200;
 const BEFORE = 60;
 const LENGTH = 180;
 
-/** Words, and phrases in double quotes. */
+/** Words, and phrases in double quotes. A phrase without a closing quote goes on to the end. */
 export const termsOf = (query: string): string[] =>
-  [...query.normalize().matchAll(/"([^"]*)"|\S+/g)].map(([word, phrase = word]) => phrase.trim()).filter(Boolean);
+  [...query.normalize().matchAll(/"([^"]*)(?:"|$)|\S+/g)].map(([word, phrase = word]) => phrase.trim()).filter(Boolean);
 
 /** The returned function gives a snippet of a text that contains every term, ignoring case. */
 export function createMatcher(query: string): (text: string) => Snippet | undefined {

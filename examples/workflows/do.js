@@ -122,14 +122,15 @@ async function playRounds(agents) {
 }
 
 const agents = {};
+let hasSucceeded = false;
 try {
   agents.coder = await spawn(coder, { name: "coder", worktree: WORKTREE, onFork: "adopt" });
   agents.reviewer = await spawn(reviewer, { name: "reviewer", worktree: WORKTREE, onFork: "adopt" });
   cotal.output(await playRounds(agents));
-} catch (error) {
+  hasSucceeded = true;
+} finally {
   // The agents of a failed run would otherwise keep running.
-  for (const agent of values(agents)) {
+  for (const agent of hasSucceeded ? [] : values(agents)) {
     await cotal.despawn(agent);
   }
-  throw error;
 }

@@ -8,6 +8,7 @@ import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { outcomeOf } from "../runs/outcome.ts";
 import { procedure } from "./procedure.ts";
 
 export type Concern = {
@@ -22,6 +23,8 @@ export type Concern = {
 };
 
 const MAX_STUCK_RUNS = 200;
+/** The latest failures are named after their task, which takes a request each. */
+const NAMED_FAILURES = 10;
 
 export const INBOX = {
   /** `failed` has the failures since `cursor`. `stuck` has all the runs that cannot go on at present. */
@@ -30,9 +33,16 @@ export const INBOX = {
       changedRuns(session, args.cursor ?? changesCursor(0)),
       runsOf(session).list({ stuck: true, limit: MAX_STUCK_RUNS }),
     ]);
+    const failed = runs.filter(hasFailed).map(async (run, index, all) => {
+      const isNamed = index >= all.length - NAMED_FAILURES;
+      const outcome = isNamed
+        ? await outcomeOf(session, { ...run, endedAt: undefined }).catch(() => undefined)
+        : undefined;
+      return runConcern({ ...run, name: outcome?.task ?? run.name });
+    });
     return {
       cursor,
-      failed: runs.filter(hasFailed).map(runConcern),
+      failed: await Promise.all(failed),
       stuck: stuck.runs.filter(({ endedAt }) => endedAt === undefined).map(runConcern),
       isComplete: stuck.cursor === undefined,
     };

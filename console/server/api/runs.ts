@@ -15,6 +15,7 @@ import {
   StepsArgs,
 } from "../../../shared/workflows/contract/shapes.ts";
 import { mainSource, unpack } from "../../../shared/workflows/language/syntax/bundle.ts";
+import { outcomeOf } from "../runs/outcome.ts";
 import { setbackOf } from "../runs/setback.ts";
 import { withStatus } from "../runs/status.ts";
 import { procedure } from "./procedure.ts";
@@ -46,6 +47,9 @@ export const RUNS = {
     const [status] = await withStatus(session, [await runsOf(session).get(runId)]);
     return { waits: status?.waits ?? [], unread: status?.unread };
   }),
+  runOutcome: procedure(RunArgs, async ({ session }, { runId }) =>
+    outcomeOf(session, await runsOf(session).get(runId)),
+  ),
   /** A run's input and its files. The main file comes first, and has an empty path. */
   program: procedure(RunArgs, async ({ session }, { runId }) => {
     const { source = "", input, budget } = (await runsOf(session).get(runId, { program: true })).program ?? {};

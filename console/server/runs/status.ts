@@ -1,5 +1,5 @@
 /**
- * Adds to runs what a listing lacks: their cost, and what they are waiting for.
+ * Adds to runs what a listing lacks: their cost, their outcome, and what they are waiting for.
  *
  * Invariants
  * 1. A run that cannot be read says so in `unread`, and does not fail the others.
@@ -15,14 +15,16 @@ import { type RunStep, type RunSummary, type RunUsage, runsOf } from "../../../s
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { isActive } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
+import { type Outcome, outcomeOf } from "./outcome.ts";
 import { type Wait, type WaitContext, waitsOf } from "./waits.ts";
 
-export type RunStatus = RunSummary & {
-  readonly usage?: RunUsage | undefined;
-  readonly waits: readonly Wait[];
-  /** Why `usage` and `waits` could not be read. */
-  readonly unread?: string;
-};
+export type RunStatus = RunSummary &
+  Outcome & {
+    readonly usage?: RunUsage | undefined;
+    readonly waits: readonly Wait[];
+    /** Why the fields that a listing lacks could not be read. */
+    readonly unread?: string;
+  };
 
 const CONCURRENCY = 8;
 const CACHED_RUNS = 500;
@@ -45,7 +47,8 @@ export function withStatus(session: Session, summaries: readonly RunSummary[]): 
   const { ended } = cacheOf(session);
   let approvals: ReturnType<typeof readApprovals> | undefined;
   let agents: Promise<AgentInfo[]> | undefined;
-  const statusOf = async (summary: RunSummary): Promise<RunStatus> => {
+  const statusOf = async (listed: RunSummary): Promise<RunStatus> => {
+    const summary = { ...listed, ...(await outcomeOf(session, listed)) };
     const { runId } = summary;
     const cached = ended.get(runId);
     if (cached !== undefined) return { ...summary, ...cached, waits: [] };

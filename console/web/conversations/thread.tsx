@@ -5,6 +5,7 @@ import type { Message } from "../../server/api/conversations.ts";
 import type { Me } from "../data/api.ts";
 import type { Live } from "../data/live.ts";
 import { navigate, useParam } from "../data/router.ts";
+import { counted } from "../inbox/item.tsx";
 import { Empty, Json, Loaded, type Parent } from "../ui/elements.tsx";
 import { Feed } from "../ui/feed.tsx";
 import { clock } from "../ui/format.ts";
@@ -13,6 +14,7 @@ import { useActivity } from "./activity.ts";
 import { Composer, useDraft } from "./composer.tsx";
 import { Delivery } from "./delivery.tsx";
 import { type Page, type Target, conversationPath, excerpt, messagePath } from "./messages.ts";
+import type { Entry } from "./unread.ts";
 
 /** How many of the user's latest messages show their delivery status without being asked. */
 const TRACKED = 3;
@@ -30,12 +32,21 @@ export function Thread({ me, target, live }: { me: Me; target: Target; live: Liv
   const reply = (message: Message): void =>
     setDraft({ text: draft.text, replyTo: { id: message.id, quote: `${message.sender}: ${excerpt(message)}` } });
   const senders = live.data?.messages.filter(({ from }) => from !== me.id).map(({ sender }) => sender) ?? [];
-  const firstUnread = useReadMark(target, live.data);
+  const { firstUnread, missed } = useReadMark(target, live.data);
+  const { markRead } = useActivity();
   return (
     <>
       {at > 0 && live.data?.messages.every(({ seq }) => seq !== at) && (
         <p class="notice warn missing" role="status">
           The linked message is not here. It may have been deleted, or have been a repeat of another.
+        </p>
+      )}
+      {missed[0] && (
+        <p class="notice warn missing row" role="status">
+          <a class="grow" href={messagePath(target, missed[0].seq)}>
+            Show {counted(missed.length, target.kind === "dm" ? "earlier unread message" : "earlier unread mention")}
+          </a>
+          <button onClick={() => markRead(target)}>Mark read</button>
         </p>
       )}
       <Loaded live={live}>
@@ -87,12 +98,12 @@ export function Thread({ me, target, live }: { me: Me; target: Target; live: Liv
 }
 
 /**
- * Marks the conversation as read up to the last message that has been on the screen. Returns the sequence of the first
- * message that was unread when it was opened.
+ * Marks the conversation as read up to the last message that has been on the screen, but not past a mention or direct
+ * message that has not. Those are `missed`. `firstUnread` is the first message that was unread when it was opened.
  */
-function useReadMark(target: Target, page: Page | undefined): number | undefined {
+function useReadMark(target: Target, page: Page | undefined): { firstUnread: number | undefined; missed: Entry[] } {
   const { unreadIn, markRead, hasLoaded } = useActivity();
-  const [seen, setSeen] = useState(0);
+  const [seen, setSeen] = useState<ReadonlySet<number>>(new Set());
   const opened = useRef<{ firstUnread: number | undefined }>(undefined);
   const unread = unreadIn(target);
   if (hasLoaded[target.kind]) opened.current ??= { firstUnread: unread?.firstSeq };
@@ -100,7 +111,7 @@ function useReadMark(target: Target, page: Page | undefined): number | undefined
     const observer = new IntersectionObserver((entries) => {
       const shown = entries.filter(({ isIntersecting }) => isIntersecting && !document.hidden);
       const seqs = shown.map((entry) => Number(entry.target.getAttribute("data-seq")));
-      setSeen((previous) => Math.max(previous, ...seqs));
+      setSeen((previous) => (seqs.every((seq) => previous.has(seq)) ? previous : new Set([...previous, ...seqs])));
     });
     const observe = (): void => {
       observer.disconnect();
@@ -113,10 +124,13 @@ function useReadMark(target: Target, page: Page | undefined): number | undefined
       document.removeEventListener("visibilitychange", observe);
     };
   }, [page]);
+  const lastSeen = [...seen].reduce((max, seq) => Math.max(max, seq), 0);
+  const missed = unread?.addressed.filter(({ seq }) => seq < lastSeen && !seen.has(seq)) ?? [];
+  const upToSeq = missed[0] === undefined ? lastSeen : missed[0].seq - 1;
   useLayoutEffect(() => {
-    if (unread !== undefined && unread.firstSeq <= seen) markRead(target, seen);
-  }, [unread, seen]);
-  return opened.current?.firstUnread;
+    if (unread !== undefined && unread.firstSeq <= upToSeq) markRead(target, upToSeq);
+  }, [unread, upToSeq]);
+  return { firstUnread: opened.current?.firstUnread, missed };
 }
 
 type RowProps = Parent & { message: Message; page: readonly Message[]; isLinked: boolean; isFirstUnread: boolean };

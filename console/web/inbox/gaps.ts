@@ -29,13 +29,19 @@ export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
   const { direct, runs, agents } = sources;
   const gaps = Object.entries(NAMES).flatMap(([source, [name, capability]]): Gap[] => {
     const { error } = sources[source as keyof Sources];
-    if (error === undefined) return [];
-    if (error.code !== "permission-denied")
-      return [{ text: `${name} could not be checked: ${error.message}.`, isFault: true }];
+    if (error?.code !== "permission-denied") return [];
     const reason = capability === undefined ? "you may not read them" : `you lack the ${capability} capability`;
     return [{ text: `${name} were not checked: ${reason}.`, isFault: false }];
   });
   const addIf = (isPartial: boolean, text: string): unknown => isPartial && gaps.push({ text, isFault: true });
+  const failed = Object.entries(NAMES).flatMap(([source, [name]]) => {
+    const { error } = sources[source as keyof Sources];
+    return error === undefined || error.code === "permission-denied" ? [] : { name, reason: error.message };
+  });
+  for (const [reason, group] of Map.groupBy(failed, (each) => each.reason)) {
+    const names = group.map(({ name }, index) => (index === 0 ? name : name.toLowerCase()));
+    addIf(true, `${new Intl.ListFormat("en-GB").format(names)} could not be checked: ${reason}.`);
+  }
   addIf(
     (agents.data?.unreachable ?? 0) > 0,
     "Some agents could not be checked, because their manager does not answer.",

@@ -128,14 +128,14 @@ function ApprovalItem({ item }: { item: Approval }): VNode {
 function ConversationItem({ unread, me }: { unread: Unread; me: Me }): VNode {
   const { markRead } = useActivity();
   const { kind, addressed, firstSeq } = unread;
-  const latest = addressed.at(-1);
+  const [first] = addressed;
   const title = titleOf(unread, me);
   return (
     <Item
-      href={messagePath(unread, addressed[0]?.seq ?? firstSeq)}
+      href={messagePath(unread, first?.seq ?? firstSeq)}
       title={title}
       badge={<span class="badge busy">{counted(addressed.length, kind === "dm" ? "message" : "mention")}</span>}
-      time={latest && clock(latest.at)}
+      time={first && clock(first.at)}
       action={
         <button class="quiet" aria-label={`Mark read: ${title}`} onClick={() => markRead(unread)}>
           Mark read
@@ -144,10 +144,10 @@ function ConversationItem({ unread, me }: { unread: Unread; me: Me }): VNode {
     >
       {kind === "chat" && (
         <>
-          <bdi>{latest?.note?.sender}</bdi>:{" "}
+          <bdi>{first?.note?.sender}</bdi>:{" "}
         </>
       )}
-      {latest?.note && excerpt(latest.note)}
+      {first?.note && excerpt(first.note)}
     </Item>
   );
 }

@@ -13,8 +13,8 @@ import { type Draft, noteOf, writtenComments } from "./comments.ts";
 type Props = {
   item: Approval;
   draft: Draft;
-  /** What part of the change the page has not shown, as sentences. */
-  gaps: readonly string[];
+  /** Sentences that the user must confirm before approving. */
+  warnings: readonly string[];
   onNote: (note: string) => void;
   onAnswered: () => void;
 };
@@ -22,12 +22,12 @@ type Verb = "approve" | "deny";
 
 const NO_NOTE = "You have written no comment, so the coder gets no advice. A task then ends, and nothing lands.";
 
-export function Decision({ item: { endpoint, token, schema }, draft, gaps, onNote, onAnswered }: Props): VNode {
+export function Decision({ item: { endpoint, token, schema }, draft, warnings, onNote, onAnswered }: Props): VNode {
   const action = useAction();
   const [confirming, setConfirming] = useState<Verb>();
   const [note, count] = [noteOf(draft), writtenComments(draft).length];
   const cautions = {
-    approve: [...gaps, ...(count > 0 ? ["Approving discards your comments on lines."] : [])],
+    approve: [...warnings, ...(count > 0 ? ["Approving discards your comments on lines."] : [])],
     deny: note === "" ? [NO_NOTE] : [],
   };
   const asked = confirming !== undefined && cautions[confirming].length > 0 ? confirming : undefined;

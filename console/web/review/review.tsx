@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. The diff is that of the two commits that the approval names, so later work in the worktree cannot alter it.
- * 2. If any part of the change has not been shown, approving says so and needs a second click.
+ * 2. If any part of the change has not been shown, or its tests or review went badly, approving says so and needs a
+ *    second click.
  */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
@@ -49,6 +50,10 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
     unshown.length > 0 && `Not completely shown: ${plural(unshown.length, "file")} of ${files.length}.`,
     parsed?.isComplete === false && `This is only a part of the diff. Read all of it with: cotal run diff ${runId}`,
   ].filter((gap) => typeof gap === "string");
+  const objections = [
+    review.data?.tests.tone === "bad" && "The tests failed.",
+    review.data?.verdict.tone === "bad" && "The reviewer asked for changes.",
+  ].filter((objection) => typeof objection === "string");
   const error = review.data === undefined ? review.error : parsed ? undefined : patch.error;
   const onAnswered = (): void => {
     onDraft();
@@ -87,7 +92,7 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
       <Decision
         item={item}
         draft={draft}
-        gaps={gaps}
+        warnings={[...objections, ...gaps]}
         onNote={(note) => onDraft({ ...draft, note })}
         onAnswered={onAnswered}
       />

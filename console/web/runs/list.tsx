@@ -11,7 +11,7 @@ import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "..
 import { clock, duration, shortId } from "../ui/format.ts";
 import { Schedules } from "./schedules.tsx";
 import { StartRun } from "./start.tsx";
-import { costText, waitText } from "./text.ts";
+import { costText, stateText, waitText } from "./text.ts";
 
 const MAX_FOLLOWED = 10;
 const FILTERS = {
@@ -78,6 +78,7 @@ function Runs({ me }: { me: Me }): VNode {
             <RunTable runs={runs} me={me} />
           ) : (
             <Empty icon="runs" title={name || state || schedule ? "No runs match" : "No runs yet"}>
+              {name && "The filter matches the names of workflows, and not their tasks. "}
               Choose Start run, or use <code>cotal run start review.js</code>.
             </Empty>
           )
@@ -98,13 +99,16 @@ function RunTable({ runs, me }: { runs: RunStatus[]; me: Me }): VNode {
       {runs.map((run) => (
         <tr key={run.runId}>
           <td>
-            <a class="name" href={pathOf("runs", run.runId)} title={run.name}>
-              {run.name}
+            <a class="name" href={pathOf("runs", run.runId)} title={run.task ?? run.name}>
+              {run.task ?? run.name}
             </a>{" "}
-            <small class="mono">{run.runId}</small>
+            <small class="mono">
+              {run.task !== undefined && `${run.name} `}
+              {run.runId}
+            </small>
           </td>
           <td>
-            <Badge state={run.continuedAs === undefined ? run.state : "continued"} />
+            <Badge state={run.continuedAs === undefined ? stateText(run) : "continued"} />
           </td>
           <td class="wide wrap">
             <Detail run={run} me={me} />
@@ -123,7 +127,7 @@ function RunTable({ runs, me }: { runs: RunStatus[]; me: Me }): VNode {
 }
 
 function Detail({ run, me }: { run: RunStatus; me: Me }): VNode | null {
-  const { state, error, unread, forkedFrom, parent, continuedAs, cancelledBy } = run;
+  const { state, error, unread, forkedFrom, parent, continuedAs, cancelledBy, landing } = run;
   const [wait, ...others] = run.waits;
   const reason = wait && `${waitText(wait)}${others.length > 0 ? ` (and ${others.length} more)` : ""}`;
   if (wait?.on === "you") return <div class="needs-you warn">{reason}</div>;
@@ -131,6 +135,7 @@ function Detail({ run, me }: { run: RunStatus; me: Me }): VNode | null {
     error && (state === "waiting" ? `Retrying after: ${error.message}` : state !== "running" && error.message),
     unread && `Cannot read this run: ${unread}`,
     reason,
+    landing?.text,
     cancelledBy && `Cancelled by ${shortId(cancelledBy, me)}`,
     continuedAs && `Continued as ${continuedAs}`,
     parent && `Child of ${parent.run}`,

@@ -4,6 +4,7 @@ import { useMemo } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
+import type { Outcome } from "../../server/runs/outcome.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, useAction, useLive, useQuery } from "../data/live.ts";
@@ -17,7 +18,7 @@ import { type Mark, Program } from "./source.tsx";
 import { RunAgain } from "./start.tsx";
 import { StepPanel, useStep } from "./step-panel.tsx";
 import { type Row, type Steps, useSteps, withFailure } from "./steps.ts";
-import { costText, waitText } from "./text.ts";
+import { costText, stateText, waitText } from "./text.ts";
 import { Timeline } from "./timeline.tsx";
 
 const TABS = { "": "Timeline", data: "Input and output", source: "Source", log: "Log" };
@@ -42,12 +43,18 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   const steps = useSteps(runId);
   const program = useLive(runId, async (previous?: Result<"program">) => previous ?? call("program", { runId }), []);
   const isActive = state === "running" || state === "waiting";
+  const outcome = useLive(`${runId} ${run.endedAt}`, () => call("runOutcome", { runId }), []);
+  const { task, landing } = outcome.data ?? {};
   return (
     <>
-      <Actions run={run} program={program.data} />
+      <Actions run={{ ...run, landing }} program={program.data} />
       <div class="page">
+        {task !== undefined && <h2>{task}</h2>}
         <Summary run={run} me={me} rows={steps.data?.rows ?? []} />
         <Problem error={error && isActive ? { ...error, message: `Retried after: ${error.message}` } : error} />
+        {landing?.hasFailed === false && <p class="notice good">{landing.text}</p>}
+        {landing?.hasFailed === true && <Problem error={{ message: landing.text }} />}
+        {outcome.error && <Problem error={{ message: `cannot read the run's outcome: ${outcome.error.message}` }} />}
         {approvals.slice(0, MAX_APPROVALS).map((item) => (
           <ApprovalCard key={item.id} item={item} />
         ))}
@@ -59,12 +66,12 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   );
 }
 
-function Actions({ run, program }: { run: Run; program: Result<"program"> | undefined }): VNode {
+function Actions({ run, program }: { run: Run & Outcome; program: Result<"program"> | undefined }): VNode {
   const { runId, state, endedAt } = run;
   const action = useAction();
   return (
     <>
-      <Header title={run.name} detail={<Badge state={state} />}>
+      <Header title={run.name} detail={<Badge state={stateText(run)} />}>
         {state === "paused" && (
           <button class="primary" onClick={() => action.run(() => call("resumeRun", { runId }))}>
             Resume
@@ -154,6 +161,7 @@ function Tabs({ run, steps, program }: Props): VNode {
     rows.find((row) => row.key === key) ??
     rows.find((row) => row === all.failing) ??
     rows.findLast(({ state, kind }) => state === "pending" && kind !== "defer") ??
+    rows.findLast(({ kind }) => kind === "land") ??
     rows[0];
   const step = useStep(run.runId, selected);
   const files = program.data?.files ?? [];
@@ -190,7 +198,7 @@ function Tabs({ run, steps, program }: Props): VNode {
             ) : (
               <div class="run">
                 <Timeline run={run} rows={rows} selected={selected} onSelect={select} />
-                <StepPanel run={run} row={selected} live={step} files={files} mark={mark} />
+                <StepPanel run={run} rows={all.rows} row={selected} live={step} files={files} mark={mark} />
               </div>
             )
           }

@@ -8,7 +8,7 @@ import { navigate, pathOf } from "../data/router.ts";
 import { Badge, Facts, Json, Loaded, Problem } from "../ui/elements.tsx";
 import { money } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
-import { agentPath } from "./links.ts";
+import { agentPath, stepPath } from "./links.ts";
 import { Excerpt, type Files, type Mark } from "./source.tsx";
 import { PROGRAM_KEY, type Row, waitsFor } from "./steps.ts";
 
@@ -29,12 +29,20 @@ export function useStep(runId: string, row: Row | undefined): Live<RunStep | nul
   return useLive(`${row?.key} ${row?.state}`, load, []);
 }
 
-type Props = { run: Run; row: Row; live: Live<RunStep | null>; files: Files; mark: Mark | undefined };
+type Props = {
+  run: Run;
+  rows: readonly Row[];
+  row: Row;
+  live: Live<RunStep | null>;
+  files: Files;
+  mark: Mark | undefined;
+};
 
-export function StepPanel({ run, row, live, files, mark }: Props): VNode {
+export function StepPanel({ run, rows, row, live, files, mark }: Props): VNode {
   const step = live.data ?? row;
   const title = row.name ?? row.kind;
   const isProgram = row.key === PROGRAM_KEY;
+  const setback = isProgram ? rows.findLast((each) => each.setback !== undefined) : undefined;
   const fork = async (): Promise<void> =>
     navigate(pathOf("runs", (await call("forkRun", { runId: run.runId, step: row.key })).runId));
   return (
@@ -52,6 +60,11 @@ export function StepPanel({ run, row, live, files, mark }: Props): VNode {
       </div>
       {step.state === "pending" && live.data && <p class="notice warn">{waitsFor(step, true)}</p>}
       {isProgram ? <p class="muted">No step returned this error.</p> : <Problem error={step.error} />}
+      {setback && (
+        <a href={stepPath(run.runId, setback.key)}>
+          See the last step that went wrong: {setback.name ?? setback.kind} ({setback.setback})
+        </a>
+      )}
       {mark && <Excerpt files={files} mark={mark} />}
       <StepFacts run={run} step={step} />
       <Loaded live={live}>

@@ -1,5 +1,6 @@
 /** Describes the cost and state of runs and schedules. */
 import type { RunUsage } from "../../../shared/workflows/client/index.ts";
+import type { RunStatus } from "../../server/runs/status.ts";
 import type { Wait } from "../../server/runs/waits.ts";
 import type { Result } from "../data/api.ts";
 import { clock, expiry, money } from "../ui/format.ts";
@@ -15,6 +16,9 @@ export function costText(usage: RunUsage | undefined): string {
   const sum = [...known].map(([currency, amount]) => money({ amount, currency })).join(" + ");
   return usage.agents.every(({ cost }) => cost !== undefined) ? sum : `at least ${sum}`;
 }
+
+export const stateText = ({ state, landing }: Pick<RunStatus, "state" | "landing">): string =>
+  state === "completed" && landing?.hasFailed === true ? "not landed" : state;
 
 export function waitText({ on, text, until }: Wait): string {
   if (on === "timer") return until === undefined ? text : `${text} until ${clock(until)}`;

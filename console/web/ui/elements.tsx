@@ -12,7 +12,7 @@ const TONES = {
   good: ["idle", "ok", "completed", "up", "active"],
   busy: ["starting", "working", "running"],
   warn: ["waiting", "pending", "paused", "restarting", "warning", "skipped"],
-  bad: ["failed", "escalated", "refused", "down", "error", "failing", "overdue"],
+  bad: ["failed", "escalated", "refused", "down", "error", "failing", "overdue", "not landed"],
 };
 
 export const toneOf = (state: string): string =>
@@ -46,15 +46,25 @@ export function Empty({ icon, title, children }: Parent & { icon: IconName; titl
 const withCode = (text: string): ComponentChildren =>
   text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 === 0 ? part : <code>{part}</code>));
 
+const MAX_OPEN_LINES = 5;
+
 export function Problem({
   error,
 }: {
   error: (Pick<Failure, "message"> & { next?: string | undefined }) | undefined;
 }): VNode | null {
   if (error === undefined) return null;
+  // Further lines are usually a command's output.
+  const [first = "", ...rest] = error.message.split("\n");
   return (
     <div class="notice bad" role="alert">
-      <strong>{capitalise(error.message)}</strong>
+      <strong>{capitalise(first)}</strong>
+      {rest.length > 0 && (
+        <details open={rest.length <= MAX_OPEN_LINES}>
+          <summary>Details</summary>
+          <pre>{rest.join("\n")}</pre>
+        </details>
+      )}
       {error.next && <div>{withCode(capitalise(error.next))}</div>}
     </div>
   );

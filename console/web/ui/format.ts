@@ -22,6 +22,8 @@ export function duration(ms: number): string {
   if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;
   if (ms < 60_000) return `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`;
   const minutes = Math.floor(ms / 60_000);
+  const seconds = Math.floor(ms / 1000) % 60;
+  if (minutes < 5 && seconds > 0) return `${minutes} min ${seconds} s`;
   if (minutes < 60) return `${minutes} min`;
   return minutes < 2880 ? `${Math.floor(minutes / 60)} h ${minutes % 60} min` : `${Math.round(minutes / 1440)} days`;
 }
@@ -36,4 +38,6 @@ export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 export const money = (cost: { amount: number; currency: string } | undefined): string =>
-  cost === undefined ? "unknown" : `${cost.amount.toFixed(4)} ${cost.currency}`;
+  cost === undefined
+    ? "unknown"
+    : `${cost.amount.toFixed(cost.amount > 0 && cost.amount < 0.1 ? 4 : 2)} ${cost.currency}`;

@@ -61,6 +61,15 @@ export function inboxCases(): void {
     await expectText(dana, ".message[aria-current]", "a quokka escaped");
     await expectTitle(dana, "Conversations · Cotal");
 
+    // A mention stays unread until it has been on the screen, even if later messages have.
+    await dana.goto("/");
+    for (const text of ["@dana look up", "long\n\n".repeat(80), "the end"]) await alice.send("ops.night", text);
+    await expectTitle(dana, "(1) Inbox · Cotal");
+    await dana.goto("/conversations/channel/ops.night");
+    await dana.getByRole("link", { name: "Show 1 earlier unread mention" }).click();
+    await expectText(dana, ".message[aria-current]", "look up");
+    await expectTitle(dana, "Conversations · Cotal");
+
     await page.goto("/conversations/search?q=quokka");
     await expectText(page, "[aria-label=Channels] li", /#vault.*secret/);
     await expectText(page, "nav a", "#vault");

@@ -121,6 +121,8 @@ export function reviewCases(): void {
     const shown = await own.locator("[data-line=added] .text").allTextContents();
     await click(own, "Approve");
     await expectText(own, ".header .badge", "completed");
+    await expectText(own, ".notice.good", `Landed ${git(space.workspace, "rev-parse", "main").slice(0, 12)}`);
+    await expectText(own, "h2", `Greet ${MARKUP}`);
 
     expect((await space.runs.get(runId)).output).toMatchObject({ landed: true, rounds: 2 });
     const round = ["code", "change", "test", "review", "accept"];
@@ -145,6 +147,7 @@ export function reviewCases(): void {
     });
     const source = `await cotal.exec("write", { name: "write", worktree: "odd", args: [cotal.input, "."] });
       const change = await cotal.diff("odd", { name: "change" });
+      await cotal.exec("write", { name: "test", worktree: "odd", args: ["missing", "."] });
       cotal.output((await checkpoint("accept", "The tests pass. Land it?", { change })).value);`;
     const { runId } = await space.runs.start({ source, input: `${inRoot("odd")}/.` });
     await page.goto("/approvals");
@@ -156,7 +159,7 @@ export function reviewCases(): void {
     await expectText(page, ".review > .notice", "Not completely shown: 2 files of 3");
     await click(page, "Show 1 more");
     await click(page, "Approve");
-    await expectText(page, ".decision", "Not completely shown: 1 file of 3");
+    await expectText(page, ".decision", /The tests failed.\s+Not completely shown: 1 file of 3/);
     await click(page, "Comment on line 1001");
     // Checking a thousand lines would take axe a long time.
     await page.locator("#file-2 .line").evaluateAll((lines) => lines.forEach((each) => each.replaceChildren()));

@@ -1,10 +1,11 @@
 /** What the console says about runs, their steps and schedules. */
 import { describe, expect, test } from "vitest";
+import { landingOf } from "../../../console/server/runs/outcome.ts";
 import { setbackOf } from "../../../console/server/runs/setback.ts";
 import { waitsOf } from "../../../console/server/runs/waits.ts";
 import { runOfEntry, stepOfEntry } from "../../../console/web/agents/turns.ts";
 import { failingStep, placeOf } from "../../../console/web/runs/failure.ts";
-import { costText, scheduleStatus, waitText } from "../../../console/web/runs/text.ts";
+import { costText, scheduleStatus, stateText, waitText } from "../../../console/web/runs/text.ts";
 import { expiry } from "../../../console/web/ui/format.ts";
 import { LATEST_DEADLINE } from "../../../shared/checkpoints/contract/deadline.ts";
 
@@ -68,6 +69,20 @@ describe("the reason for waiting", () => {
   });
 });
 
+test("a completed run says whether the last attempt for each worktree landed", () => {
+  const land = (worktree, result, fields = {}) =>
+    step("land", { state: "ok", input: { change: { worktree } }, result, ...fields });
+  const landed = { landed: true, commit: "a".repeat(40) };
+  const conflict = { landed: false, reason: "conflict", detail: "a.js conflicts" };
+  const shown = (...steps) => [stateText({ state: "completed", landing: landingOf(steps) }), landingOf(steps)?.text];
+  expect(shown(step("exec"))).toEqual(["completed", undefined]);
+  expect(shown(land("a", conflict), land("a", landed))).toEqual(["completed", "Landed aaaaaaaaaaaa"]);
+  expect(shown(land("a", conflict), land("b", landed))).toEqual(["not landed", "Not landed: a.js conflicts"]);
+  expect(shown(land("a", { landed: false, url: "u" }))).toEqual(["completed", "Opened the pull request u"]);
+  const failed = land("a", undefined, { state: "failed", error: { message: "no manager" } });
+  expect(shown(failed)).toEqual(["not landed", "Landing was not confirmed: no manager"]);
+});
+
 test("only the placeholder is no deadline", () => {
   expect(expiry(LATEST_DEADLINE)).toBe("no deadline");
   expect(expiry(Date.UTC(2150, 5))).toMatch(/^expires .*2150/);
@@ -77,9 +92,9 @@ test("an unknown cost is not zero", () => {
   const [usd, eur] = ["USD", "EUR"].map((currency) => ({ cost: { amount: 0.25, currency } }));
   expect(costText(undefined)).toBe("none reported");
   expect(costText({ agents: [{ tokens: 5 }] })).toBe("unknown");
-  expect(costText({ agents: [usd, usd, {}] })).toBe("at least 0.5000 USD");
-  expect(costText({ agents: [usd, eur] })).toBe("0.2500 USD + 0.2500 EUR");
-  expect(costText({ cost: { amount: 0, currency: "USD" }, agents: [] })).toBe("0.0000 USD");
+  expect(costText({ agents: [usd, usd, {}] })).toBe("at least 0.50 USD");
+  expect(costText({ agents: [usd, eur] })).toBe("0.25 USD + 0.25 EUR");
+  expect(costText({ cost: { amount: 0, currency: "USD" }, agents: [] })).toBe("0.00 USD");
 });
 
 describe("a failed run", () => {

@@ -7,6 +7,7 @@ test.each([
   ["deploy FAILED", "The Deploy\nfailed", ["The ", "Deploy", " ", "failed", ""]],
   ['"deploy failed"', "deploy \n failed", ["", "deploy failed", ""]],
   ['"deploy failed"', "failed deploy", undefined],
+  ['"deploy failed', "deploy failed", ["", "deploy failed", ""]],
   ["deploy failed", "deploy", undefined],
   ["a.*(b", "x a.*(b", ["x ", "a.*(b", ""]],
   ["a.c", "abc", undefined],

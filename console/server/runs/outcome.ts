@@ -1,0 +1,61 @@
+/** Finds which task a run works on, and whether its changes landed. A run can complete although they did not. */
+import { LRUCache } from "lru-cache";
+import { LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { Session } from "../../../shared/sdk/index.ts";
+import { type RunStep, type RunSummary, runsOf } from "../../../shared/workflows/client/index.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+
+export type Landing = { readonly hasFailed: boolean; readonly text: string };
+export type Outcome = {
+  /** The first line of the input's `task`. */
+  readonly task?: string | undefined;
+  /** Absent until the run has ended, and if it tried to land nothing. */
+  readonly landing?: Landing | undefined;
+};
+
+type Known = Outcome & { readonly needsSteps: boolean };
+
+const MAX_TASK_LENGTH = 200;
+const CACHED_RUNS = 500;
+const caches = new WeakMap<Session, LRUCache<string, Known>>();
+
+export async function outcomeOf(session: Session, { runId, programHash, endedAt }: RunSummary): Promise<Outcome> {
+  const cache = caches.get(session) ?? new LRUCache<string, Known>({ max: CACHED_RUNS });
+  caches.set(session, cache);
+  const [runs, key] = [runsOf(session), `${runId} ${programHash}`];
+  let known = cache.get(key);
+  if (known === undefined) {
+    const { source = "", input } = (await runs.get(runId, { program: true })).program ?? {};
+    // Reading steps makes the host replay the run, so that is left out for programs that cannot land anything.
+    known = { task: taskOf(input), needsSteps: /\bland\b/.test(source) };
+  }
+  if (known.needsSteps && endedAt !== undefined)
+    known = { ...known, needsSteps: false, landing: landingOf((await readAllSteps(runs, runId, {})).steps) };
+  cache.set(key, known);
+  return { task: known.task, landing: known.landing };
+}
+
+function taskOf(input: unknown): string | undefined {
+  const task = isObject(input) ? input["task"] : undefined;
+  if (typeof task !== "string") return undefined;
+  const [line = ""] = task.trim().split("\n", 1);
+  return line.length > MAX_TASK_LENGTH ? `${line.slice(0, MAX_TASK_LENGTH).toWellFormed()}…` : line || undefined;
+}
+
+/** Only the last attempt counts for each worktree. A failure is reported in preference to a success. */
+export function landingOf(steps: readonly RunStep[]): Landing | undefined {
+  const worktreeOf = ({ input }: RunStep): unknown =>
+    isObject(input) && isObject(input["change"]) ? input["change"]["worktree"] : undefined;
+  const attempts = steps.filter(({ kind }) => kind === "land");
+  const last = [...new Map(attempts.map((step) => [worktreeOf(step), attemptOf(step)])).values()];
+  return last.find(({ hasFailed }) => hasFailed) ?? last.at(-1);
+}
+
+function attemptOf({ state, result, error }: RunStep): Landing {
+  const land = LandResult.safeParse(result).data;
+  if (land === undefined) return { hasFailed: true, text: `Landing was not confirmed: ${error?.message ?? state}` };
+  if (land.landed) return { hasFailed: false, text: `Landed ${land.commit?.slice(0, 12) ?? ""}`.trim() };
+  if (land.url !== undefined) return { hasFailed: false, text: `Opened the pull request ${land.url}` };
+  return { hasFailed: true, text: `Not landed: ${land.detail ?? land.reason}` };
+}
