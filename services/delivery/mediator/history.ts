@@ -11,8 +11,7 @@ import type { z } from "zod";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { type StoredEntry, directPage, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
-import { covers, intersection, isChannel, minimalList } from "../../../shared/core/contract/channels.ts";
-import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { covers, intersection, minimalList } from "../../../shared/core/contract/channels.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { dmDurable } from "../../../shared/core/contract/names.ts";
 import type { DmHistoryArgs, HistoryAnswer, HistoryArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
@@ -39,8 +38,6 @@ const MAX_FILTERS = 8;
 /** Returns the next page of a channel, or its newest messages if `last` is set. */
 export async function history(mediator: Mediator, caller: Caller, args: z.infer<typeof HistoryArgs>): Promise<Reply> {
   const { channel, last, readable = false } = args;
-  if (readable ? last === undefined : !isChannel(channel))
-    throw badRequest("history needs a concrete channel, or a pattern with readable and last");
   const acl = await mediator.acl(caller);
   if (!readable) acl.assertReadable(channel);
   if (last === undefined) return readForwards(mediator, args);

@@ -3,7 +3,7 @@
  * response fits in one message and says where the next page starts.
  */
 import { z } from "zod";
-import { isChannelPattern } from "../../core/contract/channels.ts";
+import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
 import { ChannelConfig, ChannelDefaults } from "./channel-config.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { MEMBER_KINDS } from "../../endpoints/rows/record-kinds.ts";
@@ -48,16 +48,21 @@ export const FrontierAnswer = z.looseObject({
 });
 
 /** One channel's history: from `fromSeq` (or `sinceMs`, epoch ms) up to `upToSeq`, or the newest `last` messages. */
-export const HistoryArgs = z.looseObject({
-  channel: pattern,
-  /** Allows a pattern as `channel`, and reads the matching channels that the caller may read. Requires `last`. */
-  readable: unlisted(z.boolean()),
-  fromSeq: sequence.optional(),
-  sinceMs: z.number().nonnegative().optional(),
-  upToSeq: sequence.optional(),
-  limit: z.number().int().min(1).max(1000).optional(),
-  last: z.number().int().min(1).max(1000).optional(),
-});
+export const HistoryArgs = z
+  .looseObject({
+    channel: pattern,
+    /** Allows a pattern as `channel`, and reads the matching channels that the caller may read. Requires `last`. */
+    readable: unlisted(z.boolean()),
+    fromSeq: sequence.optional(),
+    sinceMs: z.number().nonnegative().optional(),
+    upToSeq: sequence.optional(),
+    limit: z.number().int().min(1).max(1000).optional(),
+    last: z.number().int().min(1).max(1000).optional(),
+  })
+  .refine(({ channel, readable, last }) => (readable === true ? last !== undefined : isChannel(channel)), {
+    path: ["channel"],
+    message: "needs a concrete channel, or a pattern with readable and last",
+  });
 export const StoredMessage = z.looseObject({
   seq: sequence,
   /** When the broker stored it, epoch ms. */

@@ -37,6 +37,7 @@ const TAKES: readonly Case[] = [
   ["a request with paging", RosterArgs, { cursor: 7, limit: 1000, future: 1 }],
   ["a frontier of a pattern", FrontierArgs, { channel: "team.>" }],
   ["history by range", HistoryArgs, { channel: "team.a", fromSeq: 0, upToSeq: 9, limit: 1 }],
+  ["history of readable channels", HistoryArgs, { channel: ">", readable: true, last: 1 }],
   ["history by time", HistoryArgs, { channel: "general", sinceMs: 0.5, last: 1000 }],
   [
     "a change of all fields",
@@ -71,6 +72,7 @@ const LEAVES: readonly Case[] = [
   ["a page of 501 direct messages", DmHistoryArgs, { limit: 501 }],
   ["history of a pattern", HistoryArgs, { channel: "team.>" }],
   ["history of everything", HistoryArgs, { channel: ">" }],
+  ["forward history of readable channels", HistoryArgs, { channel: ">", readable: true }],
   ["history without a channel", HistoryArgs, {}],
   ["history from a fractional sequence", HistoryArgs, { channel: "a", fromSeq: 0.5 }],
   ["a history limit of 1001", HistoryArgs, { channel: "a", last: 1001 }],
