@@ -11,7 +11,7 @@ import { type Sessions, type TestSession, take } from "../../support/sessions.ts
 import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import { dlvDurable, dmDurable } from "../../../shared/core/contract/names.ts";
+import { dlvDurable, dmDurable, roleDurable } from "../../../shared/core/contract/names.ts";
 import type { Minted } from "../../support/clients.ts";
 
 let space: TestSpace;
@@ -33,6 +33,19 @@ const again = (credential: Minted): Promise<TestSession> =>
   // Short pulls, because one that outlives its session marks the next message delivered.
   sessions.own({ credentials: { kind: "static", text: credential.text }, limits: { pullExpiresMs: 500 } });
 const idOf = ({ view: { principal } }: Minted): string => `${principal.owner}.${principal.actor}`;
+
+/** Also waits until the broker has dropped the session's last pulls, which could still receive messages. */
+async function goOffline(session: TestSession, role?: string): Promise<void> {
+  const [store, { principal, uid }] = [await space.store(), session.me];
+  await session.drain();
+  const durables = [
+    ["DM_main", dmDurable(principal, uid)],
+    ["DLV_main", dlvDurable(principal, uid)],
+    ...(role === undefined ? [] : [["TASK_main", roleDurable(role)]]),
+  ];
+  for (const [stream, name] of durables)
+    await until("no pull waits", async () => (await waitingPulls(store, stream, name)) === 0);
+}
 
 /** Fully retires a lifecycle (§13.1). */
 async function end({ view: { principal } }: Minted): Promise<void> {
@@ -86,13 +99,7 @@ describe("§8 pending messages", () => {
     await first.join("p1");
     await from.dm(idOf(bob), "hello");
     await take(first, 1);
-    await first.drain();
-    // Its last pulls could receive messages until they expire.
-    const [store, { principal, uid }] = [await space.store(), bob.view];
-    await until("no pull waits", async () => {
-      const direct = await waitingPulls(store, "DM_main", dmDurable(principal, uid));
-      return direct + (await waitingPulls(store, "DLV_main", dlvDurable(principal, uid))) === 0;
-    });
+    await goOffline(first, "builder");
     const before = Date.now();
     for (let n = 0; n < 3; n += 1) await from.dm(idOf(bob), `dm ${n}`);
     for (let n = 0; n < 2; n += 1) await from.send("p1", `post ${n}`);
@@ -174,7 +181,7 @@ describe("§4 tracing a sent message", () => {
     const [first, second, third] = [await again(here), await again(away), await again(left)];
     for (const member of [first, second, third]) await member.join("t1");
     await third.leave("t1");
-    await second.drain();
+    await goOffline(second);
     const sent = await from.send("t1", "did you get it?");
     await take(first, 1);
     await until(
@@ -283,7 +290,7 @@ describe("§4 tracing a sent message", () => {
     const [poster, to] = await mintAll("t7_poster", "t7_to");
     const first = await again(to);
     await first.join("t7");
-    await first.drain();
+    await goOffline(first);
     const from = await again(poster);
     const old = await from.send("t7", "pushed out");
     const before = await space.call("limits-show", {});
@@ -375,7 +382,7 @@ describe("§4 tracing a sent message", () => {
     const from = await again(poster);
     const session = await again(to);
     await session.join("t10.a");
-    await session.drain();
+    await goOffline(session);
     const { frontier } = (await space.call("frontier", { channel: "t10.b" }, { as: to })) as { frontier: number };
     const owed = await from.send("t10.b", "before the join");
     const newer = [await from.send("t10.a", "n1"), await from.send("t10.a", "n2"), await from.send("t10.a", "n3")];
