@@ -16,7 +16,7 @@ WORKDIR /app
 COPY package.json package-lock.json tsconfig.json ./
 RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts --no-audit --no-fund --loglevel=error
 COPY shared ./shared
-COPY console/web ./console/web
+COPY console ./console
 RUN node node_modules/vite/bin/vite.js build console/web
 
 FROM $NODE_IMAGE AS app
