@@ -24,15 +24,27 @@ const handlers = handlersOf(cluster, {
     process.kill(process.pid, "SIGKILL");
   },
 });
-const host = await hostEndpoint(login(hostFile), { endpoint, clusters: [cluster], handlers });
+
+// Several of the waits below have no limit. This says which one hung, before the test's own timeout ends it.
+const trace = ["hosting"];
+setTimeout(() => {
+  console.error("Stuck:", trace, process.getActiveResourcesInfo());
+  process.exit(1);
+}, 100_000).unref();
+const onTrouble = ({ message }) => trace.push(message);
+const host = await hostEndpoint(login(hostFile), { endpoint, clusters: [cluster], handlers, onTrouble });
 
 // A static caller can be minted only once the endpoint has registered.
 if (hostFile === undefined || callerFile !== undefined) {
   const session = await connect(login(callerFile));
   const goal = await session.submit(endpoint, "build", undefined, { id: "one", deadlineMs: 60_000 });
-  for await (const { data } of goal.events()) console.log(data);
+  trace.push("submitted");
+  const onStatus = ({ state }) => trace.push(state);
+  for await (const { data } of goal.events({ onStatus })) console.log(data);
   console.log(await goal.result());
   rmSync("killed");
   await session.close();
 }
+trace.push("draining");
 await host.drain();
+trace.push("drained");
