@@ -8,7 +8,7 @@ import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
-import { outcomeOf } from "../runs/outcome.ts";
+import { taskOf } from "../runs/outcome.ts";
 import { procedure } from "./procedure.ts";
 
 export type Concern = {
@@ -34,11 +34,12 @@ export const INBOX = {
       runsOf(session).list({ stuck: true, limit: MAX_STUCK_RUNS }),
     ]);
     const failed = runs.filter(hasFailed).map(async (run, index, all) => {
-      const isNamed = index >= all.length - NAMED_FAILURES;
-      const outcome = isNamed
-        ? await outcomeOf(session, { ...run, endedAt: undefined }).catch(() => undefined)
-        : undefined;
-      return runConcern({ ...run, name: outcome?.task ?? run.name });
+      if (index < all.length - NAMED_FAILURES) return runConcern(run);
+      // A run that cannot be read is still listed, under its workflow's name.
+      const whole = await runsOf(session)
+        .get(run.runId, { program: true })
+        .catch(() => undefined);
+      return runConcern({ ...run, name: taskOf(whole?.program?.input) ?? run.name });
     });
     return {
       cursor,

@@ -36,7 +36,7 @@ export async function outcomeOf(session: Session, { runId, programHash, endedAt 
   return { task: known.task, landing: known.landing };
 }
 
-function taskOf(input: unknown): string | undefined {
+export function taskOf(input: unknown): string | undefined {
   const task = isObject(input) ? input["task"] : undefined;
   if (typeof task !== "string") return undefined;
   const [line = ""] = task.trim().split("\n", 1);

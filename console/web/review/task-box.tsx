@@ -27,7 +27,8 @@ type Props = { project: NonNullable<Result<"project">> | undefined; problem: Err
 function TaskForm({ project, problem }: Props): VNode {
   // The key stays with the text, so that starting it again after a lost reply finds the same run.
   const [{ task, key }, setDraft] = useSaved("draft task", { task: "", key: "" });
-  const [sandbox, setSandbox] = useSaved("task sandbox", false);
+  const [wantsSandbox, setSandbox] = useSaved("task sandbox", false);
+  const sandbox = wantsSandbox && project?.canSandbox !== false;
   const [started, setStarted] = useState<Result<"startTask">>();
   const action = useAction();
   const setTask = (text: string): void => setDraft({ task: text, key: text && crypto.randomUUID() });
@@ -36,7 +37,7 @@ function TaskForm({ project, problem }: Props): VNode {
     if (task.trim() === "") return;
     action.run(async () => {
       setStarted(undefined);
-      setStarted(await call("startTask", { task, key, sandbox: sandbox && project?.canSandbox !== false }));
+      setStarted(await call("startTask", { task, key, sandbox }));
       setTask("");
     });
   };

@@ -24,7 +24,11 @@ export function inboxCases(): void {
     await expectMarkupAsText("[aria-label=Approvals] li", `.inbox a[href='/runs/${runId}']`);
     await expectAccessible();
     await click(page, "Dismiss doomed");
-    const other = await space.runs.start({ name: "also-failed", source: 'throw new Error("no");' });
+    const other = await space.runs.start({
+      name: "task.js",
+      input: { task: "also-failed" },
+      source: 'throw new Error("no");',
+    });
     await space.runs.result(other.runId).catch(() => undefined);
     await page.reload();
     await expectText(page, ".inbox li", "also-failed");
