@@ -6,6 +6,7 @@
  * 1. The provisioner creates the KV buckets. This service waits for them and verifies their configuration before use.
  * 2. Every credential is recorded in the ledger before it is used, except the one needed to write the ledger (§13.1).
  */
+import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
@@ -69,6 +70,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const identity = createIdentity(scope, keys, ledgerIdentity);
   const { me, credential } = identity;
   const store = await connect("store", await credential("auth-ledger", identity.store, {}));
+  combineWrites(store.nc);
   const writer = createWriter({ nc: store.nc });
   // Empty until this process wins the plane in `holdPlane` below. Until then `current()`, and so every scan, throws.
   const scanners = heldScanners();

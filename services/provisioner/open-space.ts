@@ -4,6 +4,7 @@
  *
  * Invariant: its own credentials and those minted by the trust program are recorded before it serves (§13.1).
  */
+import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
 import { randomBytes } from "node:crypto";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
@@ -108,11 +109,12 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   };
   const stateStore = await connect("state", await credential("state-writer", identity.store, {}));
   const instance = { me, incarnation, front, operatorFront, stateStore };
-  const { journal, commits } = serveJournal(scope, context, incarnation, options.journal, {
+  const goals = {
     front: await connect("goals", await credential("canonicalizer", identity.front, incarnation)),
     store: await connect("journal", await credential("canonicalizer", identity.store, incarnation)),
-    stateStore,
-  });
+  };
+  for (const { nc } of Object.values(goals)) combineWrites(nc);
+  const { journal, commits } = serveJournal(scope, context, incarnation, options.journal, { ...goals, stateStore });
   await serveProvisioner(scope, { ...instance, journal }, { ...context, commits }, options);
   return { summary: { ...summarise(instance), created } };
 }

@@ -27,6 +27,9 @@ export function enablePooledWrites(nc: NatsConnection & { readonly protocol?: Pr
   return true;
 }
 
+/** For each connection that combines writes: its reads that are not on the socket yet. */
+const unsent = new WeakMap<NatsConnection, { reads: Map<string, Promise<unknown>>; scheduleFlush: () => void }>();
+
 /**
  * Makes a connection write to its socket once per turn of the event loop. Otherwise nats.js writes after each event,
  * which wastes system calls on a connection that many independent tasks share. Returns whether it could.
@@ -35,14 +38,31 @@ export function combineWrites(nc: NatsConnection & { readonly protocol?: Protoco
   const { protocol } = nc;
   if (protocol?.flushPending === undefined) return false;
   const { flushPending } = protocol;
+  const reads = new Map<string, Promise<unknown>>();
   let isScheduled = false;
   const flush = (): void => {
     isScheduled = false;
+    reads.clear();
     flushPending.call(protocol);
   };
-  protocol.flushPending = () => {
+  const scheduleFlush = (): void => {
     if (!isScheduled) setImmediate(flush);
     isScheduled = true;
   };
+  protocol.flushPending = scheduleFlush;
+  unsent.set(nc, { reads, scheduleFlush });
   return true;
+}
+
+/**
+ * Calls `read`, unless a read with the same key is waiting for the connection's next write. Every caller still gets a
+ * result that the broker produced after its call, but must not modify it.
+ */
+export function shareUnsentRead<T>(nc: NatsConnection, key: string, read: () => Promise<T>): Promise<T> {
+  const { reads, scheduleFlush } = unsent.get(nc) ?? {};
+  const result = (reads?.get(key) as Promise<T> | undefined) ?? read();
+  reads?.set(key, result);
+  // nats.js asks for no flush while it is disconnected.
+  scheduleFlush?.();
+  return result;
 }

@@ -6,6 +6,7 @@ import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
 import { jsApi } from "../../contract/broker-subjects.ts";
 import { badRequest } from "../../contract/errors.ts";
 import { API_TIMEOUT_MS, apiRequest, asObject, numberIn, objectIn } from "../api.ts";
+import { shareUnsentRead } from "../connection/pooled-writes.ts";
 import { ApiCode } from "../errors.ts";
 import { isPruned, parseHeaders } from "./stored-headers.ts";
 
@@ -25,9 +26,10 @@ export function leaderLast(nc: NatsConnection, stream: string, subject: string):
   if (subject.split(".").some((token) => token === "*" || token === ">" || token === "")) {
     return Promise.reject(badRequest("a leader read requires a literal subject"));
   }
-  return leaderRead(nc, stream, { last_by_subj: subject }).then((entry) =>
-    isPruned(entry?.headers) ? undefined : entry,
-  );
+  return shareUnsentRead(nc, `${stream} ${subject}`, async () => {
+    const entry = await leaderRead(nc, stream, { last_by_subj: subject });
+    return isPruned(entry?.headers) ? undefined : entry;
+  });
 }
 
 export function leaderGet(nc: NatsConnection, stream: string, seq: number): Promise<StoredEntry | undefined> {

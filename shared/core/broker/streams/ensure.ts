@@ -11,6 +11,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
 import { durableState } from "../consumers/durable-state.ts";
 import { administer } from "../admin.ts";
+import { shareUnsentRead } from "../connection/pooled-writes.ts";
 import { CotalError, ErrorCode, Outcome } from "../../contract/errors.ts";
 import type { Json } from "../api.ts";
 import type { ConsumerSpec } from "../consumers/durables.ts";
@@ -138,7 +139,7 @@ export type StreamState = {
 };
 
 export async function streamState(nc: NatsConnection, stream: string): Promise<StreamState> {
-  const { state, config, created, ts } = await streamInfo(nc, stream);
+  const { state, config, created, ts } = await shareUnsentRead(nc, stream, () => streamInfo(nc, stream));
   const { first_seq: firstSeq, first_ts: firstTime, last_seq: lastSeq, messages, bytes } = state;
   const [firstTimeMs, atMs] = [Date.parse(firstTime), Date.parse(String(ts))];
   return { firstSeq, firstTimeMs, lastSeq, messages, bytes, config, created, atMs };
