@@ -1,4 +1,5 @@
 /** Implements the authority plane's dependencies (`plane/dependencies.ts`) with broker connections and keys. */
+import { pollInterval } from "../../shared/core/async/timings.ts";
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
@@ -61,6 +62,8 @@ const PAGE_ROWS = 100;
 const MAX_REPLY_BYTES = 400_000;
 /** A generous allowance for everything in a reply other than its rows. */
 const ENVELOPE_BYTES = 16_384;
+/** Runs end often, and a host closes a run's connections before it retires the run, so the check can wait. */
+const RUN_EVICTIONS = { maxSingle: 1, delayMs: pollInterval(3000) };
 
 export function createPlaneDeps(source: PlaneSource): PlaneDeps {
   const {
@@ -125,9 +128,11 @@ export function createChatDeps(source: PlaneSource, deps: PlaneDeps, slotsPerOwn
 }
 
 /** A run has few ledger rows and no consumers, so retiring it needs neither the scanners nor another connection. */
-export function createRunDeps({ space, store, writer, limits }: PlaneSource, deps: PlaneDeps, keys: AuthKeys): RunDeps {
+export function createRunDeps(source: PlaneSource, deps: PlaneDeps, keys: AuthKeys): RunDeps {
+  const { space, store, writer, limits } = source;
   return {
     ...deps,
+    evictAndVerify: evictViaDelivery(source.calls, createConnectionCheck(source.front), RUN_EVICTIONS),
     keys,
     limits,
     ledger: brokerLedgerStore(store.nc, writer, space),

@@ -54,8 +54,12 @@ export function checkSweptViaDelivery(
  * requires a complete scan that began after logins in progress had time to finish. If the delivery service gives no
  * definite answer, the caller's own `scan` decides.
  */
-export function evictViaDelivery(getCall: () => Call | undefined, scan: ConnectionsOf): ConnectionsOf {
-  const evict = createEvictor(getCall);
+export function evictViaDelivery(
+  getCall: () => Call | undefined,
+  scan: ConnectionsOf,
+  batching?: Batching,
+): ConnectionsOf {
+  const evict = createEvictor(getCall, batching);
   return async (principal) => {
     const verdict = await evict(principal);
     if (verdict?.state === "gone") return { kind: "none" };
@@ -72,23 +76,25 @@ const INCONCLUSIVE = {
 } as const;
 
 /**
- * Every request makes the delivery service scan all connections. So while this many single-principal requests are in
- * progress, further principals are batched into one request.
+ * Every request makes the delivery service scan all connections, and the broker verify each one's JWT. So while
+ * `maxSingle` single-principal requests are in progress, further principals are collected for `delayMs`.
  */
-const MAX_SINGLE_REQUESTS = 4;
-const BATCH_DELAY_MS = 500;
+type Batching = { readonly maxSingle: number; readonly delayMs: number };
 
-function createEvictor(getCall: () => Call | undefined): (who: Principal) => Promise<PrincipalVerdict | undefined> {
+function createEvictor(
+  getCall: () => Call | undefined,
+  { maxSingle, delayMs }: Batching = { maxSingle: 4, delayMs: 500 },
+): (who: Principal) => Promise<PrincipalVerdict | undefined> {
   let singleRequests = 0;
   let batch: { readonly principals: Principal[]; readonly verdicts: Promise<PrincipalVerdict[]> } | undefined;
   const send = (who: Principal): Promise<PrincipalVerdict[]> => {
-    if (singleRequests < MAX_SINGLE_REQUESTS) {
+    if (singleRequests < maxSingle) {
       singleRequests += 1;
       return requestEviction(getCall(), [who]).finally(() => (singleRequests -= 1));
     }
     if (batch === undefined || batch.principals.length === MAX_PRINCIPALS_PER_REQUEST) {
       const principals: Principal[] = [];
-      const verdicts = sleep(BATCH_DELAY_MS).then(() => {
+      const verdicts = sleep(delayMs).then(() => {
         if (batch?.principals === principals) batch = undefined;
         return requestEviction(getCall(), principals);
       });
