@@ -170,11 +170,13 @@ services:
 
   provisioner:
     <<: *daemon
-    command: [node, --max-semi-space-size=4, services/provisioner/main.ts]
+    command: [node, --max-semi-space-size=8, services/provisioner/main.ts]
     environment:
       <<: *space
       COTAL_PROVISIONER_KEYS: /keys/{space}
       COTAL_REPLICAS: ${COTAL_REPLICAS:-1}
+      # See launcher/daemon-memory.ts.
+      MALLOC_MMAP_THRESHOLD_: "131072"
     # Without nocopy, containers created together race to fill an empty volume from the image.
     volumes: ["keys-provisioner:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
@@ -221,12 +223,11 @@ services:
 
   workflow:
     <<: *daemon
-    command: [node, --max-semi-space-size=8, services/workflow/main.ts]
+    command: [node, --max-semi-space-size=16, services/workflow/main.ts]
     environment:
       <<: *space
       COTAL_WORKFLOW_KEYS: /keys/{space}
       COTAL_WORKFLOW_RETENTION_DAYS: ${COTAL_WORKFLOW_RETENTION_DAYS:-}
-      # See launcher/daemon-memory.ts.
       MALLOC_MMAP_THRESHOLD_: "131072"
     env_file: [*tracing]
     volumes: ["keys-workflow:/keys:ro,nocopy"]

@@ -29,7 +29,7 @@ const TABLE = {
     title: "provisioner",
     purpose: "streams, buckets and admin commands",
     modes: ["user", "static", "open"],
-    semiSpaceMib: 4,
+    semiSpaceMib: 8,
     containers: ["provisioner"],
   },
   auth: {
@@ -51,7 +51,7 @@ const TABLE = {
     title: "workflow host",
     purpose: "durable workflow runs",
     modes: ["user"],
-    semiSpaceMib: 8,
+    semiSpaceMib: 16,
     containers: ["workflow"],
     issuedProfiles: ["workflow", "journal-writer", "run-pruner"],
   },

@@ -48,9 +48,10 @@ COTAL_AUTH_PUBLIC_TLS_KEY: /tls/tls.key
 
 {{- else if eq $name "provisioner" }}
 COTAL_REPLICAS: 3
+# See launcher/daemon-memory.ts.
+MALLOC_MMAP_THRESHOLD_: 131072
 
 {{- else if eq $name "workflow" }}
-# See launcher/daemon-memory.ts.
 MALLOC_MMAP_THRESHOLD_: 131072
 
 {{- else if eq $name "serving" }}
@@ -79,7 +80,7 @@ NODE_COMPILE_CACHE: /managed/.compiled
 {{- $name := last . }}
 {{- $daemon := get $values.daemons $name }}
 {{- $program := include "cotal.program" $name }}
-{{- $semiSpaceMib := has $program (list "auth" "workflow" "serving") | ternary 8 4 }}
+{{- $semiSpaceMib := get (dict "provisioner" 8 "auth" 8 "workflow" 16 "serving" 8) $program | default 4 }}
 {{- $env := include "cotal.defaultEnv" . | fromYaml }}
 {{- $authEnv := eq $program "auth" | ternary $values.auth.env dict -}}
 image: {{ quote $values.image }}
