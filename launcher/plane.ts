@@ -145,7 +145,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     else children.splice(name === BROKER ? 0 : children.length, 0, supervised);
     return supervised.started;
   };
-  const startDaemon = (name: DaemonName, released?: Promise<unknown>): Promise<void> =>
+  const startDaemon = (name: DaemonName, released?: Promise<unknown>, onLoaded?: () => void): Promise<void> =>
     startChild(name, () => {
       recorder.health(name, undefined);
       return launchDaemon({
@@ -157,7 +157,10 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
           ...(name === "manager" && managerEnv(state, options.personas)),
         },
         released,
-        listening: (healthPort) => recorder.health(name, healthPort),
+        listening: (healthPort) => {
+          recorder.health(name, healthPort);
+          onLoaded?.();
+        },
         waiting: (why) => report({ kind: "waiting", child: name, why }),
         canIgnore: (failing) => failing.every((check) => belongsToOtherSpace(check.name, space)),
       });
@@ -165,23 +168,23 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   const untilRegistered = (names: readonly DaemonName[]): Promise<void> =>
     waitForRegistration(names, { space, healthPort: recorder.healthPort, report, signal });
 
-  // Daemons load their code during the earlier steps, a few at a time so that they do not slow those down.
+  // Daemons load their code during the earlier steps, one at a time so that they do not slow those down.
   const accountsReady = deferred<void>();
   const loading = new Map<DaemonName, Promise<void>>();
-  const load = (names: readonly DaemonName[]): void => {
-    for (const name of names) {
-      // The others get their credentials from the auth service, and would only poll it.
-      const issuer = name === "provisioner" ? undefined : loading.get("auth");
-      const released = accountsReady.promise.then(() => issuer && waitSettled(issuer, ISSUER_WAIT_MS));
-      loading.set(name, startDaemon(name, released));
-    }
+  const loadNext = (): void => {
+    const name = daemons.find((each) => !loading.has(each));
+    if (name === undefined) return;
+    // The others get their credentials from the auth service, and would only poll it.
+    const issuer = name === "provisioner" ? undefined : loading.get("auth");
+    const released = accountsReady.promise.then(() => issuer && waitSettled(issuer, ISSUER_WAIT_MS));
+    loading.set(name, startDaemon(name, released, loadNext));
   };
 
   const binary = findBroker(process.env);
   const version = await timed("trust", "keys and broker configuration", async () => {
     const found = await brokerVersion(binary);
     const initialised = initTrust(options, port, isOpen, found);
-    load(["provisioner"]);
+    loadNext();
     await initialised;
     return found;
   });
@@ -215,11 +218,10 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   await timed("broker", `${binary.from} nats-server ${version}, ${server}`, () =>
     startChild(BROKER, () => launchBroker(brokerOptions(state, binary, port))),
   );
-  load(daemons.filter((name) => name === "auth"));
   if (spaceCreated !== undefined) await timed("space", `accounts and keys for ${space}`, () => spaceCreated);
   if (!isOpen) void renewUntilStopped(options);
   writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : {}) });
-  load(daemons.filter((name) => !loading.has(name)));
+  while (loading.size < daemons.length) loadNext();
   accountsReady.resolve();
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
   await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, async () => loading.get(name))));
