@@ -180,6 +180,7 @@ function buildSession(deps: SessionDeps): {
     events,
     card: options.card ?? {},
     heartbeatMs: limits.heartbeatMs,
+    onHeartbeat: handled.flush,
     now: Date.now,
   });
   let isPresent = options.presence !== false && options.deferPresence !== true;

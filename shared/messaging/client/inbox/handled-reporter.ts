@@ -20,6 +20,8 @@ export type HandledReporter = {
  * service before a burst of posts has been copied.
  */
 const MIN_WAIT_MS = 300;
+/** A presence heartbeat has the same interval, and sends the pending report in its own socket write if it comes first. */
+const HEARTBEAT_LEAD_MS = 10;
 
 export function createHandledReporter(nc: NatsConnection, subject: string, denials: DenialWatch): HandledReporter {
   let keys: string[] = [];
@@ -33,8 +35,9 @@ export function createHandledReporter(nc: NatsConnection, subject: string, denia
   const flush = (): void => {
     clearTimeout(timer);
     timer = undefined;
-    if (keys.length > 0 && !nc.isClosed() && !nc.isDraining()) nc.publish(subject, JSON.stringify(keys));
-    nextReportAt = performance.now() + REPORT_INTERVAL_MS;
+    if (keys.length === 0) return;
+    if (!nc.isClosed() && !nc.isDraining()) nc.publish(subject, JSON.stringify(keys));
+    nextReportAt = performance.now() + REPORT_INTERVAL_MS + HEARTBEAT_LEAD_MS;
     keys = [];
     characters = 0;
   };

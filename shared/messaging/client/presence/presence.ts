@@ -84,6 +84,8 @@ export type PresenceOptions = {
   readonly publisher: Publisher;
   readonly events: Events;
   readonly heartbeatMs: number;
+  /** Called with each periodic update, so that other periodic messages can share its socket write. */
+  readonly onHeartbeat?: () => void;
   /** Epoch milliseconds. */
   readonly now: () => number;
 };
@@ -127,7 +129,10 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
     },
     start: () => {
       if (timer !== undefined || isStopped) return;
-      timer = setInterval(beat, options.heartbeatMs);
+      timer = setInterval(() => {
+        beat();
+        options.onHeartbeat?.();
+      }, options.heartbeatMs);
       beat();
     },
     offline: async (timeoutMs) => {
