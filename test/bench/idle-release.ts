@@ -14,7 +14,7 @@ const ROUNDS = 3;
 /** Long enough for the daemons to write their code caches. */
 const WARM_UP_MS = 7000;
 /** V8 collects the garbage of start-up in this time. */
-const SETTLE_MS = 14_000;
+const SETTLE_MS = 25_000;
 const MEASURE_MS = 15_000;
 
 const bare = `bare: the package of ${BASELINE}`;

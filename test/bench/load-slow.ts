@@ -3,10 +3,10 @@
  * live, so the delivery service may write copies that it skips in `load`.
  */
 import { type Metric, type Report, benchLine } from "./line.ts";
-import { LOAD_SIZES, type LoadSizes, byQuarter, measure, medianReceipt } from "./load.ts";
+import { FAILED_AT_START, LOAD_SIZES, type LoadSizes, byQuarter, failedSends, measure, medianReceipt } from "./load.ts";
 import { countOf } from "./spread.ts";
 
-const SIZES: LoadSizes = { ...LOAD_SIZES, handlerMs: 1000, seconds: 120 };
+const SIZES: LoadSizes = { ...LOAD_SIZES, handlerMs: 1000, seconds: 80, warmSeconds: 20 };
 
 export async function loadSlow(report: Report, sizes = SIZES): Promise<void> {
   const measured = await measure("ours", sizes);
@@ -24,10 +24,8 @@ export async function loadSlow(report: Report, sizes = SIZES): Promise<void> {
     const peaks = byQuarter(measured, field);
     single({ metric, unit, note: `by quarter: ${peaks.join(", ")}` }, Math.max(...peaks));
   }
-  single(
-    { metric: "failed", unit: "", aim: "0" },
-    sum(({ failed }) => failed),
-  );
+  single({ metric: "failed", unit: "", aim: "0" }, failedSends(shifts));
+  single(FAILED_AT_START, failedSends(measured.warmUp));
   single(
     { metric: "missing", unit: "", aim: "0" },
     sum(({ posted, written, shown }) => posted * readers + written - countOf(shown)),

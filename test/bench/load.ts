@@ -32,7 +32,7 @@ export type LoadSizes = {
   readonly handlerMs?: number;
   readonly seconds: number;
   readonly bareSeconds: number;
-  /** Unmeasured warm-up for connections, joins and JIT compilation. */
+  /** The first seconds of sending are measured separately, because no cache is filled and no code is optimised yet. */
   readonly warmSeconds: number;
 };
 
@@ -41,8 +41,8 @@ export const LOAD_SIZES: LoadSizes = {
   channels: 20,
   processes: 4,
   posts: 4,
-  seconds: 300,
-  bareSeconds: 60,
+  seconds: 60,
+  bareSeconds: 20,
   warmSeconds: 5,
 };
 
@@ -59,7 +59,8 @@ const METRICS = {
   shown: { metric: "shown_rate", unit: "1/s", note: "to readers, all together" },
   least: { metric: "shown_least", unit: "1/s", aim: ">= 10", note: "to the agent that was shown fewest" },
   receipt50: { metric: "receipt_p50", unit: "ms", aim: "<= 2" },
-  receipt99: { metric: "receipt_p99", unit: "ms" },
+  receipt99: { metric: "receipt_p99", unit: "ms", aim: "ratio <= 2" },
+  start99: { metric: "receipt_p99_start", unit: "ms", note: "in the warm-up, when all agents begin at once" },
   shown50: { metric: "shown_p50", unit: "ms", aim: "<= 2", note: "from the send to the reader" },
   shown99: { metric: "shown_p99", unit: "ms" },
   lag: { metric: "copies_behind", unit: "posts", aim: "<= 1000" },
@@ -73,12 +74,20 @@ const METRICS = {
   },
 } as const satisfies Record<string, Metric>;
 
-export async function load(report: Report, sizes: LoadSizes = LOAD_SIZES): Promise<void> {
+export const FAILED_AT_START: Metric = { metric: "failed_start", unit: "", aim: "0", note: "in the warm-up" };
+
+export async function load(report: Report, sizes: LoadSizes = { ...LOAD_SIZES, warmSeconds: 20 }): Promise<void> {
   const ours = await measure("ours", sizes);
   const bare = await measure("bare", { ...sizes, seconds: sizes.bareSeconds });
   const channels = Math.ceil(sizes.channels / 10);
   const agents = (sizes.agents / sizes.channels) * channels;
-  const tenth = await measure("ours", { ...sizes, agents, channels, seconds: sizes.bareSeconds });
+  const tenth = await measure("ours", {
+    ...sizes,
+    agents,
+    channels,
+    seconds: sizes.bareSeconds / 2,
+    warmSeconds: sizes.warmSeconds / 4,
+  });
   reportTraffic(report, sizes, ours, bare);
   const single = (about: Metric, value: number): void => report(benchLine(BENCH, about, [value]), about);
   for (const { name, resident, peak } of ours.usage) {
@@ -94,10 +103,13 @@ export async function load(report: Report, sizes: LoadSizes = LOAD_SIZES): Promi
 export const medianReceipt = ({ shifts }: Measured): number =>
   shareOf(merged(shifts.map(({ receipt }) => receipt)), 0.5);
 
+export const failedSends = (shifts: readonly Shift[]): number => shifts.reduce((sum, { failed }) => sum + failed, 0);
+
 /** The resources used by one process. `agents` is the first of the agent processes. */
 type Usage = { readonly name: string; readonly resident: number; readonly peak: number; readonly cpuMs: number };
 
 export type Measured = {
+  readonly warmUp: readonly Shift[];
   readonly shifts: readonly Shift[];
   readonly seconds: number;
   readonly samples: readonly Sample[];
@@ -112,7 +124,7 @@ export async function measure(side: SideName, sizes: LoadSizes): Promise<Measure
     const store = await space.store();
     if (side === "bare") await makeStream(store);
     agents = await crowd(space, side, sizes);
-    await agents.run(sizes.warmSeconds);
+    const warmUp = await agents.run(sizes.warmSeconds);
     const stopSampling = await startSampling(store, agents.pid);
     const { broker, provisioner, delivery } = space;
     const pids = {
@@ -123,7 +135,13 @@ export async function measure(side: SideName, sizes: LoadSizes): Promise<Measure
     };
     const meters = Object.entries(pids).flatMap(([name, pid]) => (pid === undefined ? [] : [startMeter(name, pid)]));
     const shifts = await agents.run(sizes.seconds);
-    return { shifts, seconds: sizes.seconds, usage: meters.map((read) => read()), samples: await stopSampling() };
+    return {
+      warmUp,
+      shifts,
+      seconds: sizes.seconds,
+      usage: meters.map((read) => read()),
+      samples: await stopSampling(),
+    };
   } finally {
     await agents?.end();
     await space.stop();
@@ -272,12 +290,14 @@ function reportTraffic(report: Report, sizes: LoadSizes, ours: Measured, bare: M
   ] as const) {
     compare(about, (side) => shareOf(all(side, pick), share));
   }
+  compare(METRICS.start99, ({ warmUp }) => shareOf(merged(warmUp.map(({ receipt }) => receipt)), 0.99));
   const lags = byQuarter(ours, "lag");
   report(benchLine(BENCH, METRICS.lag, [Math.max(...lags)]), {
     ...METRICS.lag,
     note: `by quarter: ${lags.join(", ")}`,
   });
-  compare(METRICS.failed, (side) => sum(side, ({ failed }) => failed));
+  compare(METRICS.failed, ({ shifts }) => failedSends(shifts));
+  compare(FAILED_AT_START, ({ warmUp }) => failedSends(warmUp));
   // A session does not show its own posts.
   const readers = sizes.agents / sizes.channels;
   compare(METRICS.missing, (side) => {

@@ -23,6 +23,7 @@ import { loadRecovery } from "./load-recovery.ts";
 import { loadSlow } from "./load-slow.ts";
 import { manager } from "./manager.ts";
 import { recovery } from "./recovery.ts";
+import { repeated } from "./rounds.ts";
 import { serving } from "./serving.ts";
 import { storage, storageRun } from "./storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
@@ -40,10 +41,10 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   flood,
   ends,
   recovery,
-  load,
+  load: (report) => repeated(3, report, load),
   "load-idle": loadIdle,
   "load-recovery": loadRecovery,
-  "load-slow": loadSlow,
+  "load-slow": (report) => repeated(3, report, loadSlow),
   manager,
   land,
   cli,
