@@ -6,6 +6,7 @@ import { signedIn } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome, type Session } from "../../shared/sdk/index.ts";
+import { deniedCall } from "../../shared/endpoints/client/call-errors.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
 import type { RunState } from "../../shared/workflows/contract/shapes.ts";
@@ -76,6 +77,12 @@ async function addWorkflows(space: LocalSpace, daemons: readonly string[]) {
     /** How many requests the endpoint has refused for lack of capacity. */
     refusals: () => refusals,
     served,
+    /** Serves the same commands under another name. */
+    serve: async (name: string): Promise<void> => {
+      await space.json("endpoint", "assign", name, "--owner", owner);
+      const other = await hostEndpoint(login("steps"), { endpoint: name, clusters: [CLUSTER], handlers });
+      space.defer(() => other.drain().catch(() => undefined));
+    },
     folder,
     session,
     runs,
@@ -105,8 +112,8 @@ async function addWorkflows(space: LocalSpace, daemons: readonly string[]) {
 }
 
 /**
- * Returns its text. Text that starts with `busy` fails twice first, with `throw` or `quota` always fails, and with
- * `slow` takes 100 ms. Held text waits for its release.
+ * Returns its text. Text that starts with `busy` fails twice first, with `throw`, `denied` or `quota` always fails,
+ * and with `slow` takes 100 ms. Held text waits for its release.
  */
 function recordingEndpoint() {
   const calls: { text: string; requestId: string; from: string; at: number; signal: AbortSignal }[] = [];
@@ -123,6 +130,7 @@ function recordingEndpoint() {
       });
     }
     if (text.startsWith("throw")) throw new Error(text);
+    if (text.startsWith("denied")) throw deniedCall("another command", "another.subject");
     if (text.startsWith("quota"))
       throw new CotalError(ErrorCode.ResourceExhausted, "over quota", { outcome: Outcome.NotExecuted });
     if (text.startsWith("slow")) await pause(100);

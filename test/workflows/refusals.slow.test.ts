@@ -46,6 +46,12 @@ describe("a refused step", () => {
     expect(output).toMatchObject({ kind: "permission-denied", message: expect.stringContaining("#other") });
   });
 
+  test("is not sent again if the handler passes on a denial of its own request", async () => {
+    const { output } = await space.finish(errorOf(callStep("write", "denied inside")));
+    expect(output).toMatchObject({ kind: "permission-denied" });
+    expect(space.callsWith("denied inside")).toHaveLength(1);
+  });
+
   test("names the broker's maximum payload", async () => {
     await expect(createWriter(host.host.store).append("CHAT", "any", new Uint8Array(2 ** 21))).rejects.toMatchObject({
       code: "bad-request",
@@ -69,6 +75,30 @@ describe("a refused step", () => {
     expect((await space.runs.get(slow)).error).toEqual({ code: "unavailable", message: "busy" });
   });
 });
+
+test.each(["write", "job"])(
+  "a run can call %s of an endpoint that first registers after its login",
+  async (command) => {
+    const endpoint = `com.example.late-${command}`;
+    const steps = (name: string) =>
+      `await cotal.call("${endpoint}", "${command}", { text: "${name}" }, { name: "${name}" })`;
+    const start = async (name: string, capabilities: string[]) => {
+      const runs = runsOf(await space.actor(`${name}_${command}`, ["run", ENDPOINT, ...capabilities]));
+      const text = `before ${name} ${command}`;
+      const release = space.hold(text);
+      const { runId } = await runs.start({
+        source: `await ${callStep("write", text, 'deadline: "10m"')}; cotal.output(${steps(name)});`,
+      });
+      await until("the run has logged in", () => space.callsWith(text).length > 0, 60_000);
+      return () => (release(), runs.result(runId));
+    };
+    const [permitted, forbidden] = [await start("permitted", [endpoint]), await start("forbidden", [])];
+    await space.serve(endpoint);
+    expect(await permitted()).toMatchObject({ state: "completed", output: { text: "permitted" } });
+    expect(await forbidden()).toMatchObject({ state: "failed" });
+    expect(space.callsWith("forbidden")).toEqual([]);
+  },
+);
 
 describe("a busy endpoint", () => {
   /** Resolves once the endpoint, which takes 32 calls at once, has refused one. The others are held until `release`. */

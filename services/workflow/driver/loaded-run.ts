@@ -38,6 +38,8 @@ export type LoadedRun = {
   /** Takes over the journal on the first call. */
   readonly journal: () => Promise<JournalWriter>;
   readonly client: () => Promise<RunClient>;
+  /** Makes `client` log in again, once per endpoint. Returns whether it is now another client than `stale`. */
+  readonly renewClient: (stale: Promise<RunClient>, endpoint: string) => boolean;
   /** Updates the status record, unless a newer driver has written it. */
   readonly writeStatus: (state: RunStatus["state"]) => Promise<void>;
   readonly close: () => Promise<void>;
@@ -64,6 +66,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   let journal: Promise<JournalWriter> | undefined;
   let hasFinishedStep: (() => boolean) | undefined;
   let client: Promise<RunClient> | undefined;
+  const renewedFor = new Set<string>();
 
   const putStatus: LoadedRun["writeStatus"] = (state) =>
     retryOnConflict(4, async () => {
@@ -93,12 +96,13 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     if (row.end === undefined) runningStatusWrite = putStatus("running").catch(() => undefined);
     return opened;
   };
-  const openClient = async (): Promise<RunClient> => {
+  const openClient = (): Promise<RunClient> => {
     // The starter's permissions may have changed during an earlier step, such as a checkpoint.
     const connecting = access.connect(hasFinishedStep?.() === false);
-    const forget = (): void => void (client = undefined);
+    const opening = connecting.then((connection) => createClient(host, connection, admission));
+    const forget = (): void => void (client === opening && (client = undefined));
     connecting.then(({ closed }) => closed).then(forget, forget);
-    return createClient(host, await connecting, admission);
+    return opening;
   };
   return {
     host,
@@ -107,6 +111,12 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     admission,
     journal: () => (journal ??= openJournal()),
     client: () => (client ??= openClient()),
+    renewClient: (stale, endpoint) => {
+      // The old connection stays open for the calls that are in flight on it.
+      if (client === stale && !renewedFor.has(endpoint)) client = undefined;
+      renewedFor.add(endpoint);
+      return client !== stale;
+    },
     writeStatus: (state) => runningStatusWrite.then(() => putStatus(state)),
     close: access.close,
   };

@@ -25,6 +25,7 @@ import { stepTrace } from "../tracing.ts";
 import { CallWindow } from "./call-window.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { failedStep, runErrorOf } from "./failures.ts";
+import { withCurrentLogin } from "./current-login.ts";
 import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal, startGoal } from "./goals.ts";
 
 type Request = EffectRequest<"call">;
@@ -151,7 +152,10 @@ async function send(run: EffectContext, request: Request, before: Attempts): Pro
     const { requestId } = request;
     const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
     ({ effect } = contract);
-    return succeeded((await endpoints.call(endpoint, command, args, options)).data);
+    const reply = await withCurrentLogin(run, endpoint, (each) =>
+      each.endpoints.call(endpoint, command, args, options),
+    );
+    return succeeded(reply.data);
   } catch (thrown) {
     if (thrown instanceof RunRevoked) throw thrown;
     return { status: "error", error: toCotalError(thrown), effect };

@@ -6,6 +6,7 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
 import { effectSubject, resultSubject } from "../../../shared/actions/contract/subjects.ts";
 import { stepTrace } from "../tracing.ts";
+import { withCurrentLogin } from "./current-login.ts";
 import { type EffectContext, type Progress, type Waiting, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 
@@ -83,7 +84,8 @@ export async function startGoal(
 
 async function submitGoal(run: EffectContext, step: GoalStep, command: string, args: unknown): Promise<Goal> {
   const options = { id: step.requestId, ...stepTrace(run.row, step.requestId) };
-  return (await run.client()).goalsAt(step.endpoint).submit(step.endpoint, command, args, options);
+  const { endpoint } = step;
+  return withCurrentLogin(run, endpoint, ({ goalsAt }) => goalsAt(endpoint).submit(endpoint, command, args, options));
 }
 
 const readSubmittedGoal = async (run: EffectContext, step: GoalStep): Promise<GoalProgress> =>

@@ -28,7 +28,7 @@ import { CotalError, ErrorCode, Outcome } from "../contract/errors.ts";
 /** Error detail: the JetStream error number. */
 const API_DETAIL = "ai.cotal.broker.api";
 /** Error detail: the denied operation and its subject. */
-const PERMISSION_DETAIL = "ai.cotal.broker.permission";
+export const PERMISSION_DETAIL = "ai.cotal.broker.permission";
 
 /** JetStream error numbers that callers test for. */
 export const ApiCode = {

@@ -7,7 +7,7 @@ import { DESCRIBE, isCoreEndpoint } from "../contract/wire/grammar.ts";
 import { outcomeOf } from "../contract/wire/outcome.ts";
 
 /** Error detail: the subject that the broker denied. */
-const REFUSED_SUBJECT = "ai.cotal.ep.refused-subject";
+export const REFUSED_SUBJECT = "ai.cotal.ep.refused-subject";
 
 /** Error detail: the broker reported no responders. */
 const NO_RESPONDERS = "ai.cotal.ep.nobody-there";
