@@ -1,17 +1,18 @@
 /**
- * `load-slow`: the 500 agents of `load`, with handlers that take a second. They report later which posts they handled
- * live, so the delivery service may write copies that it skips in `load`.
+ * The 500 agents of `load`, with slow handlers. In `load-slow` they take a second, and most of their reports of posts
+ * handled live still arrive in time. In `load-copies` they take five, so the delivery service has to write copies.
  */
 import { type Metric, type Report, benchLine } from "./line.ts";
-import { FAILED_AT_START, LOAD_SIZES, type LoadSizes, byQuarter, failedSends, measure, medianReceipt } from "./load.ts";
+import { FAILED_AT_START, LOAD_SIZES, byQuarter, failedSends, measure, medianReceipt } from "./load.ts";
 import { countOf } from "./spread.ts";
 
-const SIZES: LoadSizes = { ...LOAD_SIZES, handlerMs: 1000, seconds: 80, warmSeconds: 20 };
+const HANDLER_MS = { "load-slow": 1000, "load-copies": 5000 };
 
-export async function loadSlow(report: Report, sizes = SIZES): Promise<void> {
+export async function loadSlow(report: Report, bench: keyof typeof HANDLER_MS): Promise<void> {
+  const sizes = { ...LOAD_SIZES, handlerMs: HANDLER_MS[bench], seconds: 80, warmSeconds: 20 };
   const measured = await measure("ours", sizes);
   const { shifts, samples, seconds } = measured;
-  const single = (about: Metric, value: number): void => report(benchLine("load-slow", about, [value]), about);
+  const single = (about: Metric, value: number): void => report(benchLine(bench, about, [value]), about);
   const sum = (of: (shift: (typeof shifts)[number]) => number): number => shifts.reduce((all, one) => all + of(one), 0);
   const readers = sizes.agents / sizes.channels - 1;
   const copies = (samples.at(-1)?.written ?? 0) - (samples[0]?.written ?? 0);
