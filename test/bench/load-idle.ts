@@ -1,6 +1,6 @@
 /** `load-idle`: the cost of 5,000 agents that each send once a minute, with 500 such agents as the baseline. */
 import { type Metric, type Report, benchLine } from "./line.ts";
-import { LOAD_SIZES, type Measured, measure, medianReceipt } from "./load.ts";
+import { LOAD_SIZES, type Measured, failedSends, measure, medianReceipt } from "./load.ts";
 import { countOf } from "./spread.ts";
 
 const MEMBERS = 25;
@@ -21,9 +21,7 @@ export async function loadIdle(report: Report, agents = 5000, seconds = 60): Pro
   const compare = (about: Metric, of: (side: Measured) => number): void =>
     report(benchLine("load-idle", about, [of(many)], [of(few)]), about);
   compare({ metric: "receipt_p50", unit: "ms", note: "bare: a tenth of the agents" }, medianReceipt);
-  compare({ metric: "failed", unit: "", aim: "0" }, ({ shifts }) =>
-    shifts.reduce((sum, { failed }) => sum + failed, 0),
-  );
+  compare({ metric: "failed", unit: "", aim: "0" }, ({ shifts }) => failedSends(shifts));
   compare({ metric: "missing", unit: "", aim: "0" }, ({ shifts }) =>
     shifts.reduce((sum, { posted, written, shown }) => sum + posted * (MEMBERS - 1) + written - countOf(shown), 0),
   );

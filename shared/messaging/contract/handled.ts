@@ -6,7 +6,7 @@ import { digestOf } from "../../core/contract/canonical.ts";
 import { parseJson } from "../../core/contract/json.ts";
 import type { Delivery } from "./message.ts";
 
-/** A member reports a post at most this long after handling it. */
+/** The time between a busy member's reports. */
 export const REPORT_INTERVAL_MS = 2000;
 /** Maximum total length of a report's keys. Even with every character escaped, it fits the payload limit. */
 export const MAX_REPORT_CHARACTERS = 32_768;
