@@ -1,5 +1,5 @@
 /** What a run does when a step is refused, an endpoint is busy, an answer is unclear or a migration repeats a step. */
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
@@ -86,6 +86,7 @@ test.each(["write", "job"])(
       const runs = runsOf(await space.actor(`${name}_${command}`, ["run", ENDPOINT, ...capabilities]));
       const text = `before ${name} ${command}`;
       const release = space.hold(text);
+      onTestFinished(release);
       const { runId } = await runs.start({
         source: `await ${callStep("write", text, 'deadline: "10m"')}; cotal.output(${steps(name)});`,
       });
