@@ -47,9 +47,12 @@ export async function cli(report: Report): Promise<void> {
   }
 }
 
-/** Uses Bash's `time`, because Node does not report a child's CPU time. */
+/**
+ * Uses Bash's `time`, because Node does not report a child's CPU time. Node parses `NODE_EXTRA_CA_CERTS` at every start,
+ * which would add the same time to both sides and so lower the ratio.
+ */
 async function time(project: Project, ...command: string[]): Promise<{ elapsedMs: number; cpuMs: number }> {
-  const script = 'LC_ALL=C; TIMEFORMAT="%R %U %S"; { time "$@" >&3 2>&3; } 3>&2 2>&1';
+  const script = 'unset NODE_EXTRA_CA_CERTS; LC_ALL=C; TIMEFORMAT="%R %U %S"; { time "$@" >&3 2>&3; } 3>&2 2>&1';
   const output = await project.run("bash", "-c", script, "bash", ...command);
   const [elapsed = NaN, user = NaN, system = NaN] = output.split(" ").map((seconds) => Number(seconds) * 1000);
   return { elapsedMs: elapsed, cpuMs: user + system };

@@ -1,10 +1,11 @@
 /** Delivery at high volume: copies are skipped for posts handled live, and a large backlog is read in pages. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { BUSY_KEYS, BUSY_MEMBERS } from "../../../services/delivery/handled/reports.ts";
 import { compareVersions } from "../../../shared/core/broker/connection/minimum-version.ts";
 import { DurablePageAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { connectionOf } from "../../../shared/sdk/session/connection-of.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, type TestSession, take, texts } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
@@ -117,4 +118,27 @@ test("W8.10 in a busy space, only members that have not handled a post get a cop
     { name: "slow", state: "waiting" },
   ];
   expect((await speaker.proof.trace(sent)).found).toMatchObject([{ recipients: { list } }]);
+});
+
+test("a session sends its pending report with the presence heartbeat", async () => {
+  vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const member = await sessions.minted({ actor: "reporting", ...ALL }, { limits: { heartbeatMs: 100 } });
+  await member.join("reported");
+  // A post whose copy has already arrived is not reported.
+  process.kill(space.delivery.pid(), "SIGSTOP");
+  onTestFinished(() => void process.kill(space.delivery.pid(), "SIGCONT"));
+  const publish = vi.spyOn(connectionOf(member), "publish");
+  const subject = spaceSubjects("main").handled(member.me.principal, member.me.uid);
+  const reports = () => publish.mock.calls.filter(([to]) => to === subject).map(([, body]) => JSON.parse(body));
+
+  const taken = take(member, 1);
+  const sent = speaker.send("reported", "hello");
+  const [item] = await taken;
+  // No real timer can fire between these lines.
+  expect(reports()).toEqual([]);
+  vi.advanceTimersByTime(100);
+  expect(reports()).toEqual([[expect.stringContaining(item.id)]]);
+  process.kill(space.delivery.pid(), "SIGCONT");
+  await sent;
 });
