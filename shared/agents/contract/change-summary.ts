@@ -1,16 +1,10 @@
 /** Describes a change for the person who is asked about it. */
+import { printable } from "./evidence-text.ts";
 import type { Change } from "./workspace.ts";
 
 const MAX_FILES = 20;
-const MAX_NAME_LENGTH = 100;
 
 const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
-
-/** Agents choose file names, so one that could pass for another line is quoted. */
-function printable(name: string): string {
-  const text = /[\p{C}\p{Zl}\p{Zp}]/u.test(name) ? JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "?") : name;
-  return text.length <= MAX_NAME_LENGTH ? text : `…${text.slice(-MAX_NAME_LENGTH)}`;
-}
 
 export function describeChange(change: Change): string {
   const { base, commit, branch, files, moreFiles, added, removed, behind, ignored = [] } = change;

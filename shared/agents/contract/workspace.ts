@@ -6,6 +6,8 @@ import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { Evidence } from "./evidence.ts";
 import { NoArgs } from "./manager-shapes.ts";
 
 const count = z.number().int().min(0);
@@ -71,6 +73,8 @@ export const Change = ChangeRef.extend({
   removed: count,
   /** How many commits the branch that the worktree started from has that the change lacks. */
   behind: count,
+  /** Present if `diff` was given an option other than `message`. */
+  evidence: unlisted(Evidence),
 });
 export type Change = z.infer<typeof Change>;
 

@@ -5,6 +5,7 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
+import type { Verdict } from "../../agents/contract/evidence.ts";
 import type { Change, ChangeRef } from "../../agents/contract/workspace.ts";
 import type { Json } from "../../core/contract/canonical.ts";
 
@@ -119,6 +120,9 @@ export type EffectInputs = {
     onExpiry?: "fail" | "proceed" | "escalate";
     to?: string;
     change?: Change;
+    review?: Verdict;
+    /** The ways to approve. The answer's `value` is `{ choice }`, unless the person only approved. */
+    choices?: string[];
     /** Asks what became of an `ask` inside `once`. The result's `value` is then exactly what the person gave. */
     hold?: true;
   };

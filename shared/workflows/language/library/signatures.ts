@@ -3,6 +3,7 @@
  * (`syntax/calls.ts`), and all arguments when the step runs (`engine/arguments.ts`).
  */
 import { z } from "zod";
+import { Verdict } from "../../../agents/contract/evidence.ts";
 import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../../agents/contract/workspace.ts";
 import { containedIn, isChannel, isChannelPattern } from "../../../core/contract/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
@@ -212,8 +213,10 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
       to: { schema: Label },
       change: { schema: z.object(Change.shape, CHANGE_HINT) },
+      review: { schema: Verdict },
+      choices: { schema: z.array(z.string().min(1).max(40)).min(1).max(5) },
     },
-    ["prompt", "schema", "timeout", "onExpiry", "to", "change"],
+    ["prompt", "schema", "timeout", "onExpiry", "to", "change", "review", "choices"],
   ),
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
   wait: signature(

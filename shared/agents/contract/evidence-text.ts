@@ -1,0 +1,84 @@
+/** Describes the evidence about a change to people. The web console uses it too, so it imports only types. */
+import type { ChangeFinding, CheckRun, Evidence, TestEvidence, Verdict } from "./evidence.ts";
+
+export type Tone = "good" | "warn" | "bad";
+export type Fact = { readonly tone: Tone; readonly text: string };
+
+const MAX_NAME_LENGTH = 100;
+const MAX_FINDINGS = 12;
+const MAX_FEEDBACK_LENGTH = 1000;
+
+const STATUSES: Readonly<Record<CheckRun["status"], Fact>> = {
+  passed: { tone: "good", text: "passed" },
+  failed: { tone: "bad", text: "FAILED" },
+  flaky: { tone: "warn", text: "FLAKY" },
+  unconfirmed: { tone: "warn", text: "NOT CONFIRMED" },
+  "cannot-run": { tone: "bad", text: "COULD NOT RUN" },
+};
+
+const CHANGED_TESTS: Readonly<Record<NonNullable<TestEvidence["changedTests"]>, Fact>> = {
+  fail: { tone: "good", text: "The changed tests fail without the rest of the change." },
+  pass: { tone: "warn", text: "The changed tests also pass without the rest of the change." },
+  none: { tone: "warn", text: "No test file was added or edited." },
+  unknown: { tone: "warn", text: "It is unknown whether the changed tests fail without the rest of the change." },
+};
+
+const FINDINGS: Readonly<Record<ChangeFinding["kind"], Fact>> = {
+  secret: { tone: "bad", text: "Possible secret" },
+  "conflict-marker": { tone: "bad", text: "Conflict marker" },
+  "deleted-test": { tone: "warn", text: "Deleted test" },
+  "skipped-test": { tone: "warn", text: "Skipped test" },
+  "check-configuration": { tone: "warn", text: "Edit to how the tests run" },
+  "nested-repository": { tone: "warn", text: "Nested repository, added as plain files" },
+  "left-out": { tone: "warn", text: "Left out, because the preparation or the tests created it" },
+};
+
+/** Agents choose file names, so one that could pass for another line is quoted. */
+export function printable(name: string, maxLength = MAX_NAME_LENGTH): string {
+  const text = /[\p{C}\p{Zl}\p{Zp}]/u.test(name) ? JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "?") : name;
+  return text.length <= maxLength ? text : `…${text.slice(-maxLength)}`;
+}
+
+export function checkFact({ status, reason }: CheckRun, command?: string): Fact {
+  const { tone, text } = STATUSES[status];
+  const what = command === undefined ? text : `${text} (${printable(command, 200)})`;
+  return { tone, text: reason === undefined ? what : `${what}: ${printable(reason, 300)}` };
+}
+
+/** The facts about the tests, other than their result on the change itself. */
+export function comparisonFacts({ before, changedTests }: TestEvidence): Fact[] {
+  const when = before.reused === true ? "Before the change, as recorded earlier" : "Before the change";
+  const tone = ["passed", "failed"].includes(before.status) ? "good" : "warn";
+  const text = `${when}: ${before.status === "failed" ? "failed" : checkFact(before).text}`;
+  return [{ tone, text }, ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]])];
+}
+
+/** The facts that are not about the tests' results. */
+export function findingFacts({ refusal, findings, moreFindings }: Evidence, limit = Infinity): Fact[] {
+  const listed = findings.slice(0, limit).map(({ kind, path, line, detail }): Fact => {
+    const where = `${printable(path)}${line === undefined ? "" : `:${line}`}`;
+    return { ...FINDINGS[kind], text: `${FINDINGS[kind].text}: ${where}${detail ? ` (${printable(detail)})` : ""}` };
+  });
+  const more = findings.length - listed.length + moreFindings;
+  return [
+    ...(refusal ? [{ tone: "bad", text: `A Git hook refused the commit's ${refusal.of}.` } as const] : []),
+    ...listed,
+    ...(more > 0 ? [{ tone: "warn", text: `And ${more} more such findings.` } as const] : []),
+  ];
+}
+
+/** Returns the lines that a question about a change states. What agents wrote is confined to one line each. */
+export function describeEvidence(evidence: Evidence | undefined, review: Verdict | undefined): string[] {
+  const feedback = review?.feedback.replaceAll(/[\s\p{C}]+/gu, " ").trim() ?? "";
+  const remarks = feedback.length > MAX_FEEDBACK_LENGTH ? `${feedback.slice(0, MAX_FEEDBACK_LENGTH)}…` : feedback;
+  const verdict = review ? [`Review: ${review.approved ? "approved" : "CHANGES REQUESTED"}. ${remarks}`.trim()] : [];
+  if (evidence === undefined) return verdict;
+  const { tests, message } = evidence;
+  return [
+    `Tests: ${tests?.after === undefined ? "NOT RUN" : checkFact(tests.after, tests.command).text}`,
+    ...(tests === undefined ? [] : comparisonFacts(tests).map(({ text }) => `  ${text}`)),
+    ...verdict,
+    ...findingFacts(evidence, MAX_FINDINGS).map(({ text }) => `Warning: ${text}`),
+    ...(message === undefined ? [] : [`Commit: ${printable(message.split("\n")[0] ?? "", 200)}`]),
+  ];
+}

@@ -1,0 +1,89 @@
+/** What a manager observed about a change: how its tests ended, and what its diff contains. */
+import { z } from "zod";
+
+/**
+ * - `passed`: the command exited with 0, and nothing suggests that it tested other code or nothing at all.
+ * - `flaky`: it failed, and then passed on the same files.
+ * - `unconfirmed`: it exited with 0, but ran no tests or may have used the code in your checkout.
+ * - `cannot-run`: a program that it needs is missing.
+ */
+export const CheckStatus = z.enum(["passed", "failed", "flaky", "unconfirmed", "cannot-run"]);
+export type CheckStatus = z.infer<typeof CheckStatus>;
+
+/** How the tests ended on one commit. */
+export const CheckRun = z.object({
+  status: CheckStatus,
+  /** Why the status is not `passed`. */
+  reason: z.string().optional(),
+  /** The end of what the command printed. For `flaky`, that of the run that failed. */
+  output: z.string(),
+  /** True if an earlier step ran the tests on this commit. */
+  reused: z.boolean().optional(),
+});
+export type CheckRun = z.infer<typeof CheckRun>;
+
+/** The results of a change's tests. */
+export const TestEvidence = z.object({
+  /** The command line. */
+  command: z.string(),
+  /** The result on the change's `base`. */
+  before: CheckRun,
+  /** The result on the change's `commit`. Absent if the change is empty. */
+  after: CheckRun.optional(),
+  /**
+   * How the tests end on `base` with only the change's test files added. The test of a fix `fail`s there. `none` means
+   * that no test file was added or edited, and `unknown` that the run shows nothing. Absent if `after` did not pass.
+   */
+  changedTests: z.enum(["fail", "pass", "none", "unknown"]).optional(),
+});
+export type TestEvidence = z.infer<typeof TestEvidence>;
+
+/** Something in a change that deserves a look. It never quotes a secret. */
+export const ChangeFinding = z.object({
+  kind: z.enum([
+    "secret",
+    "conflict-marker",
+    "deleted-test",
+    "skipped-test",
+    "check-configuration",
+    "nested-repository",
+    "left-out",
+  ]),
+  path: z.string(),
+  line: z.int().optional(),
+  detail: z.string().optional(),
+});
+export type ChangeFinding = z.infer<typeof ChangeFinding>;
+
+/** A hook's refusal of a commit. The work was then committed without hooks. */
+export const HookRefusal = z.object({
+  /** Whether the hook refused the files or the commit message. */
+  of: z.enum(["files", "message"]),
+  output: z.string(),
+  /** True if a program that the hook needs is missing. */
+  cannotRun: z.boolean(),
+});
+export type HookRefusal = z.infer<typeof HookRefusal>;
+
+/** What the manager observed about a change. */
+export const Evidence = z.object({
+  /** The hash of the change's files. It stays the same if only the message changes. */
+  tree: z.string(),
+  /** The message of the change's last commit. Absent if the change is empty. */
+  message: z.string().optional(),
+  /** The subjects of the latest commits up to `base`, which show the repository's style. */
+  recentSubjects: z.array(z.string()),
+  /** What was done to prepare the worktree's dependencies, one line for each step. */
+  setup: z.array(z.string()),
+  /** Absent without `check`. */
+  tests: TestEvidence.optional(),
+  refusal: HookRefusal.optional(),
+  findings: z.array(ChangeFinding),
+  /** How many more findings there are than fit in `findings`. */
+  moreFindings: z.int(),
+});
+export type Evidence = z.infer<typeof Evidence>;
+
+/** A reviewer's verdict on a change. */
+export const Verdict = z.object({ approved: z.boolean(), feedback: z.string().max(16_384) });
+export type Verdict = z.infer<typeof Verdict>;
