@@ -7,7 +7,9 @@
 import { z } from "zod";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
 import * as workspace from "../../shared/agents/contract/workspace.ts";
-import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { olderDaemonError } from "../../shared/endpoints/client/builtin-digests.ts";
+import { addedFields, usedFields } from "../../shared/endpoints/contract/schema/added.ts";
 import { SpawnGoal } from "../../shared/agents/rows.ts";
 import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
 import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
@@ -47,6 +49,16 @@ export type JobOutcome = z.infer<typeof JobOutcome>;
 export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
   const { worktree, run } = step.kind === "land" ? step.args.change : step.args;
   return worktree === undefined ? undefined : { worktree, run };
+}
+
+/** `peer` has no digest per operation, so an older manager reports an added argument of a step as a Zod error. */
+export function explainPeerError(error: CotalError, manager: string, args: unknown): CotalError {
+  const step = JobRequest.safeParse(args).data?.step;
+  if (step === undefined || error.code !== ErrorCode.Internal || !error.message.includes("unrecognized_keys"))
+    return error;
+  const { input } = workspace.WORKSPACE_CLUSTER.commands.find(({ name }) => name === step.kind) ?? {};
+  const used = usedFields(addedFields(input), step.args);
+  return used.length === 0 ? error : olderDaemonError(`manager ${manager}`, step.kind, used);
 }
 
 /** Marks an operation that may wait for up to `WAIT_MS` before it returns. */

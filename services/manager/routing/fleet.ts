@@ -8,6 +8,7 @@ import { resultOf } from "../../../shared/endpoints/client/caller.ts";
 import type { RequestTransport } from "../../../shared/endpoints/client/transport.ts";
 import { PeerAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { replyError } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import {
   type HostApi,
@@ -15,6 +16,7 @@ import {
   type HostResult,
   type Operation,
   WAIT_MS,
+  explainPeerError,
   mayWait,
   parseHostResult,
 } from "../host-api.ts";
@@ -68,6 +70,7 @@ export function createFleet(
       .catch((thrown: unknown) => {
         throw noAnswerError(manager, toCotalError(thrown));
       });
+    if (!response.reply.ok) throw explainPeerError(replyError(response.reply), manager, args);
     const result = parseHostResult(operation, PeerAnswer.parse(resultOf(response).data).result);
     const remote = await state.remote(manager);
     if (remote !== undefined && ![result].flat().every((item) => describesOnly(remote, item))) {

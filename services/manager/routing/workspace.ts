@@ -159,6 +159,9 @@ async function chooseManager(
   const [best] = answers.toSorted((a, b) => PREFERENCE.indexOf(a.result) - PREFERENCE.indexOf(b.result));
   if (best?.result === "has-worktree") return best.manager;
   const errors = relevant(failures).map(({ error }) => error);
+  // A manager that is too old for the step's arguments may be the one with the worktree.
+  const tooOld = errors.find(({ code }) => code === ErrorCode.ContractMismatch);
+  if (tooOld !== undefined) throw tooOld;
   const silent = errors.find(isTransient);
   // A manager that timed out may only be slow, so throw its transient error to make `poll` ask again.
   if (silent?.outcome === Outcome.Unknown && Date.now() < acceptedAt + REMOTE_SILENCE_MS) throw silent;

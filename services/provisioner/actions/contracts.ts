@@ -12,7 +12,7 @@ import type { CommandDocument } from "../../../shared/endpoints/contract/schema/
 import { orEmptyObject, precheck } from "../../../shared/endpoints/contract/schema/precheck.ts";
 import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
-import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { VOID, earlierInputDigests } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { endpointToken, type EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
@@ -82,9 +82,10 @@ export function createContracts({ store, space }: FactReader): Contracts {
 }
 
 function builtinCommands(endpoint: EndpointName): Known {
-  const commands = [...builtinContract(endpoint).commands.values()].map(({ document, declaration }) => ({
-    document,
-    checkArgs: (args: unknown) => void readArgs(declaration.input, args),
-  }));
+  const commands = [...builtinContract(endpoint).commands.values()].flatMap(({ document, declaration: { input } }) => {
+    const checkArgs = (args: unknown): void => void readArgs(input, args);
+    const earlier = earlierInputDigests(input).map((inputDigest) => ({ ...document, inputDigest }));
+    return [document, ...earlier].map((version) => ({ document: version, checkArgs }));
+  });
   return { cursor: 1, clusters: new Map([[endpoint, commands]]) };
 }

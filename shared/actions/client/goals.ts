@@ -6,7 +6,7 @@ import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { submitterOf } from "../contract/subjects.ts";
-import { builtinDigests, type ReadCommand } from "../../endpoints/client/builtin-digests.ts";
+import { builtinDigests, explainMismatch, type ReadCommand } from "../../endpoints/client/builtin-digests.ts";
 import { callOn } from "../../endpoints/client/caller.ts";
 import { closedBeforeSend } from "../../endpoints/client/call-errors.ts";
 import type { RequestTransport } from "../../endpoints/client/transport.ts";
@@ -60,7 +60,9 @@ export function createGoals({ nc, transport, caller, name, idsAreNew, resolve = 
       const deadline = performance.now() + deadlineMs;
       const contract = await resolve(endpoint, command, args, deadlineMs);
       const submission = encodeSubmission(deps, endpoint, contract, args, { ...options, deadlineMs });
-      await sendSubmission(deps, submission, deadline);
+      await sendSubmission(deps, submission, deadline).catch((thrown: unknown) => {
+        throw explainMismatch(thrown, endpoint, command, args);
+      });
       // A generated id is always a new goal. An id that the caller chose may name an existing one.
       return openGoal(deps, endpoint, submission.id, idsAreNew ?? options.id === undefined);
     },
@@ -74,8 +76,8 @@ export function createGoals({ nc, transport, caller, name, idsAreNew, resolve = 
   };
 }
 
-export async function builtinAction(endpoint: string, name: string): Promise<SubmittedCommand> {
-  const digests = builtinDigests(endpoint, name);
+export async function builtinAction(endpoint: string, name: string, args?: unknown): Promise<SubmittedCommand> {
+  const digests = builtinDigests(endpoint, name, args);
   if (digests === undefined) throw notExecuted(ErrorCode.NotFound, `${endpoint} has no built-in action ${name}`);
   return { ...digests, name, class: "journal", targeted: false, action: {} };
 }

@@ -29,10 +29,10 @@ export function createSessionGoals(options: GoalsOptions & Caches, call: Call): 
   const goals = createGoals({
     ...options,
     // A built-in action needs no lookup, so it can be submitted while its daemon is starting.
-    resolve: (endpoint, command, ...rest) =>
-      builtinDigests(endpoint, command) === undefined
-        ? (resolver ??= createActionResolver(call, options)).resolve(endpoint, command, ...rest)
-        : builtinAction(endpoint, command),
+    resolve: (endpoint, command, args, deadlineMs) =>
+      builtinDigests(endpoint, command, args) === undefined
+        ? (resolver ??= createActionResolver(call, options)).resolve(endpoint, command, args, deadlineMs)
+        : builtinAction(endpoint, command, args),
   });
   return {
     ...goals,

@@ -2,7 +2,9 @@
  * Schema digests of the built-in commands. Each request carries them, so that the service can reject a caller with a
  * different schema (§13.3). They come from the local declarations, not fetched contracts, to keep CLI startup fast.
  */
-import type { ClusterDeclaration, CommandName } from "../contract/schema/declare.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
+import { type AddedField, addedFields, inputAt, usedFields } from "../contract/schema/added.ts";
+import type { ClusterDeclaration, CommandDeclaration, CommandName } from "../contract/schema/declare.ts";
 import { zodClosure } from "../contract/schema/zod-schema.ts";
 import { AUTH_CLUSTER } from "../../identity/contract/commands.ts";
 import { DELIVERY_CLUSTER } from "../../messaging/contract/delivery.ts";
@@ -25,12 +27,12 @@ const CLUSTERS = new Map<string, readonly ClusterDeclaration[]>([
 ]);
 
 /**
- * Starts with the one command that every `cotal send` calls, because computing the first digest takes about 10 ms.
- * A test compares all digests with the compiled contracts.
+ * By endpoint, command and revision. Starts with the one command that every `cotal send` calls, because computing
+ * the first digest takes about 10 ms. A test compares all digests with the compiled contracts.
  */
 const cache = new Map<string, Digests>([
   [
-    `${EndpointName.Delivery} recipients`,
+    `${EndpointName.Delivery} recipients 0`,
     {
       inputDigest: "sha256:f3e7d8e3f68f473ed7cd5ce06432e9854cfd86c79eebdeac971cf06bb8bbd93a",
       outputDigest: "sha256:cf7150b3151ac26c873e7d050351a3ecbb6d4269e27cd138543ae541634aa675",
@@ -46,16 +48,46 @@ export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly
   CLUSTERS.set(endpoint, [...new Set([...(CLUSTERS.get(endpoint) ?? []), ...clusters])]);
 }
 
-/** Returns `undefined` if the command is not built in. */
-export function builtinDigests(endpoint: string, command: string): Digests | undefined {
+const commands = new Map<string, CommandDeclaration & { readonly added: readonly AddedField[] }>();
+
+function findCommand(endpoint: string, command: string) {
   const key = `${endpoint} ${command}`;
-  const cached = cache.get(key);
-  if (cached !== undefined) return cached;
-  const declared = CLUSTERS.get(endpoint)
-    ?.flatMap(({ commands }) => commands)
-    .find(({ name }) => name === command);
+  if (!commands.has(key)) {
+    const declared = CLUSTERS.get(endpoint)
+      ?.flatMap((cluster) => cluster.commands)
+      .find(({ name }) => name === command);
+    if (declared !== undefined) commands.set(key, { ...declared, added: addedFields(declared.input) });
+  }
+  return commands.get(key);
+}
+
+/** The digests of the earliest revision that accepts `args`. Returns `undefined` if the command is not built in. */
+export function builtinDigests(endpoint: string, command: string, args?: unknown): Digests | undefined {
+  const declared = findCommand(endpoint, command);
   if (declared === undefined) return undefined;
-  const digests = { inputDigest: zodClosure(declared.input).digest, outputDigest: zodClosure(declared.output).digest };
+  const revision = Math.max(0, ...usedFields(declared.added, args).map((field) => field.revision));
+  const key = `${endpoint} ${command} ${revision}`;
+  const digests = cache.get(key) ?? {
+    inputDigest: zodClosure(inputAt(declared.input, revision)).digest,
+    outputDigest: zodClosure(declared.output).digest,
+  };
   cache.set(key, digests);
   return digests;
+}
+
+/** If a daemon rejected the digest of a request that has added arguments, returns an error that names them. */
+export function explainMismatch(thrown: unknown, endpoint: string, command: string, args: unknown): unknown {
+  if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.ContractMismatch) return thrown;
+  const used = usedFields(findCommand(endpoint, command)?.added ?? [], args);
+  if (used.length === 0 || thrown.outcome === Outcome.Executed) return thrown;
+  return olderDaemonError("a daemon of this space", `${endpoint} ${command}`, used);
+}
+
+export function olderDaemonError(daemon: string, label: string, used: readonly AddedField[]): CotalError {
+  const names = used.map(({ name }) => name).join(", ");
+  return notExecuted(
+    ErrorCode.ContractMismatch,
+    `${daemon} is too old for ${label} with ${names}`,
+    `upgrade the daemon, or omit ${names}`,
+  );
 }

@@ -6,7 +6,7 @@
  */
 import { DEFAULT_DEADLINE_MS, replyError } from "../contract/wire/envelope.ts";
 import { Route } from "../contract/wire/grammar.ts";
-import { addBuiltinEndpoint, builtinDigests } from "./builtin-digests.ts";
+import { addBuiltinEndpoint, builtinDigests, explainMismatch } from "./builtin-digests.ts";
 import { type TransportResponse, type RequestTransport, type TransportOptions, createTransport } from "./transport.ts";
 import type { Digests } from "./request.ts";
 import type { Answer, BuiltinCluster } from "../contract/builtin.ts";
@@ -14,7 +14,7 @@ import type { CommandName } from "../contract/schema/declare.ts";
 
 export type CallerOptions = TransportOptions & {
   /** Returns the schema digests to send with a command. Defaults to those of the built-in commands. */
-  readonly digests?: (endpoint: string, command: string) => Digests | undefined;
+  readonly digests?: (endpoint: string, command: string, args: unknown) => Digests | undefined;
 };
 
 /** A command's reply, and the instance that sent it. */
@@ -36,7 +36,7 @@ export function createCaller(options: CallerOptions): Call {
 /** Like `createCaller`, but shares an existing request transport. */
 export function callOn(transport: RequestTransport, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
   return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, traceparent } = {}) => {
-    const digests = digestsOf(endpoint, command);
+    const digests = digestsOf(endpoint, command, args);
     const response = await transport.ask(
       {
         address: { route: Route.One, endpoint, command },
@@ -46,6 +46,7 @@ export function callOn(transport: RequestTransport, digestsOf: CallerOptions["di
       },
       deadlineMs,
     );
+    if (!response.reply.ok) throw explainMismatch(replyError(response.reply), endpoint, command, args);
     return resultOf(response);
   };
 }

@@ -6,6 +6,7 @@
  * value.
  */
 import { z } from "zod";
+import { addedFields, inputAt, revisionOf } from "./added.ts";
 import { type SchemaClosure, schemaClosure } from "./closure.ts";
 import { contractInvalid } from "./limits.ts";
 import { isUnlisted } from "./unlisted.ts";
@@ -17,6 +18,12 @@ export const VOID: SchemaClosure = schemaClosure(VOID_SCHEMA);
 /** Builds the closure of a command's input or output. `undefined` gives the void schema. */
 export function zodClosure(shape: z.ZodType | undefined): SchemaClosure {
   return shape === undefined ? VOID : schemaClosure(zodSchema(shape));
+}
+
+/** The digests that a command's input had before each revision that added a field. */
+export function earlierInputDigests(input: z.ZodType | undefined): string[] {
+  const revisions = new Set(addedFields(input).map(({ revision }) => revision));
+  return [...revisions].map((revision) => zodClosure(inputAt(input, revision - 1)).digest);
 }
 
 /** Throws `contract-invalid` if the schema has no JSON Schema equivalent. */
@@ -39,6 +46,7 @@ type Converted = { readonly zodSchema: z.core.$ZodTypes; readonly jsonSchema: z.
 function override(converted: Converted): void {
   checkFlags(converted);
   const { zodSchema: shape, jsonSchema } = converted;
+  if (revisionOf(shape) > 0) jsonSchema.default = null;
   if (shape._zod.def.type !== "object") return;
   for (const [name, field] of Object.entries(shape._zod.def.shape)) {
     if (isUnlisted(field)) delete jsonSchema.properties?.[name];

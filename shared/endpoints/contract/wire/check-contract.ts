@@ -17,6 +17,8 @@ export type CommandContract = {
   readonly action: boolean;
   readonly inputDigest: string;
   readonly outputDigest: string;
+  /** Also accepted as the input's digest. See `../schema/added.ts`. */
+  readonly earlierInputDigests?: readonly string[];
 };
 
 export function rejectBeforeExecution(code: ErrorCode, message: string, next?: string): never {
@@ -57,6 +59,7 @@ export function checkDigests({ op }: RequestFrame, contract: CommandContract): v
   if (op.command === DESCRIBE) return;
   for (const side of ["inputDigest", "outputDigest"] as const) {
     if (op[side] === contract[side]) continue;
+    if (side === "inputDigest" && contract.earlierInputDigests?.includes(op[side] ?? "")) continue;
     const problem = op[side] === undefined ? "is missing" : "does not match the served contract";
     rejectBeforeExecution(ErrorCode.ContractMismatch, `op.${side} ${problem}`, "describe the endpoint and try again");
   }
