@@ -109,7 +109,63 @@ declare namespace Cotal {
     readonly behind: number;
     /** Paths in the worktree that Git ignores, and that the change therefore lacks. */
     readonly ignored?: readonly string[];
+    /** Present if `cotal.diff` was given an option other than `name` and `message`. */
+    readonly evidence?: Evidence;
   };
+
+  /** "flaky" failed and then passed. "unconfirmed" exited with 0, but ran no tests or may have tested other code. */
+  type CheckStatus = "passed" | "failed" | "flaky" | "unconfirmed" | "cannot-run";
+
+  /** How the tests ended on one commit. */
+  type CheckRun = {
+    readonly status: CheckStatus;
+    readonly reason?: string;
+    readonly output: string;
+    /** True if an earlier step ran the tests on this commit. */
+    readonly reused?: boolean;
+  };
+
+  type TestEvidence = {
+    readonly command: string;
+    readonly before: CheckRun;
+    /** Absent if the change is empty. */
+    readonly after?: CheckRun;
+    /** How the tests end on `base` with only the change's test files added. */
+    readonly changedTests?: "fail" | "pass" | "none" | "unknown";
+  };
+
+  type ChangeFinding = {
+    readonly kind:
+      | "secret"
+      | "conflict-marker"
+      | "deleted-test"
+      | "skipped-test"
+      | "check-configuration"
+      | "nested-repository"
+      | "left-out";
+    readonly path: string;
+    readonly line?: number;
+    readonly detail?: string;
+  };
+
+  /** A hook's refusal of a commit. The work was then committed without hooks. */
+  type HookRefusal = { readonly of: "files" | "message"; readonly output: string; readonly cannotRun: boolean };
+
+  /** What the manager observed about a change. */
+  type Evidence = {
+    /** The hash of the change's files. */
+    readonly tree: string;
+    readonly message?: string;
+    readonly recentSubjects: readonly string[];
+    /** What was done to prepare the worktree's dependencies. */
+    readonly setup: readonly string[];
+    readonly tests?: TestEvidence;
+    readonly refusal?: HookRefusal;
+    readonly findings: readonly ChangeFinding[];
+    readonly moreFindings: number;
+  };
+
+  type Verdict = { readonly approved: boolean; readonly feedback: string };
 
   type LandResult = {
     readonly landed: boolean;
@@ -192,8 +248,12 @@ declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean"
     onExpiry?: "fail" | "proceed" | "escalate";
     to?: string;
     change?: Cotal.Change;
+    /** A reviewer's verdict, which the question shows. */
+    review?: Cotal.Verdict;
+    /** Up to five ways to approve, instead of a `schema`. The answer's `value.choice` names one. */
+    choices?: readonly string[];
   },
-): Promise<Cotal.Decision<Cotal.Answer<S>>>;
+): Promise<Cotal.Decision<Cotal.Answer<S> & { readonly choice?: string }>>;
 declare function sleep(duration: Cotal.Duration, options?: Partial<Cotal.Named>): Promise<null>;
 /** Waits for an event. Returns null after the timeout. With `since`, a loop gets every post of the run's lifetime. */
 declare function wait<R>(

@@ -92,6 +92,7 @@ test("simulate reports a failed clean-up of a run that completes", async () => {
 
 test.each([
   ["{}", { approved: "no" }, "L6001"],
+  ['{ choices: ["a", "b"] }', { choice: "c" }, "L6001"],
   ['{ schema: { n: "number" } }', { n: 1, approved: "no" }, "L6001"],
   ['{ schema: { n: "number" } }', { n: "1" }, "L6001"],
   ['{ schema: { n: "number" } }', { approved: false }, undefined],

@@ -204,6 +204,32 @@ describe("effects", () => {
     expect((await space.runs.result(runId)).output).toMatchObject({ value: { n }, by: space.session.me.id });
   });
 
+  test("a checkpoint with choices takes one of them, a note or a stop, and nothing else", async () => {
+    const runId = await space.startRun(`const answers = [];
+      for (const each of range(4)) { answers.push(await checkpoint("decide", "Stuck", { choices: ["retry", "land anyway"] })); }
+      cotal.output(answers.map(({ value, note }) => [value, note ?? null]));`);
+    const approvals = approvalsOf(space.session);
+    const next = async () => {
+      await until("a question is open", async () => (await approvalsFor(runId)).length > 0);
+      return (await approvalsFor(runId))[0]!;
+    };
+    const open = await next();
+    expect(open.approval.details).toMatchObject({ choices: ["retry", "land anyway"] });
+    for (const value of ["land anyway", {}, { choice: "land" }, { choise: "x" }, { approved: false, choice: "retry" }])
+      await expect(approvals.approve(open, { value })).rejects.toMatchObject({ code: "bad-request" });
+    await approvals.approve(open);
+    await approvals.approve(await next(), { value: { choice: "land anyway" } });
+    await next();
+    await space.runs.answer(runId, { value: { approved: false, note: "Try X" } });
+    await approvals.deny(await next());
+    expect((await space.runs.result(runId)).output).toEqual([
+      [{ approved: true, choice: "retry" }, null],
+      [{ approved: true, choice: "land anyway" }, null],
+      [{ approved: false, note: "Try X" }, "Try X"],
+      [{ approved: false }, null],
+    ]);
+  });
+
   test.each(["cancelled", "completed"] as const)("F2.09 open steps are stopped when a run is %s", async (state) => {
     space.hold(state);
     const runId = await space.startRun(`await race({

@@ -1,6 +1,7 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
-import { type Approval, type Approvals, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
@@ -13,9 +14,15 @@ import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { formatAge, withIsoTimestamps } from "../../core/output/time.ts";
+import { shellQuote } from "../../core/own-command.ts";
 import { type Invocation, handle } from "../../program.ts";
 
-type AnswerOptions = { readonly value?: string; readonly note?: string; readonly always?: boolean };
+type AnswerOptions = {
+  readonly value?: string;
+  readonly note?: string;
+  readonly always?: boolean;
+  readonly choice?: string;
+};
 
 export function registerApprovals(program: Command): void {
   const command = program
@@ -31,6 +38,7 @@ export function registerApprove(program: Command): void {
     .description("Approve a request listed by cotal approvals. Only the first answer counts.")
     .addHelpText("after", examples("approve 3f9c01ab77e2", `approve 3f9c01ab77e2 --value '{"replicas":2}'`))
     .option("--value <json>", "the answer, if the request has a schema: JSON, @FILE, or - for standard input")
+    .option("--choice <text>", "the answer, if the request has choices (default: the first)")
     .option("--always", "also allow this agent to run exactly this command from now on")
     .option("--note <text>", "a comment to store with the answer");
   handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "approve", id));
@@ -67,7 +75,8 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
 }
 
 /** Nothing is shortened, because the person must see everything that they approve. */
-function print(out: Output, { id, endpoint, token, approval, schema, createdAt, deadline }: Approval): void {
+function print(out: Output, item: Approval): void {
+  const { id, endpoint, token, approval, schema, createdAt, deadline } = item;
   const { prompt, source, approver, details } = approval;
   const from = source === undefined ? endpoint : `${endpoint} (${oneLine(source)})`;
   const field = (label: string, value: unknown): string[] =>
@@ -83,7 +92,30 @@ function print(out: Output, { id, endpoint, token, approval, schema, createdAt, 
     ...field("details", isToolCall ? undefined : details),
     ...field("approver", approver),
     ...field("schema of --value", schema),
+    ...(choicesOf(item) === undefined ? [] : answerLines(item)),
   );
+}
+
+/** Says how to give each answer. */
+export function answerLines(item: Approval): string[] {
+  const [approve, deny] = [`cotal approve ${item.id}`, `cotal deny ${item.id}`];
+  const choices = choicesOf(item);
+  return choices ? choiceLines(choices, approve, `${deny} --note TEXT`, deny) : [`  next: ${approve}, or ${deny}`];
+}
+
+export const choiceLines = (choices: readonly string[], approve: string, note: string, stop: string): string[] =>
+  [
+    ...choices.map((choice) => `  ${choice}: ${approve} --choice ${shellQuote(choice)}`),
+    `  send a note: ${note}`,
+    `  stop: ${stop}`,
+  ].map(oneLine);
+
+/** Another question would take the choice for a plain yes or no. */
+export function requireChoice(choices: readonly string[] | undefined, choice: string): void {
+  if (choices?.includes(choice) === true) return;
+  throw new UsageError(`${JSON.stringify(choice)} is not a choice of that question`, {
+    next: choices === undefined ? "see how to answer it with cotal approvals" : `use one of ${listChoices(choices)}`,
+  });
 }
 
 export function canApproveAlways({ endpoint, approval: { details } }: Approval): boolean {
@@ -94,9 +126,17 @@ async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "
   const { options, out } = invocation;
   const always = options.always === true;
   if (always && options.value !== undefined) throw new UsageError("--always and --value cannot be used together");
-  const response = { value: always ? { always } : await jsonArgument("--value", options.value), note: options.note };
+  const { choice, note } = options;
+  if (choice !== undefined && (always || options.value !== undefined))
+    throw new UsageError("--choice cannot be used with --value or --always");
+  const given = choice === undefined ? await jsonArgument("--value", options.value) : { choice };
+  const response = { value: always ? { always } : given, note };
+  let picked: string | undefined;
   const { endpoint, token, state } = await withApprovals(invocation, async (approvals) => {
     const approval = await approvals.get(id);
+    const choices = verb === "approve" ? choicesOf(approval) : undefined;
+    if (choice !== undefined) requireChoice(choices, choice);
+    picked = choices && chosen(choices, response.value)?.choice;
     if (always && !canApproveAlways(approval)) {
       throw new UsageError("this request can only be approved once", {
         next: "leave out --always, which is for an agent's command in a known directory that no rule asks about",
@@ -112,6 +152,9 @@ async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "
   // Workflows and budgets take this value as a no, whichever command sends it.
   const isNo = isObject(response.value) && response.value["approved"] === false;
   const text = isNo ? `Answered ${id} with "approved": false.` : `${verb === "approve" ? "Approved" : "Denied"} ${id}.`;
-  out.item({ kind: "answered", id, endpoint, token, state }, text);
+  out.item(
+    { kind: "answered", id, endpoint, token, state },
+    picked === undefined ? text : `Answered ${id}: ${oneLine(picked)}.`,
+  );
   return Exit.Done;
 }

@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
-import type { Approval } from "../../../shared/checkpoints/client/approvals.ts";
+import { type Approval, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -34,7 +34,10 @@ export function plain(text: string): string {
   return characters.slice(0, MAX_NAME_LENGTH).join("") + (characters.length > MAX_NAME_LENGTH ? "…" : "");
 }
 
-export function approvalEvent({ id, endpoint, token, createdAt, approval }: Approval): Event {
+export function approvalEvent(item: Approval): Event {
+  const { id, endpoint, token, createdAt, approval } = item;
+  const choices = choicesOf(item)?.map(plain).join(", ");
+  const answers = choices === undefined ? "" : ` Answers: ${choices}, send a note, stop.`;
   // Only built-in endpoints are trusted to say which run or agent asks.
   const { runId, workflow, step } =
     endpoint === EndpointName.Workflow && isObject(approval.details) ? approval.details : {};
@@ -48,7 +51,7 @@ export function approvalEvent({ id, endpoint, token, createdAt, approval }: Appr
     type: "approval.requested",
     key: `approval/${endpoint}/${token}`,
     at: createdAt,
-    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}`,
+    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}${answers}`,
     command: `approvals ${id}`,
     path: "/approvals",
     data: { approvalId: id, endpoint, owner: approval.owner, ...run, ...(agent !== undefined && { agent }) },

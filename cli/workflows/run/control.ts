@@ -1,12 +1,15 @@
 /** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`: the commands that change existing workflow runs. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import { parseDuration } from "../../../shared/workflows/language/library/duration.ts";
+import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
+import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { RepeatedSteps } from "../../../shared/workflows/contract/repeats.ts";
 import { takesAnswer } from "../../../shared/workflows/contract/waiting.ts";
+import { requireChoice } from "../../checkpoints/commands/approvals.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { jsonArgument } from "../../core/json-argument.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -22,7 +25,8 @@ export function registerControl(run: Command): void {
   const answerCommand = run
     .command("answer <run> [checkpoint]")
     .description("Answer a checkpoint, given by its key or name. By default, whichever one is open.")
-    .option("--value <json>", 'the answer: JSON, @FILE, or - for standard input (default: {"approved":true})');
+    .option("--value <json>", 'the answer: JSON, @FILE, or - for standard input (default: {"approved":true})')
+    .addOption(new Option("--choice <text>", "the answer, if the checkpoint has choices").conflicts("value"));
   handle(answerCommand, answer);
   const cancelCommand = run
     .command("cancel <run>")
@@ -52,14 +56,21 @@ export function registerControl(run: Command): void {
   handle(pruneCommand, prune);
 }
 
-async function answer(invocation: Invocation<{ value?: string }>, runId = "", step?: string): Promise<void> {
-  const value = await jsonArgument("--value", invocation.options.value);
+async function answer(
+  invocation: Invocation<{ value?: string; choice?: string }>,
+  runId = "",
+  step?: string,
+): Promise<void> {
+  const { choice } = invocation.options;
+  const value = choice === undefined ? await jsonArgument("--value", invocation.options.value) : { choice };
   const answered = await withRuns(invocation, async (runs) => {
     // The host treats `null` as no value, and refuses an `approved` that is not a boolean.
     const lacksVerdict = value !== undefined && value !== null && !(isObject(value) && "approved" in value);
     const question = lacksVerdict ? await yesOrNoQuestion(runs, runId, step) : undefined;
-    if (question !== undefined) await confirmWithoutVerdict(invocation, question);
-    return runs.answer(runId, { step: question ?? step, value });
+    const choices = choicesIn(question?.input);
+    if (choice !== undefined) requireChoice(choices, choice);
+    if (question !== undefined && choices === undefined) await confirmWithoutVerdict(invocation, question.key);
+    return runs.answer(runId, { step: question?.key ?? step, value });
   });
   // A checkpoint's key starts with a slash.
   const isBudgetDenied = answered.step === "budget" && isObject(value) && value["approved"] === false;
@@ -67,11 +78,11 @@ async function answer(invocation: Invocation<{ value?: string }>, runId = "", st
   invocation.out.item({ kind: "answered", ...answered }, `Answered ${oneLine(answered.step)}. Run ${runId} ${effect}.`);
 }
 
-/** Returns the key of the open checkpoint that `step` selects, if that has no schema. */
-async function yesOrNoQuestion(runs: Runs, runId: string, step: string | undefined): Promise<string | undefined> {
+/** Returns the open checkpoint that `step` selects, if that has no schema. */
+async function yesOrNoQuestion(runs: Runs, runId: string, step: string | undefined): Promise<RunStep | undefined> {
   const { steps } = await readAllSteps(runs, runId, { state: "pending" });
   const [only, other] = steps.filter((each) => takesAnswer(each) && [undefined, each.key, each.name].includes(step));
-  return only !== undefined && other === undefined && takesKey(only) ? only.key : undefined;
+  return only !== undefined && other === undefined && takesKey(only) ? only : undefined;
 }
 
 /** A program may expect any value from a checkpoint without a schema, so the value is not refused. */

@@ -4,9 +4,12 @@ import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
 import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
+import { questionIn, questionSummary } from "../../../shared/workflows/contract/question.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Run, RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { takesAnswer, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
+import { choiceLines } from "../../checkpoints/commands/approvals.ts";
 import { Exit } from "../../core/exit.ts";
 import type { Item, Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
@@ -91,12 +94,13 @@ export function waitingLines(runId: string, step: RunStep): string[] {
     ];
   }
   const value = schema === undefined ? "" : ` --value JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
-  const change = Change.safeParse(input["change"]).data;
+  const [question, choices] = [questionIn(step.input), choicesIn(input)];
+  // Unlike its name, a step's key cannot also match a later question.
+  const answer = `cotal run answer ${runId} ${oneLine(shellQuote(step.key))}`;
+  const deny = (fields: string): string => `${answer} --value '{"approved":false${fields}}'`;
   return [
-    `Waiting for a person${until}: ${indented(typeof prompt === "string" ? prompt : "", 4)}`,
-    ...(change === undefined ? [] : [`    ${indented(describeChange(change), 4)}`]),
-    // Unlike its name, a step's key cannot also match a later question.
-    `  next: cotal run answer ${runId} ${oneLine(shellQuote(step.key))}${value}`,
+    `Waiting for a person${until}: ${indented(question.prompt + questionSummary(question), 4)}`,
+    ...(choices ? choiceLines(choices, answer, deny(',"note":"TEXT"'), deny("")) : [`  next: ${answer}${value}`]),
   ];
 }
 

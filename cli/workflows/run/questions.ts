@@ -1,7 +1,7 @@
 /** Asks the person at the terminal about a run's checkpoints, and about its agents' requests to use tools. */
 import { pause } from "../../../shared/core/async/wait.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
-import { type Approval, type Approvals, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
@@ -19,7 +19,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { colourDiff } from "../../core/output/diff.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
-import { canApproveAlways } from "../../checkpoints/commands/approvals.ts";
+import { answerLines, canApproveAlways } from "../../checkpoints/commands/approvals.ts";
 import { readDiff } from "./diff.ts";
 import { isRequestOf } from "./held-agents.ts";
 import { hasKeyboard, readKey, readLine } from "./keyboard.ts";
@@ -31,7 +31,12 @@ export type RunContext = {
   readonly out: Output;
 };
 type Context = RunContext & { readonly runId: string; readonly approvals: Approvals };
-type Question = { readonly lines: readonly string[]; readonly noteLabel: string; readonly mayRemember: boolean };
+type Question = {
+  readonly lines: readonly string[];
+  readonly noteLabel: string;
+  readonly mayRemember: boolean;
+  readonly choices?: readonly string[] | undefined;
+};
 
 type AskerOptions = {
   readonly ended?: AbortSignal;
@@ -106,19 +111,22 @@ function toolQuestion(out: Output, request: Approval, { name }: AgentInfo): Ques
   };
 }
 
-async function checkpointQuestion(context: Context, { approval }: Approval, agents: AgentInfo[]): Promise<Question> {
+async function checkpointQuestion(context: Context, item: Approval, agents: AgentInfo[]): Promise<Question> {
+  const [{ approval }, choices] = [item, choicesOf(item)];
   const { steps } = await readAllSteps(context.runs, context.runId, { state: "pending" });
   // Parallel checkpoints can have the same name, but each prompt ends with its own change.
   const change = steps
     .flatMap(({ input }) => (isObject(input) && Change.safeParse(input["change"]).data) || [])
     .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
   const prompt = indented(approval.prompt, 2);
+  const optionalNote = change === undefined ? "Note (optional): " : "What should change? (Enter for no note): ";
   return {
     lines:
       change === undefined
         ? [prompt]
         : [...(await diffLines(context, change)), "", prompt, `  ${describeCost(agents)}`],
-    noteLabel: change === undefined ? "Note (optional): " : "What should change? (Enter for no note): ",
+    noteLabel: choices ? "Note (Enter to go back): " : optionalNote,
+    choices,
     mayRemember: false,
   };
 }
@@ -170,7 +178,7 @@ async function ask(
   closed.abort();
   const gone = "This question was answered elsewhere, or has ended.";
   if (answer === undefined) {
-    return out.lines(isGone ? gone : `  next: cotal approve ${approval.id}, or cotal deny ${approval.id}`);
+    return out.lines(...(isGone ? [gone] : answerLines(approval)));
   }
   const { deny, ...response } = answer;
   try {
@@ -182,21 +190,42 @@ async function ask(
   }
 }
 
+/** The keys that answer a question. An answer of "note" asks for one. */
+type Menu = Map<string, readonly [label: string, answer: CheckpointResponse | "note" | undefined]>;
+
+export function menuOf({ choices, mayRemember }: Pick<Question, "choices" | "mayRemember">): Menu {
+  const menu: Menu = new Map();
+  if (choices === undefined) {
+    menu.set("y", ["yes", {}]).set("n", ["no", "note"]);
+    if (mayRemember) menu.set("a", ["always for this command and agent", { value: { always: true } }]);
+  } else {
+    for (const [index, choice] of choices.entries()) {
+      // A choice gets the first free initial of its words. The habitual y and n never pick one.
+      const initials = choice.toLowerCase().match(/\b[a-z]/g) ?? [];
+      const key = initials.find((each) => !"ynsl".includes(each) && !menu.has(each)) ?? String(index + 1);
+      menu.set(key, [oneLine(choice), { value: { choice } }]);
+    }
+    menu.set("n", ["send a note", "note"]).set("s", ["stop", { deny: true }]);
+  }
+  return menu.set("l", ["later", undefined]);
+}
+
 /** Returns undefined if the person leaves the question for later, or `signal` aborts. */
 async function readAnswer(
   out: Output,
-  { noteLabel, mayRemember }: Question,
+  question: Question,
   signal: AbortSignal,
 ): Promise<CheckpointResponse | undefined> {
-  const choices = { y: "yes", n: "no", ...(mayRemember && { a: "always for this command and agent" }), l: "later" };
-  const menu = Object.entries(choices).map(([key, meaning]) => `[${key}] ${meaning}`);
-  const key = await readKey(out.style("bold", `${menu.join("  ")}: `), Object.keys(choices), signal);
-  if (key === "y") return {};
-  if (key === "a") return { value: { always: true } };
-  if (key !== "n") return undefined;
+  const menu = menuOf(question);
+  const labels = [...menu].map(([key, [label]]) => `[${key}] ${label}`);
+  const key = await readKey(out.style("bold", `${labels.join("  ")}: `), [...menu.keys()], signal);
+  const picked = menu.get(key ?? "")?.[1];
+  if (picked !== "note") return picked;
   for (;;) {
-    const note = await readLine(noteLabel, signal);
+    const note = await readLine(question.noteLabel, signal);
     if (note === undefined) return undefined;
+    // A denial without a note would mean stop.
+    if (note === "" && question.choices !== undefined) return readAnswer(out, question, signal);
     const answer = CheckpointResponse.safeParse({ deny: true, ...(note !== "" && { note }) });
     if (answer.success) return answer.data;
     out.lines(`That note cannot be sent. ${answer.error.issues[0]?.message}.`);

@@ -1,5 +1,7 @@
 /** Permission requests and workflow checkpoints. A prompt is never Markdown, which could hide part of a command. */
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useAction, useQuery } from "../data/live.ts";
@@ -8,7 +10,7 @@ import { shortQuestion } from "../review/question.ts";
 import { Revealed } from "../review/revealed.tsx";
 import "../styles/review.css";
 import { Empty, Header, Json, Loaded, Problem } from "../ui/elements.tsx";
-import { clock, expiry, isRecord } from "../ui/format.ts";
+import { capitalise, clock, expiry, isRecord } from "../ui/format.ts";
 import { valuesOf } from "../ui/forms.tsx";
 import { useModule } from "./on-demand.ts";
 import { SchemaFields, answerOf } from "./schema-form.tsx";
@@ -22,6 +24,8 @@ export function runOf({ endpoint, approval: { details } }: Approval): { runId: s
     ? { runId: String(details["runId"]), workflow: String(details["workflow"]) }
     : undefined;
 }
+
+export const choicesOf = (item: Approval): string[] | undefined => runOf(item) && choicesIn(item.approval.details);
 
 /** The workflow host ends a question about a change with its summary. The review checks that against the run's steps. */
 const CHANGE_SUMMARY = /\n\n(\d+ files? changed, \+\d+ -\d+), on .*(?:\n.+)*\nRead it with: git diff \w+ \w+$/;
@@ -134,10 +138,12 @@ function QuestionCard({ item }: { item: Approval }): VNode {
   const { endpoint, token, schema, approval } = item;
   const action = useAction();
   const run = runOf(item);
+  const choices = choicesOf(item);
+  const [hasNote, setHasNote] = useState(false);
   const isPermission = endpoint === "manager";
   const ToolCall = approval.prompt.includes('\nFile "') ? ToolCallWithDiff : ToolCallText;
   // The buttons do not submit, so that Enter in a field cannot approve by accident.
-  const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean): void => {
+  const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean, choice?: string): void => {
     const { form } = target as HTMLButtonElement;
     // Ignore the second click of a double click, which may land on the next approval.
     if (form === null || clicks > 1 || (!deny && !form.reportValidity())) return;
@@ -148,7 +154,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
         token,
         deny,
         note: values("note"),
-        value: deny ? undefined : answerOf(schema, values),
+        value: deny ? undefined : choice === undefined ? answerOf(schema, values) : { choice },
       }),
     );
   };
@@ -171,13 +177,27 @@ function QuestionCard({ item }: { item: Approval }): VNode {
       <SchemaFields schema={schema} />
       <Problem error={action.error} />
       <div class="row">
-        <input class="grow" name="note" aria-label="Note" placeholder="Note (optional)" maxLength={2000} />
+        <input
+          class="grow"
+          name="note"
+          aria-label="Note"
+          placeholder="Note (optional)"
+          maxLength={2000}
+          onInput={(event) => setHasNote(event.currentTarget.value.trim() !== "")}
+        />
         <button type="button" class="danger" aria-disabled={action.isBusy} onClick={(event) => answer(event, true)}>
-          Deny
+          {choices === undefined ? "Deny" : hasNote ? "Send note" : "Stop"}
         </button>
-        <button type="button" class="primary" aria-disabled={action.isBusy} onClick={(event) => answer(event, false)}>
-          Approve
-        </button>
+        {(choices ?? [undefined]).map((choice, index) => (
+          <button
+            type="button"
+            class={index === 0 ? "primary" : ""}
+            aria-disabled={action.isBusy}
+            onClick={(event) => answer(event, false, choice)}
+          >
+            {capitalise(choice ?? "approve")}
+          </button>
+        ))}
       </div>
     </form>
   );

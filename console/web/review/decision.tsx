@@ -3,10 +3,12 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { MAX_LONG_NOTE_LENGTH, denialWith } from "../../../shared/checkpoints/contract/long-note.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
+import { choicesOf } from "../approvals/approvals.tsx";
 import { SchemaFields, answerOf } from "../approvals/schema-form.tsx";
 import { call } from "../data/api.ts";
 import { useAction } from "../data/live.ts";
 import { Problem } from "../ui/elements.tsx";
+import { capitalise } from "../ui/format.ts";
 import { valuesOf } from "../ui/forms.tsx";
 import { type Draft, noteOf, writtenComments } from "./comments.ts";
 
@@ -18,19 +20,26 @@ type Props = {
   onNote: (note: string) => void;
   onAnswered: () => void;
 };
-type Verb = "approve" | "deny";
+/** A denial, or the index of a choice. Without choices, 0 approves. */
+type Verb = "deny" | number;
 
 const NO_NOTE = "You have written no comment, so the coder gets no advice. A task then ends, and nothing lands.";
 
-export function Decision({ item: { endpoint, token, schema }, draft, warnings, onNote, onAnswered }: Props): VNode {
+export function Decision({ item, draft, warnings, onNote, onAnswered }: Props): VNode {
+  const [{ endpoint, token, schema }, choices] = [item, choicesOf(item)];
   const action = useAction();
   const [confirming, setConfirming] = useState<Verb>();
   const [note, count] = [noteOf(draft), writtenComments(draft).length];
-  const cautions = {
-    approve: [...warnings, ...(count > 0 ? ["Approving discards your comments on lines."] : [])],
-    deny: note === "" ? [NO_NOTE] : [],
+  const labels = (choices ?? ["approve"]).map(capitalise);
+  const denial = choices ? ["Stop", "Send note"] : ["Deny", "Request changes"];
+  const labelOf = (verb: Verb): string => (verb === "deny" ? denial[note === "" ? 0 : 1] : labels[verb]) ?? "";
+  const cautionsOf = (verb: Verb): string[] => {
+    if (verb === "deny") return note === "" ? [NO_NOTE] : [];
+    // Only the workflow knows which choices accept the change, so each but a retry is taken to.
+    const discards = `${choices ? "This" : "Approving"} discards your comments on lines.`;
+    return [...(choices?.[verb] === "retry" ? [] : warnings), ...(count > 0 ? [discards] : [])];
   };
-  const asked = confirming !== undefined && cautions[confirming].length > 0 ? confirming : undefined;
+  const asked = confirming !== undefined && cautionsOf(confirming).length > 0 ? confirming : undefined;
   const excess = note.length - MAX_LONG_NOTE_LENGTH;
   const tooLong = {
     message: `your comments are ${excess.toLocaleString()} characters too long`,
@@ -41,12 +50,15 @@ export function Decision({ item: { endpoint, token, schema }, draft, warnings, o
     const { form } = target as HTMLButtonElement;
     // The second click of a double click is no confirmation.
     if (form === null || clicks > 1 || (verb === "deny" ? excess > 0 : !form.reportValidity())) return;
-    if (cautions[verb].length > 0 && asked !== verb) return setConfirming(verb);
+    if (cautionsOf(verb).length > 0 && asked !== verb) return setConfirming(verb);
     action.run(async () => {
       const response =
         verb === "deny"
           ? denialWith(note)
-          : { note: draft.note.trim() || undefined, value: answerOf(schema, valuesOf(form)) };
+          : {
+              note: draft.note.trim() || undefined,
+              value: choices ? { choice: choices[verb] } : answerOf(schema, valuesOf(form)),
+            };
       await call("answer", { endpoint, token, ...response });
       onAnswered();
     });
@@ -54,7 +66,7 @@ export function Decision({ item: { endpoint, token, schema }, draft, warnings, o
   const button = (verb: Verb, label: string): VNode => (
     <button
       type="button"
-      class={verb === "deny" ? "danger" : "primary"}
+      class={verb === "deny" ? "danger" : verb === 0 || verb === asked ? "primary" : ""}
       aria-disabled={action.isBusy}
       onClick={(event) => answer(event, verb)}
     >
@@ -65,9 +77,9 @@ export function Decision({ item: { endpoint, token, schema }, draft, warnings, o
     <form class="decision stack" aria-label="Decision" onSubmit={(event) => event.preventDefault()}>
       <SchemaFields schema={schema} />
       <Problem error={excess > 0 ? tooLong : action.error} />
-      {asked && (
+      {asked !== undefined && (
         <p class="notice warn" role="alert">
-          {cautions[asked].join("\n")}
+          {cautionsOf(asked).join("\n")}
         </p>
       )}
       <div class="row end">
@@ -79,17 +91,17 @@ export function Decision({ item: { endpoint, token, schema }, draft, warnings, o
           value={draft.note}
           onInput={(event) => onNote(event.currentTarget.value)}
         />
-        {asked ? (
+        {asked !== undefined ? (
           <>
             <button type="button" onClick={() => setConfirming(undefined)}>
               Go back
             </button>
-            {button(asked, asked === "deny" ? "Deny anyway" : "Approve anyway")}
+            {button(asked, choices ? `Confirm: ${labelOf(asked).toLowerCase()}` : `${labelOf(asked)} anyway`)}
           </>
         ) : (
           <>
-            {button("deny", note === "" ? "Deny" : `Request changes${count > 0 ? ` (${count})` : ""}`)}
-            {button("approve", "Approve")}
+            {button("deny", `${labelOf("deny")}${count > 0 ? ` (${count})` : ""}`)}
+            {labels.map((label, index) => button(index, label))}
           </>
         )}
       </div>

@@ -1,5 +1,6 @@
 /** Decides who may answer a checkpoint, validates the answer and records it. */
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { choicesIn, chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";
 import {
   type ApprovalRequest,
   type CheckpointHolder,
@@ -69,6 +70,7 @@ export async function resumeCheckpoint(
   if (response.deny !== true) {
     assertMatches(stored.spec.schema, response.value);
     assertClearVerdict(ref, stored, response.value);
+    assertOffered(ref, stored, response.value);
   }
   const answer = { ...CheckpointResponse.parse(response), token: ref.token, by: by.id };
   const answerId = derivedId({ value: null, artifact: null, ...answer });
@@ -115,6 +117,12 @@ function assertClearVerdict({ endpoint }: CheckpointRef, { spec }: StoredCheckpo
   // An agent's request is allowed by any answer that is not a denial.
   if (!value["approved"] && endpoint === EndpointName.Manager)
     throw badRequest("an approval of this request cannot have approved: false", "deny it instead, as with cotal deny");
+}
+
+function assertOffered({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {
+  const choices = endpoint === EndpointName.Workflow ? choicesIn(spec.approval?.details) : undefined;
+  if (choices !== undefined && chosen(choices, value) === undefined)
+    throw badRequest(`the answer is not one of the choices ${listChoices(choices)}`, "name one with --choice, or deny");
 }
 
 function assertMatches(schema: unknown, value: unknown): void {

@@ -2,7 +2,7 @@
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/workflows/language/types.ts";
-import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { chosen } from "../../../shared/checkpoints/contract/choices.ts";
 import { fullNoteOf } from "../../../shared/checkpoints/contract/long-note.ts";
 import {
   type ApprovalRequest,
@@ -12,6 +12,7 @@ import {
 } from "../../../shared/checkpoints/contract/shapes.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
+import { questionSummary } from "../../../shared/workflows/contract/question.ts";
 import type { Watch } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
@@ -51,24 +52,25 @@ export function approvalOf(
   step: string,
   prompt: string,
   summary = "",
+  choices?: readonly string[],
 ): ApprovalRequest {
   return {
     prompt: fitPrompt(prompt, summary).toWellFormed() || step,
     owner: admission.caller.owner,
     source: `run ${row.runId}`,
-    details: { runId: row.runId, workflow: row.name, step },
+    details: { runId: row.runId, workflow: row.name, step, ...(choices && { choices }) },
   };
 }
 
 function create(run: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
-  const { prompt, to, change } = request.input;
+  const { prompt, to, choices } = request.input;
   const schema = enforcedSchema(request);
   return run.host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
     schema: schema && jsonSchemaOf(schema),
     approval: {
-      ...approvalOf(run, request.name, prompt, change && `\n\n${describeChange(change)}`),
+      ...approvalOf(run, request.name, prompt, questionSummary(request.input), choices),
       // `to` applies only once the question is escalated, which is the step's second attempt.
       approver: request.attempt > 0 ? to : undefined,
     },
@@ -96,10 +98,12 @@ function progressOf(run: EffectContext, { input }: EffectRequest<"checkpoint">, 
   const at = Math.min(settledAt, deadline);
   if (answer === undefined) return succeeded({ status: "expired", at }, at);
   const { by, artifact } = answer;
-  const note = fullNoteOf(stored);
+  const picked = input.choices && state === "resumed" ? chosen(input.choices, answer.value) : undefined;
+  // `cotal run answer` can send a note only inside the value.
+  const note = fullNoteOf(stored) ?? picked?.note;
   // The state `resumed` means approved. A denial also resolves the step, with `approved: false`.
   const verdict = input.hold ? null : { approved: state === "resumed", ...(note !== undefined && { note }) };
-  const value = state === "resumed" ? (answer.value ?? verdict) : verdict;
+  const value = state === "resumed" ? (picked ?? answer.value ?? verdict) : verdict;
   const attached = { ...(note !== undefined && { note }), ...(artifact !== undefined && { artifact }) };
   return succeeded({ status: "resolved", value, by, at, ...attached }, at);
 }

@@ -39,6 +39,15 @@ export type {
   WorktreeRef,
   WorktreesAnswer,
 } from "../contract/workspace.ts";
+export type {
+  ChangeFinding,
+  CheckRun,
+  CheckStatus,
+  Evidence,
+  HookRefusal,
+  TestEvidence,
+  Verdict,
+} from "../contract/evidence.ts";
 export type { Usage } from "../contract/usage.ts";
 export { attach } from "./attach.ts";
 export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";

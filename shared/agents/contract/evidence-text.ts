@@ -55,7 +55,9 @@ export function comparisonFacts({ before, changedTests }: TestEvidence): Fact[] 
 
 /** The facts that are not about the tests' results. */
 export function findingFacts({ refusal, findings, moreFindings }: Evidence, limit = Infinity): Fact[] {
-  const listed = findings.slice(0, limit).map(({ kind, path, line, detail }): Fact => {
+  const rank = ({ kind }: ChangeFinding): number => (FINDINGS[kind].tone === "bad" ? 0 : 1);
+  const worstFirst = findings.toSorted((a, b) => rank(a) - rank(b));
+  const listed = worstFirst.slice(0, limit).map(({ kind, path, line, detail }): Fact => {
     const where = `${printable(path)}${line === undefined ? "" : `:${line}`}`;
     return { ...FINDINGS[kind], text: `${FINDINGS[kind].text}: ${where}${detail ? ` (${printable(detail)})` : ""}` };
   });

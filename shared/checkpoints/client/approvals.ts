@@ -8,11 +8,13 @@ import {
   type CheckpointRef,
   type CheckpointResponse,
 } from "../contract/shapes.ts";
+import { choicesIn } from "../contract/choices.ts";
 import { STATE_CLUSTER } from "../contract/commands.ts";
 import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 
 /** A checkpoint that asks a person. `id` is a short name for its endpoint and token. */
 export type Approval = Checkpoint & { readonly id: string; readonly approval: ApprovalRequest };
@@ -32,6 +34,10 @@ export type Approvals = {
 };
 
 const ID_LENGTH = 12;
+
+/** Any endpoint can write `details`, so only the workflow host's count. */
+export const choicesOf = ({ endpoint, approval }: Approval): string[] | undefined =>
+  endpoint === EndpointName.Workflow ? choicesIn(approval.details) : undefined;
 
 /**
  * The id that `cotal approve` takes.

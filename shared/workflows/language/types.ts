@@ -121,7 +121,7 @@ export type EffectInputs = {
     to?: string;
     change?: Change;
     review?: Verdict;
-    /** The ways to approve. The answer's `value` is `{ choice }`, unless the person only approved. */
+    /** The ways to approve. An approval's `value` is `{ approved: true, choice }`. */
     choices?: string[];
     /** Asks what became of an `ask` inside `once`. The result's `value` is then exactly what the person gave. */
     hold?: true;

@@ -57,7 +57,9 @@ export function runSpawn(args: Arguments, branch: Branch): Eventual<Value> {
 }
 
 export function runCheckpoint(args: Arguments, branch: Branch): Eventual<Value> {
-  const { onExpiry, to } = args.input;
+  const { onExpiry, to, choices, schema } = args.input;
+  if (choices !== undefined && schema !== undefined)
+    throw fault("L3011", "`choices` and `schema` cannot be used together");
   const escalates = onExpiry === "escalate";
   if (branch.legacy && escalates !== (to !== undefined))
     throw fault("L3044", '`to` and `onExpiry: "escalate"` must be used together');

@@ -1,4 +1,5 @@
 /** A host with scripted answers, a journal in memory, and a clock that jumps to the next answer when the run waits. */
+import { chosen, listChoices } from "../../../checkpoints/contract/choices.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { type Completion, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
@@ -147,8 +148,11 @@ export class Simulator implements Host {
         return { agent: "you", persona: "participant", kind: "participant" };
       case "turn":
         return { status: "done", ...(isObject(answer) ? answer : { note: answer }), at };
-      case "checkpoint":
-        return { status: "resolved", value: answer, by: "simulation", at };
+      case "checkpoint": {
+        const picked = request.input.choices && chosen(request.input.choices, answer);
+        const note = picked?.note === undefined ? {} : { note: picked.note };
+        return { status: "resolved", value: picked ?? answer, by: "simulation", at, ...note };
+      }
       case "wait":
         return isObject(answer) ? { ...answer, at } : answer;
       case "conclave":
@@ -187,6 +191,8 @@ export const childFailure = (run: string, { code, message }: Pick<StepError, "co
 
 /** Returns why a real checkpoint would refuse the answer, if it would. A denial fits every schema. */
 function refusalOf(request: EffectRequest<"checkpoint">, answer: Json): string | undefined {
+  const { choices } = request.input;
+  if (choices && chosen(choices, answer) === undefined) return `choice must be one of ${listChoices(choices)}`;
   const schema = enforcedSchema(request);
   const { approved = true, note: _note, ...others } = isObject(answer) ? answer : {};
   if (approved === false && Object.keys(others).length === 0) return undefined;
