@@ -1,0 +1,57 @@
+/** The writes that all kinds of setup share. They go through `Site.run`, so that they have only an agent's rights. */
+import { join } from "node:path";
+import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
+import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import type { CopyRequest } from "../../runner/copy/main.ts";
+import { runnerProgram } from "../../runner/files.ts";
+import { readText } from "./files.ts";
+import type { RunOptions, Site } from "./site.ts";
+
+const QUOTED_CHARACTERS = 1200;
+
+export const DECLARE_SETUP = "declare the command setup in cotal.yaml";
+
+export function requireSuccess(result: ExecResult, what: string, next: string): ExecResult {
+  if (result.ok) return result;
+  const output = `${result.stdout}\n${result.stderr}`.trim().slice(-QUOTED_CHARACTERS);
+  const reason = result.stopped ?? `exit code ${result.exitCode}`;
+  const message = `cannot prepare the worktree: ${what} failed (${reason})\n${output}`;
+  throw new CotalError(ErrorCode.FailedPrecondition, message, { next });
+}
+
+export const tryCopy = (site: Site, request: CopyRequest, options?: RunOptions): Promise<ExecResult> =>
+  site.run([process.execPath, runnerProgram("copy/main")], {
+    ...options,
+    input: JSON.stringify(request),
+    variables: { NODE_OPTIONS: "" },
+  });
+
+export async function copy(site: Site, request: CopyRequest): Promise<void> {
+  if (request.paths.length === 0) return;
+  const next = "check that the files are readable and that the disk has room";
+  requireSuccess(await tryCopy(site, request), `copying files from ${request.from}`, next);
+}
+
+/** Copies ignored files or directories, given from the root, into the worktree. */
+export const copyFromCheckout = (site: Site, paths: readonly string[]): Promise<void> =>
+  copy(site, { from: site.repository, to: site.path, paths });
+
+export async function runScript(site: Site, script: string, args: readonly string[], input = ""): Promise<void> {
+  const result = await site.run(["sh", "-ec", script, "sh", ...args], { cwd: site.path, input });
+  requireSuccess(result, "writing files", "check that the disk has room");
+}
+
+/** Makes Git ignore those of the directories that exist, even if the project does not. */
+export const ignoreDirectories = (site: Site, paths: readonly string[]): Promise<void> =>
+  runScript(site, 'for d; do [ ! -d "$d" ] || [ -e "$d/.gitignore" ] || echo "*" > "$d/.gitignore"; done', paths);
+
+/** Runs `work` unless its last run was complete and had the same `key`. `work` must start again from nothing. */
+export async function once(site: Site, name: string, key: string, work: () => Promise<string[]>): Promise<string[]> {
+  const file = `${name}.done`;
+  const last = readText(site.scratch, file);
+  if (last === key) return [];
+  if (last !== "") await runScript(site, 'rm -f "$1"', [join(site.scratch, file)]);
+  const steps = await work();
+  await runScript(site, 'mkdir -p "$1"; cat > "$1/$2"', [site.scratch, file], key);
+  return steps;
+}
