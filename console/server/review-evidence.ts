@@ -2,22 +2,33 @@
  * Finds what a run's steps show about a change: its tests and its reviews.
  *
  * Invariants
- * 1. Only recorded results count. The checkpoint's question, which can quote an agent, is never evidence.
+ * 1. Only recorded results count. The checkpoint's question, which can quote an agent, is never evidence, and nor is
+ *    the `evidence` of the change that the workflow passed to it. Its `review` cannot hide a recorded objection.
  * 2. A step counts only if no agent had a turn in the worktree between it and the change's commit.
  * 3. The tone is `good` only if there is evidence, and all of it is good.
  */
+import {
+  type Fact,
+  type Tone,
+  checkFact,
+  comparisonFacts,
+  findingFacts,
+} from "../../shared/agents/contract/evidence-text.ts";
+import type { CheckStatus, TestEvidence, Verdict } from "../../shared/agents/contract/evidence.ts";
 import { Change, ExecResult } from "../../shared/agents/contract/workspace.ts";
 import { isObject } from "../../shared/core/contract/json.ts";
 import type { RunStep } from "../../shared/workflows/contract/shapes.ts";
 
-type Tone = "good" | "warn" | "bad";
 /** `output` is what a command printed. */
-type Entry = { readonly tone: Tone; readonly text: string; readonly output?: string };
+type Entry = Fact & { readonly output?: string };
 export type Finding = { readonly tone: Tone; readonly title: string; readonly entries: readonly Entry[] };
 export type Evidence = {
   readonly tests: Finding;
   readonly verdict: Finding;
-  /** The commit message that the workflow gave. */
+  /** What the manager found in the change, such as a secret. */
+  readonly warnings: readonly Fact[];
+  /** Sentences that the user must confirm before approving. */
+  readonly objections: readonly string[];
   readonly message: string | undefined;
   /** What the agent with the last turn before the commit said. */
   readonly summary: string | undefined;
@@ -25,7 +36,15 @@ export type Evidence = {
   readonly previousNote: string | undefined;
 };
 
-const TEST_NAME = /(?<![a-z])(?:(?:py|vi|unit)?tests?|checks?|jest)(?![a-z])/i;
+const TITLES: Readonly<Record<CheckStatus, string>> = {
+  passed: "Passed",
+  failed: "Failed",
+  flaky: "Flaky",
+  unconfirmed: "Not confirmed",
+  "cannot-run": "Could not run",
+};
+const NO_TESTS = "No tests were run";
+const UNKNOWN = "Unknown";
 const SCRIPTED = "[scripted] ";
 
 const field = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
@@ -34,14 +53,14 @@ const textOf = (value: unknown, name: string): string | undefined => {
   return typeof text === "string" ? text : undefined;
 };
 const endOf = (step: RunStep): number => step.endedAt ?? Infinity;
-const worstOf = (entries: readonly Entry[]): Tone =>
+const worstOf = (entries: readonly { readonly tone: Tone }[]): Tone =>
   (["bad", "warn"] as const).find((tone) => entries.some((entry) => entry.tone === tone)) ?? "good";
 
-export const changeOf = ({ kind, input }: RunStep): Change | undefined =>
+const changeOf = ({ kind, input }: RunStep): Change | undefined =>
   kind === "checkpoint" ? Change.safeParse(field(input, "change")).data : undefined;
 
-/** `input` is the run's. In that of `cotal do`, `checkLabel` describes the command `check`. */
-export function evidenceOf(steps: readonly RunStep[], change: Change, input?: unknown): Evidence {
+/** `input` is the run's. In that of `cotal do`, `check` names the test command and `checkLabel` describes it. */
+export function evidenceOf(steps: readonly RunStep[], change: Change, input?: unknown, review?: Verdict): Evidence {
   const handles = new Map(
     steps.filter(({ kind }) => kind === "spawn").map(({ result }) => [textOf(result, "agent"), result]),
   );
@@ -67,11 +86,9 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
   };
 
   const commands = latest(local.filter((step) => step.kind === "exec" && isCurrent(step)));
-  const isTest = (step: RunStep): boolean => TEST_NAME.test(`${step.name} ${textOf(step.input, "command")}`);
-  const labelOf = (step: RunStep): string => {
-    const command = textOf(step.input, "command") ?? "";
-    return (command === textOf(input, "check") ? textOf(input, "checkLabel") : undefined) ?? command;
-  };
+  const isTest = (step: RunStep): boolean => textOf(step.input, "command") === textOf(input, "check");
+  const labelOf = (step: RunStep): string =>
+    (isTest(step) ? textOf(input, "checkLabel") : undefined) ?? textOf(step.input, "command") ?? "";
   const reviews = steps.filter(
     (step) =>
       step.kind === "ask" &&
@@ -79,13 +96,31 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
       (textOf(step.input, "prompt")?.includes(change.commit) === true || (local.includes(step) && isCurrent(step))),
   );
   const before = steps.filter((step) => commit !== undefined && endOf(step) <= commit.startedAt);
+  const observed = local
+    .filter((step) => isCommit(step) && field(step.result, "base") === change.base)
+    .flatMap(({ result }) => Change.safeParse(result).data?.evidence ?? []);
+  const tests = testFinding(
+    observed.flatMap((each) => each.tests ?? []),
+    commands.filter(isTest).map((step) => qualify(step, commandEntry(step, labelOf(step)))),
+    commands.filter((step) => !isTest(step)).map((step) => commandEntry(step, labelOf(step))),
+  );
+  const recorded = latest(reviews).map((step) => qualify(step, reviewEntry(step)));
+  const overruled = recorded.filter(({ tone }) => tone === "bad" && review?.approved === true);
+  const verdict = reviewFinding(review ? [verdictEntry(review, "The reviewer"), ...overruled] : recorded);
+  const warnings = [
+    ...new Map(observed.flatMap((each) => findingFacts(each)).map((fact) => [fact.text, fact])).values(),
+  ];
+  const isDoubtful = tests.tone !== "good" && ![NO_TESTS, UNKNOWN].includes(tests.title);
   return {
-    tests: testFinding(
-      commands.filter(isTest).map((step) => qualify(step, commandEntry(step, labelOf(step)))),
-      commands.filter((step) => !isTest(step)).map((step) => commandEntry(step, labelOf(step))),
-    ),
-    verdict: reviewFinding(latest(reviews).map((step) => qualify(step, reviewEntry(step)))),
-    message: textOf(commit?.input, "message"),
+    tests,
+    verdict,
+    warnings,
+    objections: [
+      ...(isDoubtful ? [`Tests: ${tests.title.toLowerCase()}.`] : []),
+      ...(verdict.tone === "bad" ? ["The reviewer asked for changes."] : []),
+      ...(warnings.length > 1 ? [`The change has ${warnings.length} warnings.`] : warnings.map(({ text }) => text)),
+    ],
+    message: observed.at(-1)?.message ?? textOf(commit?.input, "message"),
     summary: textOf(before.findLast((step) => step.kind === "turn" && local.includes(step))?.result, "note"),
     previousNote: textOf(before.findLast((step) => changeOf(step)?.worktree === change.worktree)?.result, "note"),
   };
@@ -105,15 +140,37 @@ function commandEntry({ state, result, error }: RunStep, label: string): Entry {
   return { tone: ok ? "good" : "bad", text: `${label}: ${how}`, output: `${stdout}\n${stderr}`.trim() };
 }
 
-function testFinding(tests: readonly Entry[], others: readonly Entry[]): Finding {
-  const entries = [...tests, ...others];
-  if (tests.length === 0)
-    return {
-      tone: "warn",
-      title: others.length === 0 ? "No tests were run" : "No command is named as a test",
-      entries,
-    };
-  const tone = worstOf(tests);
+/** Returns the last result of each command that `cotal.diff` ran, with any earlier failure on the same commit. */
+function typedResults(runs: readonly TestEvidence[]): Finding[] {
+  return [...new Map(runs.map((run) => [run.command, run])).values()].flatMap((last) => {
+    if (last.after === undefined) return [];
+    const failure = runs.find(
+      ({ command, after }) => command === last.command && /^(?:failed|flaky)$/.test(after?.status ?? ""),
+    );
+    const disagrees = last.after.status === "passed" && failure?.after !== undefined;
+    const after = disagrees
+      ? {
+          status: "flaky" as const,
+          reason: "an earlier run on this commit failed",
+          output: failure.after?.output ?? "",
+        }
+      : last.after;
+    const result = { ...checkFact(after, last.command), output: after.output };
+    return { tone: result.tone, title: TITLES[after.status], entries: [result, ...comparisonFacts(last)] };
+  });
+}
+
+/** `runs` are those of `cotal.diff`, and the entries those of `cotal.exec`. */
+function testFinding(runs: readonly TestEvidence[], tests: readonly Entry[], others: readonly Entry[]): Finding {
+  const typed = typedResults(runs);
+  const entries = [...typed.flatMap((each) => each.entries), ...tests, ...others];
+  if (typed.length + tests.length === 0) {
+    if (worstOf(others) === "bad") return { tone: "bad", title: "A command failed", entries };
+    return { tone: "warn", title: others.length === 0 ? NO_TESTS : UNKNOWN, entries };
+  }
+  const tone = worstOf([...typed, ...tests]);
+  const worst = typed.find((each) => each.tone === tone);
+  if (tone !== "good" && worst !== undefined) return { ...worst, entries };
   if (tone !== "good") return { tone, title: tone === "bad" ? "Failed" : "Not confirmed", entries };
   return worstOf(others) === "good"
     ? { tone, title: "Passed", entries }
@@ -122,15 +179,18 @@ function testFinding(tests: readonly Entry[], others: readonly Entry[]): Finding
 
 function reviewEntry({ input, result, state }: RunStep): Entry {
   const agent = textOf(input, "agent") ?? "";
-  const { approved, ...rest } = isObject(result) ? result : {};
-  if (typeof approved !== "boolean")
+  if (!isObject(result) || typeof result["approved"] !== "boolean")
     return { tone: "warn", text: `${agent} ${state === "pending" ? "is still reviewing" : "gave no verdict"}.` };
+  return verdictEntry(result, agent);
+}
+
+function verdictEntry({ approved, ...rest }: Record<string, unknown>, agent: string): Entry {
   const remarks = Object.entries(rest).map(([name, value]) =>
     typeof value === "string" ? value : `${name}: ${JSON.stringify(value)}`,
   );
-  if (approved && remarks.some((remark) => remark.startsWith(SCRIPTED)))
+  if (approved === true && remarks.some((remark) => remark.startsWith(SCRIPTED)))
     return { tone: "warn", text: "The reviewer is the scripted agent, which approves without reading." };
-  return { tone: approved ? "good" : "bad", text: remarks.join("\n") || `${agent} gave no reason.` };
+  return { tone: approved === true ? "good" : "bad", text: remarks.join("\n") || `${agent} gave no reason.` };
 }
 
 function reviewFinding(entries: readonly Entry[]): Finding {

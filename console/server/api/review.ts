@@ -8,7 +8,8 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
-import { changeOf, evidenceOf } from "../review-evidence.ts";
+import { questionIn, questionSummary } from "../../../shared/workflows/contract/question.ts";
+import { evidenceOf } from "../review-evidence.ts";
 import { procedure } from "./procedure.ts";
 
 /** The manager runs Git again for each part of a diff, so a longer one takes too long. */
@@ -26,12 +27,15 @@ export const REVIEW = {
       runs.get(String(runId), { program: true }),
     ]);
     // Parallel checkpoints can have the same name, but each prompt ends with its own change.
-    const change = steps
-      .flatMap((step) => (step.state === "pending" && step.name === name && changeOf(step)) || [])
-      .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
-    if (change === undefined) return null;
-    const question = approval.prompt.slice(0, -describeChange(change).length).trimEnd();
-    return { question, change, usage, ...evidenceOf(steps, change, program?.input) };
+    const open = steps
+      .flatMap((step) =>
+        step.state === "pending" && step.kind === "checkpoint" && step.name === name ? questionIn(step.input) : [],
+      )
+      .filter(({ change }) => change && approval.prompt.endsWith(describeChange(change).toWellFormed()));
+    const asked = open.find((each) => approval.prompt === each.prompt + questionSummary(each)) ?? open[0];
+    if (asked?.change === undefined) return null;
+    const { prompt: question, change, review } = asked;
+    return { question, change, usage, ...evidenceOf(steps, change, program?.input, review) };
   }),
   patch: procedure(z.object({ change: ChangeRef }), async ({ session }, { change }) => {
     let text = "";

@@ -5,6 +5,7 @@ import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { type RunStep, type RunSummary, runsOf } from "../../../shared/workflows/client/index.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { taskOf } from "../../../shared/workflows/contract/task.ts";
 
 export type Landing = { readonly hasFailed: boolean; readonly text: string };
 export type Outcome = {
@@ -16,7 +17,6 @@ export type Outcome = {
 
 type Known = Outcome & { readonly needsSteps: boolean };
 
-const MAX_TASK_LENGTH = 200;
 const CACHED_RUNS = 500;
 const caches = new WeakMap<Session, LRUCache<string, Known>>();
 
@@ -34,13 +34,6 @@ export async function outcomeOf(session: Session, { runId, programHash, endedAt 
     known = { ...known, needsSteps: false, landing: landingOf((await readAllSteps(runs, runId, {})).steps) };
   cache.set(key, known);
   return { task: known.task, landing: known.landing };
-}
-
-export function taskOf(input: unknown): string | undefined {
-  const task = isObject(input) ? input["task"] : undefined;
-  if (typeof task !== "string") return undefined;
-  const [line = ""] = task.trim().split("\n", 1);
-  return line.length > MAX_TASK_LENGTH ? `${line.slice(0, MAX_TASK_LENGTH).toWellFormed()}…` : line || undefined;
 }
 
 /** Only the last attempt counts for each worktree. A failure is reported in preference to a success. */

@@ -1,5 +1,6 @@
 /** Finds the steps that ended normally but with bad news, so that the timeline does not show them as successes. */
-import { ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { checkFact } from "../../../shared/agents/contract/evidence-text.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { RunStep } from "../../../shared/workflows/client/index.ts";
 
@@ -16,6 +17,15 @@ export function setbackOf({ kind, state, result }: RunStep): string | undefined 
       const exec = ExecResult.safeParse(result).data;
       if (exec?.stopped !== undefined) return `stopped: ${exec.stopped}`;
       return exec === undefined || exec.exitCode === 0 ? undefined : `exit code ${exec.exitCode}`;
+    }
+    case "diff": {
+      const { refusal, tests } = Change.safeParse(result).data?.evidence ?? {};
+      if (refusal !== undefined) return "refused by a hook";
+      const { status: tested = "passed" } = tests?.after ?? tests?.before ?? {};
+      const when = tests?.after === undefined ? " before the change" : "";
+      return tested === "passed"
+        ? undefined
+        : `tests ${checkFact({ status: tested, output: "" }).text.toLowerCase()}${when}`;
     }
     case "land": {
       const land = LandResult.safeParse(result).data;

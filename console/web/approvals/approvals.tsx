@@ -6,7 +6,6 @@ import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useAction, useQuery } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
-import { shortQuestion } from "../review/question.ts";
 import { Revealed } from "../review/revealed.tsx";
 import "../styles/review.css";
 import { Empty, Header, Json, Loaded, Problem } from "../ui/elements.tsx";
@@ -99,6 +98,7 @@ export function ChangeLine({ item }: { item: Approval }): VNode {
     (review?.message ?? prompt).split("\n", 1)[0],
     review && `Tests: ${review.tests.title.toLowerCase()}`,
     review && `Reviewer: ${review.verdict.title.toLowerCase()}`,
+    review && review.warnings.length > 0 && `Warnings: ${review.warnings.length}`,
     CHANGE_SUMMARY.exec(prompt)?.[1],
   ];
   return <Revealed text={parts.filter(Boolean).join(" · ")} />;
@@ -108,7 +108,7 @@ function ChangeCard({ item }: { item: Approval }): VNode {
   const { prompt } = item.approval;
   const summary = CHANGE_SUMMARY.exec(prompt);
   const { data: review } = useQuery("review", { id: item.id }, []);
-  const question = prompt.slice(0, summary?.index);
+  const question = review?.question ?? prompt.slice(0, summary?.index);
   return (
     <div class="card stack approval">
       <Origin item={item} kind="change" />
@@ -119,12 +119,13 @@ function ChangeCard({ item }: { item: Approval }): VNode {
           </h2>
         )}
         <p class="prompt">
-          <Revealed text={shortQuestion(question)} />
+          <Revealed text={question} />
         </p>
       </div>
       <div class="row">
         {review && <span class={`badge ${review.tests.tone}`}>Tests: {review.tests.title.toLowerCase()}</span>}
         {review && <span class={`badge ${review.verdict.tone}`}>Reviewer: {review.verdict.title.toLowerCase()}</span>}
+        {review && review.warnings.length > 0 && <span class="badge warn">Warnings: {review.warnings.length}</span>}
         <span class="muted size">{summary?.[1]}</span>
         <a class="button primary" href={pathOf("approvals", item.id)}>
           Review change

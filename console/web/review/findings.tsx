@@ -16,7 +16,7 @@ export function FindingTile({ name, finding: { tone, title, entries } }: { name:
       <strong>
         <span aria-hidden="true">{MARKS[tone]}</span> {title}
       </strong>
-      {entries.map(({ text, output }) =>
+      {entries.map(({ text, output, tone: own }) =>
         output ? (
           <details>
             <summary>
@@ -26,6 +26,7 @@ export function FindingTile({ name, finding: { tone, title, entries } }: { name:
           </details>
         ) : (
           <p>
+            {tone === "good" && own !== "good" && <b class="caveat warn">! </b>}
             <Revealed text={text} />
           </p>
         ),

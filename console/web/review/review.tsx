@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. The diff is that of the two commits that the approval names, so later work in the worktree cannot alter it.
- * 2. If any part of the change has not been shown, or its tests or review went badly, approving says so and needs a
+ * 2. If any part of the change has not been shown, its tests or review went badly, or it has warnings, approving says so and needs a
  *    second click.
  */
 import type { VNode } from "preact";
@@ -21,7 +21,6 @@ import { Counts } from "./diff.tsx";
 import { Files, firstLimits } from "./files.tsx";
 import { CostTile, FindingTile } from "./findings.tsx";
 import { countLines, parseChange } from "./patch.ts";
-import { shortQuestion } from "./question.ts";
 import { Revealed } from "./revealed.tsx";
 
 export type ReviewProps = { item: Approval; runId: string; draft: Draft; onDraft: (draft?: Draft) => void };
@@ -50,10 +49,6 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
     unshown.length > 0 && `Not completely shown: ${plural(unshown.length, "file")} of ${files.length}.`,
     parsed?.isComplete === false && `This is only a part of the diff. Read all of it with: cotal run diff ${runId}`,
   ].filter((gap) => typeof gap === "string");
-  const objections = [
-    review.data?.tests.tone === "bad" && "The tests failed.",
-    review.data?.verdict.tone === "bad" && "The reviewer asked for changes.",
-  ].filter((objection) => typeof objection === "string");
   const error = review.data === undefined ? review.error : parsed ? undefined : patch.error;
   const onAnswered = (): void => {
     onDraft();
@@ -92,7 +87,7 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
       <Decision
         item={item}
         draft={draft}
-        warnings={[...objections, ...gaps]}
+        warnings={[...(review.data?.objections ?? []), ...gaps]}
         onNote={(note) => onDraft({ ...draft, note })}
         onAnswered={onAnswered}
       />
@@ -100,12 +95,10 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
   );
 }
 
-function Overview({ question, change, usage, tests, verdict, message, summary, previousNote }: Facts): VNode {
+function Overview({ question, change, usage, tests, verdict, warnings, message, summary, previousNote }: Facts): VNode {
   const { base, commit, files, moreFiles, added, removed, behind, ignored = [] } = change;
   const [subject = change.branch, ...body] = message?.split("\n") ?? [];
-  const asked = shortQuestion(question);
   const texts = {
-    "The complete question": asked === question ? undefined : question,
     "Commit message": body.length === 0 ? undefined : message,
     "The coder's summary": summary,
     "Your comments on the previous round": previousNote,
@@ -127,6 +120,11 @@ function Overview({ question, change, usage, tests, verdict, message, summary, p
         <FindingTile name="Reviewer" finding={verdict} />
         <CostTile usage={usage} />
       </div>
+      {warnings.length > 0 && (
+        <p class={`notice ${warnings.some(({ tone }) => tone === "bad") ? "bad" : "warn"}`}>
+          <Revealed text={warnings.map(({ text }) => text).join("\n")} />
+        </p>
+      )}
       {ignored.length > 0 && (
         <p class="notice warn">
           Left out because Git ignores them, although the tests can use them: <Revealed text={ignored.join(", ")} />
@@ -134,7 +132,7 @@ function Overview({ question, change, usage, tests, verdict, message, summary, p
       )}
       <div class="card texts">
         <p class="prompt asked">
-          <Revealed text={asked} />
+          <Revealed text={question} />
         </p>
         {Object.entries(texts).map(
           ([title, text]) =>

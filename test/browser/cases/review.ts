@@ -139,6 +139,26 @@ export function reviewCases(): void {
     expect(await page.locator(".markdown").allTextContents()).toEqual(numbered(0, 6));
   });
 
+  test("offers a question's choices under their own names", async () => {
+    const source = `await cotal.exec("write", { name: "write", worktree: "stuck", args: ["cotal.yaml", "copy"] });
+      const change = await cotal.diff("stuck", { name: "change" });
+      const choices = ["retry", "land anyway"];
+      const first = await checkpoint("decide", "Nothing to land", { choices: ["retry"] });
+      const review = { approved: false, feedback: "Too risky" };
+      cotal.output([first.value.choice, (await checkpoint("decide", "Stuck", { change, review, choices })).value.choice]);`;
+    const { runId } = await space.runs.start({ source });
+    await page.goto("/approvals");
+    await expectText(page, ".approval", /Nothing to land.*Stop.*Retry$/);
+    await click(page, "Retry");
+    await page.getByRole("link", { name: "Review change" }).click();
+    await expectText(page, ".result.bad", "Too risky");
+    expect(await page.locator(".decision button").allTextContents()).toEqual(["Stop", "Retry", "Land anyway"]);
+    await click(page, "Land anyway");
+    await expectText(page, ".decision", "The reviewer asked for changes.");
+    await click(page, "Confirm: land anyway");
+    expect((await space.runs.result(runId)).output).toEqual(["retry", "land anyway"]);
+  });
+
   test("says what it has not shown of a change, and asks before approving that", async () => {
     writeFiles(inRoot("odd"), {
       "a.ts": `const admin = "\u202e${MARKUP}";\r\nlet long = "${"x".repeat(900)}";\n`,
@@ -159,7 +179,7 @@ export function reviewCases(): void {
     await expectText(page, ".review > .notice", "Not completely shown: 2 files of 3");
     await click(page, "Show 1 more");
     await click(page, "Approve");
-    await expectText(page, ".decision", /The tests failed.\s+Not completely shown: 1 file of 3/);
+    await expectText(page, ".decision", /Tests: a command failed.\s+Not completely shown: 1 file of 3/);
     await click(page, "Comment on line 1001");
     // Checking a thousand lines would take axe a long time.
     await page.locator("#file-2 .line").evaluateAll((lines) => lines.forEach((each) => each.replaceChildren()));

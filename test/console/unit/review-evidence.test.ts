@@ -1,10 +1,10 @@
 /** A review shows a pass only for tests and verdicts of the very change that waits. */
 import { expect, test } from "vitest";
 import { evidenceOf } from "../../../console/server/review-evidence.ts";
-import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import type { Verdict } from "../../../shared/agents/contract/evidence.ts";
+import { CHANGE as change, changeWith, stepsOf } from "../../workflows/support/changes.ts";
 
-const counts = { moreFiles: 0, added: 1, removed: 0, behind: 0 };
-const change = { worktree: "work", base: "a".repeat(40), commit: "b".repeat(40), branch: "b", files: ["f"], ...counts };
+const diff = (result: object) => ({ kind: "diff", input: { worktree: "work" }, result });
 const exec = (command: string, ok = true, worktree = "work") => ({
   kind: "exec",
   input: { command, worktree },
@@ -20,6 +20,14 @@ const STEPS: Record<string, object> = {
   farTurn: { kind: "turn", input: { agent: "far" } },
   commit: { kind: "diff", input: { worktree: "work" }, result: change },
   otherCommit: { kind: "diff", input: { worktree: "work" }, result: { ...change, commit: "c".repeat(40) } },
+  passed: diff(changeWith("passed")),
+  failed: diff(changeWith("failed")),
+  unconfirmed: diff(changeWith("unconfirmed")),
+  missing: diff(changeWith("cannot-run")),
+  otherPassed: diff({ ...changeWith("passed"), commit: "c".repeat(40) }),
+  restore: diff(changeWith()),
+  refused: diff(changeWith(undefined, { refusal: { of: "files", output: "", cannotRun: false } })),
+  secret: diff(changeWith("passed", { findings: [{ kind: "secret", path: ".env" }] })),
   pass: exec("test"),
   fail: exec("test", false),
   farPass: exec("test", true, "other"),
@@ -34,15 +42,14 @@ const STEPS: Record<string, object> = {
   farYesOnCommit: ask({ approved: true }, "far", `Read ${change.commit}`),
 };
 
-function evidence(names: string) {
+function evidence(names: string, review?: Verdict, input: object = { check: "test" }) {
   const spawns = [
     { kind: "spawn", result: { agent: "near", worktree: "work" } },
     { kind: "spawn", result: { agent: "far", worktree: "other" } },
   ];
-  const steps = [...spawns, ...names.split(" ").map((name) => STEPS[name])].map(
-    (step, at) => ({ key: String(at), depth: 0, state: "ok", startedAt: at, endedAt: at + 1, ...step }) as RunStep,
-  );
-  return evidenceOf(steps, change);
+  const steps = stepsOf(...spawns, ...names.split(" ").map((name) => STEPS[name] ?? {}));
+  // What the workflow passes claims a pass.
+  return evidenceOf(steps, changeWith("passed"), input, review);
 }
 
 test.each([
@@ -55,8 +62,16 @@ test.each([
   ["turn commit farPass", "warn", "No tests were run"],
   ["turn otherCommit pass turn commit", "warn", "No tests were run"],
   ["turn commit turn pass", "warn", "No tests were run"],
-  ["turn commit format otherCommit pass", "warn", "No command is named as a test"],
-  ["turn commit format", "warn", "No command is named as a test"],
+  ["turn commit format otherCommit pass", "warn", "Unknown"],
+  ["turn commit format", "warn", "Unknown"],
+  ["turn commit badLint", "bad", "A command failed"],
+  ["turn restore passed yes restore", "good", "Passed"],
+  ["turn missing passed", "good", "Passed"],
+  ["turn failed restore", "bad", "Failed"],
+  ["turn failed passed", "warn", "Flaky"],
+  ["turn unconfirmed", "warn", "Not confirmed"],
+  ["turn passed fail", "bad", "Failed"],
+  ["turn otherPassed turn restore", "warn", "No tests were run"],
   ["turn commit running", "warn", "Not confirmed"],
   ["turn pass format commit", "warn", "Not confirmed"],
   ["turn commit pass badLint", "warn", "Passed, but another command did not"],
@@ -77,4 +92,21 @@ test.each([
   ["turn otherCommit yes turn commit", "warn", "Not reviewed"],
 ])("after %s, the verdict is %s: %s", (names, tone, title) => {
   expect(evidence(names).verdict).toMatchObject({ tone, title });
+});
+
+test("a command's name does not make it the tests", () => {
+  expect(evidence("turn commit pass", undefined, {}).tests).toMatchObject({
+    title: "Unknown",
+    entries: [{ text: "test: exit code 0" }],
+  });
+});
+
+test.each([
+  ["turn passed restore", []],
+  ["turn unconfirmed", ["Tests: not confirmed."]],
+  ["turn secret restore", ["Possible secret: .env"]],
+  ["turn refused passed", ["A Git hook refused the commit's files."]],
+  ["turn passed no", ["The reviewer asked for changes."]],
+])("after %s, approving needs a confirmation of %j", (names, objections) => {
+  expect(evidence(names, { approved: true, feedback: "Fine" }).objections).toEqual(objections);
 });

@@ -1,6 +1,7 @@
 /** What the console says about runs, their steps and schedules. */
 import { describe, expect, test } from "vitest";
 import { landingOf } from "../../../console/server/runs/outcome.ts";
+import { changeWith } from "../../workflows/support/changes.ts";
 import { setbackOf } from "../../../console/server/runs/setback.ts";
 import { waitsOf } from "../../../console/server/runs/waits.ts";
 import { runOfEntry, stepOfEntry } from "../../../console/web/agents/turns.ts";
@@ -132,6 +133,9 @@ test.each([
   ["checkpoint", { status: "expired" }, "expired"],
   ["checkpoint", { status: "resolved", value: { approved: false } }, "denied"],
   ["land", { landed: false, reason: "conflict" }, "not landed"],
+  ["diff", changeWith("failed"), "tests failed"],
+  ["diff", changeWith("passed"), undefined],
+  ["diff", changeWith(undefined, { refusal: { of: "files", output: "", cannotRun: false } }), "refused by a hook"],
   ["call", { status: "blocked" }, undefined],
 ])("a %s step with the result %j is marked %s", (kind, result, text) => {
   expect(setbackOf(step(kind, { state: "ok", result }))).toBe(text);

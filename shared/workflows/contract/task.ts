@@ -1,0 +1,12 @@
+/** Names a run by its task. */
+import { isObject } from "../../core/contract/json.ts";
+
+const MAX_TASK_LENGTH = 200;
+
+/** Returns the first line of the `task` in a run's input. */
+export function taskOf(input: unknown): string | undefined {
+  const task = isObject(input) ? input["task"] : undefined;
+  if (typeof task !== "string") return undefined;
+  const [line = ""] = task.trim().split("\n", 1);
+  return line.length > MAX_TASK_LENGTH ? `${line.slice(0, MAX_TASK_LENGTH).toWellFormed()}…` : line || undefined;
+}
