@@ -60,7 +60,8 @@ export function registerTrigger(run: Command): void {
     .addHelpText("after", examples('run trigger do "Fix this issue" --event issues.opened --sender alice --pr'));
   const original = new Command();
   registerDo(original);
-  for (const option of original.commands[0]?.options ?? []) if (option.long !== "--detach") doCommand.addOption(option);
+  for (const option of original.commands[0]?.options ?? [])
+    if (!["--detach", "--continue"].includes(option.long ?? "")) doCommand.addOption(option);
   handle(doCommand, setTask);
 
   handle(trigger.command("list").description("List the triggers in this state directory."), list);

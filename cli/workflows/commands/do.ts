@@ -1,6 +1,8 @@
 /** `cotal do`: takes a task to a landed commit, by running the workflow `do.js`. */
 import { type Command, Option } from "commander";
 import { z } from "zod";
+import { checkFact } from "../../../shared/agents/contract/evidence-text.ts";
+import { CheckStatus } from "../../../shared/agents/contract/evidence.ts";
 import { LandResult } from "../../../shared/agents/contract/workspace.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
 import { choosesSpace } from "../../core/connection/target.ts";
@@ -10,21 +12,26 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine, table } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { requireBranch } from "../do/checkout.ts";
-import { type TaskOptions, prepareTask } from "../do/prepare.ts";
+import { prepareTask } from "../do/prepare.ts";
 import { startSpace } from "../do/start-space.ts";
-import { parseTask } from "../do/task.ts";
+import { type TaskOptions, parseTask } from "../do/task.ts";
 import { budgetOption } from "../run/budget.ts";
 import { withProjectRuns } from "../run/connect.ts";
 import { followRun, printRun, runItem } from "../run/progress.ts";
 
-type DoOptions = TaskOptions & { readonly detach?: boolean };
+type DoOptions = TaskOptions & { readonly detach?: boolean; readonly continue?: string | true };
 
-const Outcome = LandResult.extend({ tested: z.boolean().optional() });
+const Outcome = LandResult.extend({ tested: z.boolean().optional(), tests: CheckStatus.nullish().catch(null) });
+const RUN_ID = /^[a-z2-7]{16}$/;
 
 export function registerDo(program: Command): void {
   const command = program
-    .command("do <task>")
+    .command("do [task]")
     .description("Have agents code, test and review a task on a branch, and land the change if you accept it.")
+    .option(
+      "--continue [run]",
+      "follow up on a task that has ended, with its conversation, work and options (default: your latest)",
+    )
     .option("--coder <agent>", "a preset or persona (default: an installed agent, or scripted)")
     .option("--reviewer <agent>", "a preset or persona (default: another installed agent, if there is one)")
     .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
@@ -44,6 +51,7 @@ export function registerDo(program: Command): void {
       examples(
         'do "Make the login test pass" --sandbox',
         'do "Add a --verbose flag" --coder claude --check "make test" --pr',
+        'do --continue "Also update the README"',
       ),
     );
   handle<DoOptions>(command, (invocation, task) => doTask(invocation, task));
@@ -52,11 +60,16 @@ export function registerDo(program: Command): void {
 /** With `store`, it prepares the run and passes it on instead of starting it. */
 export async function doTask(
   invocation: Invocation<DoOptions>,
-  text = "",
+  text?: string,
   store?: (args: object, plan: string[][]) => Promise<Exit>,
 ): Promise<Exit> {
   const { options, out } = invocation;
-  const task = parseTask(text);
+  // In `--continue TEXT`, the option has taken the task as its value.
+  const value = options.continue === true ? undefined : options.continue;
+  if (text === undefined && RUN_ID.test(value ?? ""))
+    throw new UsageError("--continue needs a text after the run", { next: "say what the coder should do next" });
+  const task = parseTask(text ?? value ?? "");
+  const follows = options.continue === undefined ? undefined : { run: text === undefined ? undefined : value };
   if (options.check?.trim() === "") throw new UsageError("--check is empty", { next: "give a command, or omit it" });
   if (options.fallback?.trim() === "")
     throw new UsageError("--fallback is empty", { next: "name an agent, or omit it" });
@@ -65,7 +78,7 @@ export async function doTask(
 
   return withProjectRuns(invocation, async (runs, project, session) => {
     const target = invocation.target();
-    const prepared = session && (await prepareTask({ target, session, project, out }, task, options));
+    const prepared = session && (await prepareTask({ target, session, project, out }, task, options, follows));
     if (prepared === undefined) return Exit.Refused;
     const { args, plan, branch, lacksSandbox } = prepared;
     if (store !== undefined) return store(args, plan);
@@ -87,13 +100,16 @@ export async function doTask(
 }
 
 /** Succeeds only if the run's output says that the change landed or has a pull request. */
-function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
+export function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
   const { log: _log, ...fields } = run;
-  const { landed, commit = "", url, tested } = Outcome.safeParse(run.output).data ?? {};
+  const { landed, commit = "", url, tested, tests } = Outcome.safeParse(run.output).data ?? {};
   if (run.state === "completed" && (landed === true || url !== undefined)) {
     const on = branch === undefined ? "" : ` on ${branch}`;
     const done = landed === true ? `Landed ${commit.slice(0, 12)}${on}.` : `Opened the pull request ${url}`;
-    out.item(runItem(fields), out.style("green", oneLine(done)), ...(tested === false ? ["No tests were run."] : []));
+    const result = tests && tests !== "passed" ? checkFact({ status: tests, output: "" }).text : undefined;
+    const caveat = result && out.style("yellow", `Its tests did not pass: ${result}.`);
+    const last = caveat ?? (tested === false ? "No tests were run." : undefined);
+    out.item(runItem(fields), out.style("green", oneLine(done)), ...(last === undefined ? [] : [last]));
     return Exit.Done;
   }
   if (run.state === "failed" && run.error !== undefined) {
@@ -102,6 +118,7 @@ function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
   out.note(
     `See its steps with: cotal run show ${run.runId}`,
     "Any work that has not landed is kept. List it with: cotal run worktree list",
+    ...(run.endedAt === undefined ? [] : [`Follow up with: cotal do --continue ${run.runId} "WHAT TO DO NEXT"`]),
   );
   return Exit.Refused;
 }

@@ -3,26 +3,18 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { assetPath } from "../../../launcher/program-path.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
-import type { Session } from "../../../shared/sdk/session/types.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
+import { taskOf } from "../../../shared/workflows/contract/task.ts";
 import { isLocal } from "../../agents/team-personas.ts";
-import type { Target } from "../../core/connection/target.ts";
-import type { Output } from "../../core/output/output.ts";
 import { loadProgram } from "../run/program-file.ts";
-import { type AgentOptions, checkAgents, chooseAgents, installAgent } from "./agents.ts";
+import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
 import { requireBranch, warnOfCheckout } from "./checkout.ts";
-import { commitMessage } from "./task.ts";
+import { type Chosen, followUp, readsEarlier } from "./earlier.ts";
+import { type Context, type TaskOptions, WORKFLOW, commitMessage } from "./task.ts";
 import { chooseTestCommand } from "./test-command.ts";
 
-export type TaskOptions = AgentOptions & BudgetOption & { readonly check?: string; readonly pr?: boolean };
-/** `project` is where the space's agents work, if that is known. */
-type Context = {
-  readonly target: Target;
-  readonly session: Session;
-  readonly project: string | undefined;
-  readonly out: Output;
-};
 type PreparedTask = {
   readonly args: StartArgs & BudgetOption;
   /** Pairs of a name and a value, which describe the choices to the user. */
@@ -33,20 +25,30 @@ type PreparedTask = {
   readonly lacksSandbox: boolean;
 };
 
-const WORKFLOW = "do.js";
-
-/** Returns undefined if the workflow has errors, after printing them. */
+/** Returns undefined if the workflow has errors, after printing them. With `follows`, the task is a follow-up. */
 export async function prepareTask(
-  { target, session, project, out }: Context,
+  context: Context,
   task: string,
-  options: TaskOptions,
+  given: TaskOptions,
+  follows?: { readonly run: string | undefined },
 ): Promise<PreparedTask | undefined> {
+  const { target, session, project, out } = context;
   const local = isLocal(target) ? project : undefined;
   const branch = local === undefined ? undefined : requireBranch(local);
   const own = join(local ?? ".", WORKFLOW);
   const file = existsSync(own) ? own : assetPath(`examples/workflows/${WORKFLOW}`);
   const workflow = loadProgram(file, out);
   if (workflow === undefined) return undefined;
+  if (follows !== undefined && !readsEarlier(workflow.source)) {
+    const next =
+      "delete it to use the built-in workflow, or move it away, run cotal init and copy your edits to the new one";
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `${file} cannot continue a task: it does not read the input's field earlier`,
+      next,
+    );
+  }
+  const { options = given, earlier } = follows === undefined ? {} : await followUp(context, follows.run, given);
 
   const chosen = await chooseAgents(options, local !== undefined, out);
   const place = {
@@ -61,24 +63,44 @@ export async function prepareTask(
   const reviewer = await installAgent(place, "reviewer", chosen.reviewer);
   await checkAgents(place, { coder: coder.persona, reviewer: reviewer.persona }, out);
   const tests = chooseTestCommand(target, local, options.check);
+  const { fallback, check, permissions, sandbox = false } = options;
+  const recorded: Chosen = {
+    ...chosen,
+    fallback,
+    check,
+    permissions,
+    sandbox,
+    isSandboxed: coder.isSandboxed,
+    project,
+  };
+  const [known] = (await place.agents.personas(coder.persona)).personas;
   const input = {
     task,
     coder: coder.persona,
+    coderName: known?.agent ?? chosen.coder,
     reviewer: reviewer.persona,
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
     commitMessage: commitMessage(coder.isScripted ? `[scripted] ${task}` : task),
     pr: options.pr === true,
+    chosen: JSON.parse(JSON.stringify(recorded)) as Chosen,
+    ...(earlier && { earlier }),
   };
   if (local !== undefined) warnOfCheckout(out, local, input.pr);
   const args = { source: workflow.source, name: WORKFLOW, input, budget: options.budget };
   const plan = [
+    ...(earlier
+      ? [["continues", `run ${earlier.run}${earlier.change ? ", with its work" : ""}: ${taskOf(earlier)}`]]
+      : []),
     ["coder", coder.label],
     ["reviewer", reviewer.label],
     ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
     ...(coder.isSandboxed
       ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]
       : []),
+    // Options that the earlier task supplied.
+    ...(permissions === given.permissions ? [] : [["permissions", String(permissions)]]),
+    ...(input.pr && given.pr !== true ? [["result", "a pull request"]] : []),
     ...(file === own ? [["workflow", own]] : []),
   ];
   const lacksSandbox = local !== undefined && process.platform === "linux" && !coder.isSandboxed;

@@ -1,5 +1,21 @@
-/** The text of a task for `cotal do`. */
+/** The text and the options of a task for `cotal do`. */
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
+import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+import type { AgentOptions } from "./agents.ts";
+
+export type TaskOptions = AgentOptions & BudgetOption & { readonly check?: string; readonly pr?: boolean };
+/** `project` is where the space's agents work, if that is known. */
+export type Context = {
+  readonly target: Target;
+  readonly session: Session;
+  readonly project: string | undefined;
+  readonly out: Output;
+};
+
+export const WORKFLOW = "do.js";
 
 /** The task must fit in a commit message, and in the reviewer's prompt. */
 const MAX_TASK_LENGTH = 10_000;

@@ -46,7 +46,12 @@ function diff(invocation: Invocation<object>, runId = ""): Promise<void> {
   const { out } = invocation;
   return withRuns(invocation, async (runs, _caller, session) => {
     const { steps } = await readAllSteps(runs, runId);
-    const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
+    // An empty change that tested the base says nothing about an agent's later work.
+    const firstTurn = steps.findIndex(({ kind }) => kind === "turn");
+    const changes = steps.flatMap(({ kind, result }, index) => {
+      const change = kind === "diff" ? Change.safeParse(result).data : undefined;
+      return change === undefined || (index < firstTurn && change.evidence && change.files.length === 0) ? [] : change;
+    });
     if (changes.length === 0) {
       const next = `see its steps with cotal run show ${runId}`;
       throw notExecuted(ErrorCode.NotFound, `run ${runId} has not recorded a change`, next);

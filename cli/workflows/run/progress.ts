@@ -3,6 +3,7 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
 import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { checkFact } from "../../../shared/agents/contract/evidence-text.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
 import { questionIn, questionSummary } from "../../../shared/workflows/contract/question.ts";
@@ -60,11 +61,37 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
     post: "",
     child: child && `run ${child}${result === undefined ? "" : `: ${JSON.stringify(result)}`}`,
     exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
-    diff: change && describeChange(change).split("\n")[0],
+    diff: change && diffDetail(change),
     land: land && (land.landed ? `landed ${land.commit}` : (land.url ?? `not landed: ${land.detail}`)),
   };
   const detail = error?.message ?? summaries[kind] ?? result ?? "";
   return oneLine(truncate(typeof detail === "string" ? detail : JSON.stringify(detail), DETAIL_WIDTH));
+}
+
+function diffDetail(change: Change): string {
+  const { tests, refusal } = change.evidence ?? {};
+  const result = tests && checkFact({ status: (tests.after ?? tests.before).status, output: "" }).text;
+  return [
+    refusal && "REFUSED by a Git hook",
+    tests && `tests ${result}${tests.after === undefined ? " before the change" : ""}`,
+    (tests === undefined || change.files.length > 0) && describeChange(change).split("\n")[0],
+  ]
+    .filter(Boolean)
+    .join("; ");
+}
+
+/** Returns a function that describes, once each, a run's preparation and a base on which its tests do not pass. */
+export function baseDescriber(): (step: RunStep) => string[] {
+  let [hasSetup, hasFailure] = [false, false];
+  return ({ kind, result }) => {
+    const { setup = [], tests } = (kind === "diff" ? Change.safeParse(result).data?.evidence : undefined) ?? {};
+    const lines = hasSetup ? [] : setup.map((line) => `Prepared: ${oneLine(line)}`);
+    hasSetup ||= setup.length > 0;
+    if (hasFailure || tests === undefined || tests.before.status === "passed") return lines;
+    hasFailure = true;
+    const text = `Tests before the change: ${checkFact(tests.before, tests.command).text}\n${tests.before.output}`;
+    return [...lines, indented(text.replaceAll("\r\n", "\n").trimEnd(), 4)];
+  };
 }
 
 /** Says what a pending step waits for and, for a checkpoint, how to answer it. */
@@ -161,6 +188,14 @@ export async function followRun(
   void watch(AGENT_POLL_MS, () => hasPending(waitsForAgent), printHeld);
   const mayAsk = (): boolean => budgetApproval !== undefined || hasPending(waitsForAgent) || hasPending(takesKey);
   const asking = watch(QUESTION_POLL_MS, mayAsk, askQuestions);
+  const describeBase = baseDescriber();
+  const interrupt = (): void => {
+    if (process.stdin.isRaw) process.stdin.setRawMode(false);
+    out.note("", `The run continues. Resume with: cotal run show ${runId} --follow`);
+    // Ending by the signal lets a calling shell stop too.
+    if (process.off("SIGINT", interrupt).listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
+  };
+  process.on("SIGINT", interrupt);
   try {
     for await (const event of runs.follow(runId)) {
       if (event.kind === "log" && event.approval !== undefined) {
@@ -176,6 +211,7 @@ export async function followRun(
         return followRun(context, event.continuedAs, reportEnd);
       } else if (event.kind === "step") {
         await printProgress(context, runId, event.step, askQuestions !== undefined);
+        out.lines(...describeBase(event.step));
         if (event.step.state === "pending") pending.set(event.step.key, event.step);
         else pending.delete(event.step.key);
       } else {
@@ -186,6 +222,7 @@ export async function followRun(
     }
     return Exit.Refused;
   } finally {
+    process.off("SIGINT", interrupt);
     ended.abort();
   }
 }

@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
+import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
 import { usageCells, usageTable } from "../../agents/format.ts";
 import { Exit, wholeNumber } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -30,6 +31,8 @@ type ShowOptions = { follow?: boolean; keys?: boolean; source?: boolean };
 
 const MAX_PAGE = 200;
 const BAR_WIDTH = 20;
+const TASK_WIDTH = 50;
+const PROBLEM_WIDTH = 100;
 
 export function registerShow(run: Command): void {
   const listCommand = run
@@ -65,13 +68,13 @@ function list(invocation: Invocation<ListOptions>): Promise<void> {
     const rows = found.map((run) =>
       [
         run.runId,
-        run.name,
+        run.task === undefined ? run.name : truncate(run.task, TASK_WIDTH),
         run.continuedAs === undefined ? run.state : "continued",
         ago(Date.now(), run.createdAt),
-        run.error?.code ?? "",
+        truncate(run.error?.message.split("\n", 1)[0] ?? "", PROBLEM_WIDTH),
       ].map(oneLine),
     );
-    out.lines(...tableWithHeader(["run", "program", "state", "started", "problem"], rows));
+    out.lines(...tableWithHeader(["run", "task", "state", "started", "problem"], rows));
     if (found.length === 0) out.note("No runs. Start one with: cotal run start FILE");
     if (cursor !== undefined) out.note("There are more runs. Raise --limit to see them.");
   });

@@ -11,13 +11,16 @@ import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { runNotFound } from "../store/run-table.ts";
 
+/** The broker lets no other actor of this daemon's owner call this endpoint. */
+export const isOperator = ({ me }: HostContext, { principal }: Pick<Caller, "principal">): boolean =>
+  principal.owner === me.principal.owner;
+
 /** Returns a function that says whether the caller has access to what a given actor (`owner.actor`, UID) started. */
 export async function accessOf(
   host: HostContext,
   { principal, uid }: Caller,
 ): Promise<(starter: string, uid: string) => boolean> {
-  // A caller with this daemon's owner is the operator: the broker lets no other actor of that owner call this endpoint.
-  if (principal.owner === host.me.principal.owner) return () => true;
+  if (isOperator(host, { principal })) return () => true;
   const { capabilities = [] } = (await host.store.acl.read(ledgerKey.acl(principal, uid), AclRow))?.value ?? {};
   if (capabilities.includes(Scope.Admin)) return () => true;
   if (capabilities.includes(CapabilityName.Approve))

@@ -1,8 +1,11 @@
 /** The handlers of the `workflow` endpoint. */
 import pLimit from "p-limit";
 import { WORKFLOW_CLUSTER } from "../../../shared/workflows/contract/commands.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
+import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import type { HostContext } from "../context.ts";
+import { isOperator } from "./access.ts";
 import { answerRun, cancelRun, resumeRun } from "./control.ts";
 import { listRuns, listSteps, showRun } from "./inspect.ts";
 import { migrateRun } from "./migrate.ts";
@@ -17,16 +20,23 @@ const CONCURRENT_JOURNALS = 4;
 
 export function workflowHandlers(host: HostContext): HandlerTable {
   const [reading, changing] = [pLimit(CONCURRENT_JOURNALS), pLimit(CONCURRENT_JOURNALS)];
+  // The operator may not read inputs.
+  const shownTo = (caller: Caller, run: RunSummary): RunSummary =>
+    isOperator(host, caller) ? { ...run, task: undefined } : run;
   return handlersOf(WORKFLOW_CLUSTER, {
     "run-start": (args, { caller, traceparent }) =>
       startRun(host, { ...args, traceparent, starter: { ...caller.principal, uid: caller.uid } }),
     "run-fork": (args, { caller }) => changing(forkRun, host, caller, args),
-    "run-list": (args, { caller }) => listRuns(host, caller, args),
+    "run-list": async (args, { caller }) => {
+      const page = await listRuns(host, caller, args);
+      return { ...page, runs: page.runs.map((run) => shownTo(caller, run)) };
+    },
     "run-show": (args, { caller }) => showRun(host, caller, args),
     "run-steps": (args, { caller }) => reading(listSteps, host, caller, args),
     "run-answer": (args, { caller }) => changing(answerRun, host, caller, args),
-    "run-cancel": ({ runId, reason }, { caller }) => cancelRun(host, caller, runId, reason),
-    "run-resume": ({ runId }, { caller }) => resumeRun(host, caller, runId),
+    "run-cancel": async ({ runId, reason }, { caller }) =>
+      shownTo(caller, await cancelRun(host, caller, runId, reason)),
+    "run-resume": async ({ runId }, { caller }) => shownTo(caller, await resumeRun(host, caller, runId)),
     "run-migrate": (args, { caller }) => changing(migrateRun, host, caller, args),
     "run-prune": async ({ olderThanMs }) => {
       const result = await pruneRuns(host, olderThanMs);

@@ -35,6 +35,8 @@ export type RunError = z.infer<typeof RunError>;
 export const RunSummary = z.object({
   runId,
   name: z.string(),
+  /** The first line of the input's `task`, if that is text. The operator does not get it. */
+  task: unlisted(z.string()),
   state: RunState,
   /** `owner.actor`. */
   startedBy: z.string(),

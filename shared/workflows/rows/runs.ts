@@ -108,7 +108,18 @@ export const PrunedRow = z.object({ pruned: z.string() });
 export function summariseRun(row: RunRow): RunSummary {
   const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom, end, paused } =
     row;
-  const fixed = { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom };
+  const fixed = {
+    runId,
+    name,
+    task: row.task,
+    startedBy,
+    createdAt,
+    programHash,
+    schedule,
+    forkedFrom,
+    parent,
+    continuedFrom,
+  };
   if (end !== undefined) {
     const { state, at: endedAt, by: cancelledBy, continuedAs } = end;
     return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, continuedAs };
