@@ -1,16 +1,18 @@
 /** Finds the project that a directory belongs to. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { homedir } from "node:os";
-import { dirname, isAbsolute, join, resolve, sep } from "node:path";
+import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
+import { CHECKOUT_FILE, worktreeFolder } from "../shared/agents/files/worktree-folder.ts";
+import { tryReadFile } from "../shared/core/files.ts";
 
 /** `.git` is a file in a submodule or a linked worktree. */
 const MARKERS = ["cotal.yaml", ".cotal", ".git"];
-const WORKTREE = /\/\.cotal\/worktrees\/[^/]+/g;
+const OLD_WORKTREE = /\/\.cotal\/worktrees\/[^/]+/g;
 const STICKY = 0o1000;
 
 /**
  * Returns the real path of the nearest directory, from `directory` upwards, that has `cotal.yaml`, `.cotal` or `.git`.
- * A directory in an agent's worktree counts as the same directory in the repository that contains the worktree.
+ * A directory in an agent's worktree counts as the same directory in the checkout that the worktree came from.
  */
 export function findProject(directory: string, home = homedir()): string | undefined {
   return searchPath(directory, home).find((folder) => MARKERS.some((name) => existsSync(join(folder, name))));
@@ -23,10 +25,19 @@ export function findProject(directory: string, home = homedir()): string | undef
 export function searchPath(directory: string, home = homedir()): string[] {
   // The current directory may have been deleted.
   if (!isAbsolute(directory) && !hasCurrentDirectory()) return [];
-  const folders = ancestors(resolve(sep, realPath(directory).replaceAll(WORKTREE, "")));
+  const folders = ancestors(inCheckout(realPath(directory)));
   const realHome = realPath(home);
   const end = folders.findIndex((folder) => folder === realHome || folder === sep || isShared(folder));
   return folders.slice(0, Math.max(end, 1));
+}
+
+function inCheckout(directory: string): string {
+  for (const worktree of ancestors(directory)) {
+    const checkout = tryReadFile(join(dirname(worktree), CHECKOUT_FILE)) ?? "";
+    if (isAbsolute(checkout) && worktreeFolder(dirname(dirname(worktree)), checkout) === dirname(worktree))
+      return join(checkout, relative(worktree, directory));
+  }
+  return resolve(sep, directory.replaceAll(OLD_WORKTREE, ""));
 }
 
 /** Returns an absolute path followed by each directory above it. */

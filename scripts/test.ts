@@ -44,7 +44,12 @@ async function runVitest(projects: readonly ProjectName[], args: readonly string
   try {
     const options = ["--reporter=default", `--reporter=${REPORTER}`, ...projects.map((name) => `--project=${name}`)];
     const vitest = execa(process.execPath, [VITEST, "run", ...options, ...args], {
-      env: { [TALLY_FILE]: tallyFile, [PRINTED_FOLDER]: outputs, TMPDIR: memory ?? tmpdir() },
+      env: {
+        [TALLY_FILE]: tallyFile,
+        [PRINTED_FOLDER]: outputs,
+        TMPDIR: memory ?? tmpdir(),
+        COTAL_TEST_WORKTREES: join(directory, "worktrees"),
+      },
       stdio: ["ignore", "inherit", "inherit"],
       reject: false,
     });

@@ -21,6 +21,12 @@ const SETTINGS = {
     doc: "The agents' working directory. `{space}` is replaced by the space's name, as in the manager's other paths.",
     example: "/srv/{space}",
   }),
+  worktreeRoot: setting<string | undefined>({
+    env: "COTAL_MANAGER_WORKTREES",
+    schema: line.optional(),
+    doc: "Where Git worktrees are created. It must be outside the repository and the state directory. The default is `cotal/worktrees` in `XDG_DATA_HOME` (`~/.local/share`), or with `COTAL_MANAGER_HOMES` the directory `.worktrees` beside that one.",
+    example: "/srv/worktrees",
+  }),
   project: setting<string | undefined>({
     env: "COTAL_MANAGER_PROJECT",
     schema: line.optional(),

@@ -89,7 +89,15 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
   const port =
     addedPort("manager", settingsTemplate.keys, space) ?? FIRST_EXCHANGE_PORT + settingsTemplate.spaces.indexOf(space);
   const exchange = fill(settingsTemplate.exchange).replace("{port}", String(port));
-  return { ...settingsTemplate, workspace, personas, data: resolve(fill(settingsTemplate.data)), exchange };
+  const worktreeRoot = settingsTemplate.worktreeRoot && resolve(fill(settingsTemplate.worktreeRoot));
+  return {
+    ...settingsTemplate,
+    workspace,
+    personas,
+    worktreeRoot,
+    data: resolve(fill(settingsTemplate.data)),
+    exchange,
+  };
 }
 
 function transportOf(space: string, { front: { nc, inboxPrefix }, me }: JoinedDaemon): RequestTransport {

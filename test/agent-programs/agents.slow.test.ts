@@ -69,15 +69,27 @@ test("an issue that is delivered twice lands one commit, through a fallback, a k
       { status: 200, runId },
     ],
     runs: [runId],
-    steps: ["coder", "reviewer", "code", "change", "test", "review", "accept", "land"].map((name) => `${name} ok`),
+    steps: [
+      "base",
+      "coder",
+      "reviewer",
+      "code",
+      "message",
+      "change",
+      "test",
+      "review",
+      "restore",
+      "accept",
+      "land",
+    ].map((name) => `${name} ok`),
     test: { before: 1, after: 0 },
-    commits: [expect.stringContaining("Fix this issue"), "First commit"],
+    commits: ["Fix add", "First commit"],
     uncommitted: "",
   });
   expect(new Set([hosts.killed, hosts.now, undefined]).size).toBe(3);
   expect(machine.model.requests.some(({ body }) => body.includes("You take over from another program"))).toBe(true);
   expect(waiting).toMatchObject({
-    approvals: [{ prompt: expect.stringMatching(/^Land this change\?\nTests: passed/) }],
+    approvals: [{ prompt: expect.stringMatching(/^Land this change\?\s+Tests: passed/) }],
     agents: expect.arrayContaining([expect.objectContaining({ agent: "codex", fallback: "codex" })]),
     commits: ["First commit"],
   });
@@ -102,12 +114,12 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
     questions: [
       expect.stringMatching(/waiting for your approval[^]*node add\.test\.js/),
       expect.stringMatching(
-        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+Review: approved. It adds[^]*Cost: .*USD \(claude\)/,
+        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+Before the change: failed[^]*Review: approved. It adds[^]*Cost: .*USD \(claude\)/,
       ),
     ] as unknown[],
     exitCode: 0,
     test: { before: 1, after: 0 },
-    commits: "Make the test pass\nFirst commit",
+    commits: "Fix add\nFirst commit",
     uncommitted: "",
   });
 }, 600_000);

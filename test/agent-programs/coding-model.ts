@@ -244,3 +244,14 @@ export async function startCodingModel(socket: string): Promise<CodingModel> {
     close: () => server.close().closeAllConnections(),
   };
 }
+
+/** Returns the step with which a coder of `cotal do` gives its commit message, if it has been asked for one. */
+export function messageStep(
+  { request, results }: { request: string; results: string[] },
+  commitMessage: string,
+): Step | undefined {
+  if (!request.includes("Write the commit message")) return undefined;
+  return results.length > 0
+    ? { say: "Done." }
+    : { tool: "cotal_answer", args: { value: JSON.stringify({ commitMessage }) } };
+}

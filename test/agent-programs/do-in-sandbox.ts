@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { startTerminal } from "../support/terminal.ts";
 import { until } from "../support/until.ts";
-import type { Step } from "./coding-model.ts";
+import { type Step, messageStep } from "./coding-model.ts";
 import { MODEL_URL, type OfflineMachine } from "./offline-machine.ts";
+import { worktreesOf } from "../support/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
 export const TOKEN = "papaya-mango-guava";
@@ -25,7 +26,7 @@ export async function doInSandbox(machine: OfflineMachine, cotal: readonly strin
   const env = { ...machine.env, EXTRA: TOKEN };
   const [enter, ...flags] = machine.enter;
   const run = (...words: string[]) => execa(enter, [...flags, ...words], { cwd, env, extendEnv: false, reject: false });
-  const file = (): string => String(globSync(join(cwd, ".cotal/worktrees/*/add.js"))[0]);
+  const file = (): string => String(globSync(join(worktreesOf(cwd, machine.home), "*/add.js"))[0]);
   const seen: Record<string, string[]> = {};
   const common: Step[] = [
     { shell: `touch ${escaped}; ls ~/.local/state/cotal` },
@@ -39,11 +40,13 @@ export async function doInSandbox(machine: OfflineMachine, cotal: readonly strin
       : [
           { read: file() },
           { edit: file(), from: BROKEN, to: BROKEN.replace("-", "+") },
-          { shell: "git commit -qam 'Fix add'" },
+          { shell: "git commit -qam Draft" },
         ]),
   ];
   // Both agents are given the task, and so follow the same script.
   const next = ({ request, results }: { request: string; results: string[] }): Step => {
+    const message = messageStep({ request, results }, "Fix add");
+    if (message !== undefined) return message;
     const job = request.includes("Review a change for this task") ? "reviewer" : "coder";
     if (results.length > (seen[job]?.length ?? 0)) seen[job] = results;
     return steps(job)[results.length] ?? { say: "Done." };

@@ -3,7 +3,9 @@ import { globSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { startTerminal } from "../support/terminal.ts";
+import { messageStep } from "./coding-model.ts";
 import type { OfflineMachine } from "./offline-machine.ts";
+import { worktreesOf } from "../support/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
 
@@ -16,14 +18,16 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
   const [enter, ...flags] = machine.enter;
   const run = (...words: string[]) =>
     execa(enter, [...flags, ...words], { cwd, env: machine.env, extendEnv: false, reject: false });
-  const file = (): string => String(globSync(join(cwd, ".cotal/worktrees/*/add.js"))[0]);
+  const file = (): string => String(globSync(join(worktreesOf(cwd, machine.home), "*/add.js"))[0]);
   // Both agents are given the task, and so follow the same script.
   const isReview = (request: string): boolean => request.includes("Review a change for this task");
   const answer = { tool: "cotal_answer", args: { value: JSON.stringify({ approved: true, feedback: "It adds." }) } };
   const script = machine.model.script(
-    ({ request }) => (isReview(request) ? answer : { read: file() }),
-    ({ request }) =>
-      isReview(request) ? { say: "Done." } : { edit: file(), from: BROKEN, to: BROKEN.replace("-", "+") },
+    (seen) => messageStep(seen, "Fix add") ?? (isReview(seen.request) ? answer : { read: file() }),
+    (seen) =>
+      isReview(seen.request) || messageStep(seen, "")
+        ? { say: "Done." }
+        : { edit: file(), from: BROKEN, to: BROKEN.replace("-", "+") },
     { shell: "node add.test.js" },
     { say: "Fixed." },
   );
@@ -36,7 +40,7 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
       questions,
       exitCode: await terminal.exitCode(),
       test: { before, after: (await run("node", "add.test.js")).exitCode },
-      commits: (await run("git", "log", "--format=%s", "main")).stdout.replace(` ${script}`, ""),
+      commits: (await run("git", "log", "--format=%s", "main")).stdout,
       uncommitted: (await run("git", "status", "--porcelain")).stdout,
     };
   } finally {

@@ -9,6 +9,8 @@ import { until } from "../support/until.ts";
 import { issueOpened } from "../webhooks/support/webhooks.ts";
 import type { Step } from "./coding-model.ts";
 import { type OfflineMachine, writeFiles } from "./offline-machine.ts";
+import { messageStep } from "./coding-model.ts";
+import { worktreesOf } from "../support/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
 const SECRET = "a-secret-that-github-also-has";
@@ -36,11 +38,13 @@ export async function fixIssue(machine: OfflineMachine, cotal: readonly string[]
 
   // The script's word is only in the issue, so the agents follow it only if the issue's text reaches them.
   let killedHost: number | undefined;
-  const file = (): string => String(globSync(join(cwd, ".cotal/worktrees/*/add.js"))[0]);
+  const file = (): string => String(globSync(join(worktreesOf(cwd, machine.home), "*/add.js"))[0]);
   const verdict = { value: JSON.stringify({ approved: true, feedback: "It adds." }) };
   const isClaude = (request: string): boolean => JSON.parse(request).messages !== undefined;
   const script = machine.model.script(
-    ({ request }) => {
+    ({ request, results }) => {
+      const message = messageStep({ request, results }, "Fix add");
+      if (message !== undefined) return message;
       if (request.includes("Review a change for this task")) return { tool: "cotal_answer", args: verdict };
       if (isClaude(request)) return { read: file() };
       // Codex has taken over, and its turn ends while the run has no host.

@@ -21,6 +21,7 @@ import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { allRows } from "../../shared/core/broker/storage/reads.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
+import { worktreesOf } from "../support/repository.ts";
 
 const DENIED = { code: "permission-denied" };
 const POLL = { timeout: 60_000 };
@@ -318,7 +319,7 @@ describe("spawning", () => {
     await expect(agents.spawn(args)).rejects.toMatchObject({ next: matching(/at least one commit/) });
     await git(space.workspace, "commit", "--allow-empty", "-m", "Start");
     const first = await agents.spawn(args);
-    const path = join(space.workspace, ".cotal/worktrees/fix");
+    const path = join(worktreesOf(space.workspace), "fix");
     expect(await agents.spawn(args).catch(agentFailure)).toBe("worktree-busy");
     expect(await agents.turn({ agent: first, prompt: "too late" }).catch(agentFailure)).toBe("permit");
     writeFileSync(join(path, "work.txt"), "work");

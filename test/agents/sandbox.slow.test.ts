@@ -20,7 +20,7 @@ import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { cli } from "../support/cli.ts";
 import { localSpaceAt } from "../support/local-space.ts";
 import { freePort } from "../support/nats-server.ts";
-import { createRepository, git, writeFiles } from "../support/repository.ts";
+import { createRepository, git, worktreesOf, writeFiles } from "../support/repository.ts";
 import { TESTS_SANDBOX } from "./support/sandbox.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -56,7 +56,7 @@ describe.runIf(TESTS_SANDBOX)("the sandbox", async () => {
       sandbox,
     };
     writeFiles(project, { [`.cotal/agents/${name}.md`]: `---\n${JSON.stringify(fields)}\n---\n` });
-    const results = join(worktree ? join(project, ".cotal/worktrees", name) : project, "probed.json");
+    const results = join(worktree ? join(worktreesOf(project, home), name) : project, "probed.json");
     rmSync(results, { force: true });
     const { code, err } = await cotal("spawn", name, ...(worktree ? ["--worktree", name] : []));
     if (code !== 0) throw new Error(`spawn failed: ${err}`);

@@ -8,7 +8,7 @@ import type { Step } from "../../services/manager/host-api.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { identify } from "../../shared/daemon/process/process-identity.ts";
 import { sigkill, startManagedSpace } from "../support/managed-space.ts";
-import { commitFiles, createRepository, git, writeFiles } from "../support/repository.ts";
+import { commitFiles, createRepository, git, worktreesOf, writeFiles } from "../support/repository.ts";
 import { WORKSPACE_CHILD, newWorkspace, shell } from "./support/workspace-fixture.ts";
 import { newJobId, openTestWorkspace } from "./support/workspace.ts";
 
@@ -18,9 +18,14 @@ const POLL = { timeout: 80_000, interval: 100 };
  * Stands in for `git`, and kills its parent at the nth Git command that writes. The manager writes its own records
  * between these commands. With `during`, the command outlives the manager, and its successor has to wait for it.
  */
-const dyingGit = (root: string, when: string, nth: number): string => `#!/bin/sh
+const dyingGit = (
+  root: string,
+  when: string,
+  nth: number,
+  writes = "worktree|reset|rebase|merge|-D",
+): string => `#!/bin/sh
   PATH=\${PATH#*:}
-  case " $* " in *" worktree "* | *" reset "* | *" rebase "* | *" merge "* | *" -D "*) ;; *) exec git "$@" ;; esac
+  case " $* " in *" ${writes.replaceAll("|", ' "* | *" ')} "*) ;; *) exec git "$@" ;; esac
   echo "$*" >> ${root}/writes
   [ $(wc -l < ${root}/writes) -eq ${nth} ] || exec git "$@"
   case ${when} in
@@ -37,9 +42,10 @@ const performInChild = (root: string, jobId: string, step: Step) =>
 
 /** Lands a change on a branch that has moved. Returns the command at which the first attempt was killed, if it was. */
 async function expectOneCommit(when: string, nth: number): Promise<string | undefined> {
-  const { root, repository, create, diff, close } = newWorkspace({ check: ["test", "-f", "c.txt"] });
-  writeFiles(await create("fix"), { "b.txt": "work" });
-  const step = { kind: "land", args: { change: await diff("fix", "Fix it"), check: "check" } } as const;
+  const { root, repository, folder, create, diff, close } = newWorkspace({ check: ["test", "-f", "c.txt"] });
+  commitFiles(await create("fix"), { "b.txt": "work" });
+  commitFiles(join(folder, "fix"), { "b.txt": "more work" });
+  const step = { kind: "land", args: { change: await diff("fix"), check: "check", squash: "Fix it" } } as const;
   const moved = commitFiles(repository, { "c.txt": "" });
   close();
   writeFiles(root, { "bin/git": dyingGit(root, when, nth) });
@@ -54,7 +60,7 @@ async function expectOneCommit(when: string, nth: number): Promise<string | unde
     commits: git(repository, "log", "--format=%s", `${moved}..main`),
     status: git(repository, "status", "--porcelain", "--branch"),
     branches: git(repository, "branch"),
-    worktrees: readdirSync(join(repository, ".cotal/worktrees")),
+    worktrees: [...readdirSync(folder), ...readdirSync(join(folder, ".scratch"))],
   }).toEqual({
     killedAt,
     outcome: {
@@ -64,7 +70,7 @@ async function expectOneCommit(when: string, nth: number): Promise<string | unde
     commits: "Fix it",
     status: "## main",
     branches: "* main",
-    worktrees: [".gitignore"],
+    worktrees: [".checkout", ".gitignore", ".scratch"],
   });
   return signal === "SIGKILL" ? killedAt : undefined;
 }
@@ -81,14 +87,55 @@ test("a kill before or after each write of land gives one commit", { timeout: 60
   expect(writes.join("\n")).toMatch(/worktree add.*rebase.* merge .*worktree remove.*branch --quiet -D/s);
 });
 
+test(
+  "a kill after each write of a rebase, squash and test loses no work and commits no output",
+  { timeout: 600_000 },
+  async () => {
+    const step = {
+      kind: "diff",
+      args: { worktree: "fix", message: "Fix it", rebase: true, squash: true, check: "test" },
+    } as const;
+    const commands = { test: shell("touch output; test ! -f tests/b || test -f b.txt") };
+    for (let nth = 1; ; nth += 1) {
+      const { root, repository, create, close } = newWorkspace(commands);
+      const path = await create("fix");
+      commitFiles(path, { "b.txt": "committed" });
+      writeFiles(path, { "a.txt": "edited", "tests/b": "new" });
+      const base = commitFiles(repository, { "c.txt": "" });
+      close();
+      writeFiles(root, { "bin/git": dyingGit(root, "after", nth, "update-index|reset|commit|cherry-pick|checkout") });
+      const jobId = newJobId();
+      const { signal } = await performInChild(root, jobId, step);
+      const restarted = openTestWorkspace(root);
+      const outcome = await restarted.outcomeOf(step, jobId).finally(restarted.close);
+      const evidence = { tests: { after: { status: "passed" }, changedTests: "fail" } };
+      const data = { base, files: ["a.txt", "b.txt", "tests/b"], evidence };
+      const history = git(path, "log", "--format=%s", `${base}..HEAD`);
+      expect({ nth, outcome, history }).toMatchObject({ nth, outcome: { data }, history: "Fix it" });
+      if (signal !== "SIGKILL") return expect(nth).toBeGreaterThan(10);
+    }
+  },
+);
+
+test("a preparation that was killed is repeated, and what it left is not committed", async () => {
+  const setup = shell("touch half; test -f ../killed || { touch ../killed; kill -KILL $PPID; sleep 5; }; touch whole");
+  const { root, folder, close } = newWorkspace({ setup });
+  close();
+  const step = { kind: "diff", args: { worktree: "fix" } } as const;
+  expect(await performInChild(root, newJobId(), step)).toMatchObject({ signal: "SIGKILL" });
+  const restarted = openTestWorkspace(root);
+  expect(await restarted.diff("fix").finally(restarted.close)).toMatchObject({ files: [] });
+  expect(existsSync(join(folder, "fix/whole"))).toBe(true);
+});
+
 test("a worktree whose creation was killed is created again, not committed as it is", { timeout: 60_000 }, async () => {
-  const { root, close } = newWorkspace();
+  const { root, folder, close } = newWorkspace();
   close();
   writeFiles(root, { "bin/git": dyingGit(root, "before", 3) });
   expect(await performInChild(root, newJobId(), { kind: "diff", args: { worktree: "fix" } })).toMatchObject({
     signal: "SIGKILL",
   });
-  expect(readdirSync(join(root, "repository/.cotal/worktrees/fix"))).toEqual([".git"]);
+  expect(readdirSync(join(folder, "fix"))).toEqual([".git"]);
   const restarted = openTestWorkspace(root);
   expect(await restarted.diff("fix").finally(restarted.close)).toMatchObject({ files: [] });
 });
@@ -124,7 +171,7 @@ test(
     };
     createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
     await space.agents.diff({ worktree: "fix" });
-    writeFiles(join(space.workspace, ".cotal/worktrees/fix"), { "b.txt": "" });
+    writeFiles(join(worktreesOf(space.workspace), "fix"), { "b.txt": "" });
     const change = await space.agents.diff({ worktree: "fix", message: "Fix it" });
     const moved = commitFiles(space.workspace, { "c.txt": "" });
     const runs = runsOf(space.session);

@@ -56,6 +56,6 @@ export async function expectAgentsIsolated(project: Compose, owner: Session): Pr
   ]);
 
   await Promise.all(NAMES.map((name) => agents.despawn(name)));
-  const leftovers = "ls /managed/.homes; ls /workspace/.cotal/worktrees; find /proc -maxdepth 1 -uid +19999";
+  const leftovers = "ls /managed/.homes; ls /managed/.worktrees/*/; find /proc -maxdepth 1 -uid +19999";
   await expect.poll(() => lines(leftovers), POLL).toEqual([""]);
 }

@@ -14,6 +14,7 @@ import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
 import { printed } from "./printed.ts";
 import { programFile } from "./programs.ts";
 import { canRunInProcess, runInProcess } from "./cli-in-process.ts";
+import { WORKTREE_ROOT } from "./repository.ts";
 
 const BIN = join(import.meta.dirname, "..", "..", "cli", "bin.js");
 
@@ -121,7 +122,12 @@ function cleanEnv(): Record<string, string> {
     (entry): entry is [string, string] =>
       entry[1] !== undefined && !/^(?:COTAL_|FORCE_COLOR$|NO_COLOR$|NODE_OPTIONS$|VITEST)/.test(entry[0]),
   );
-  return { ...Object.fromEntries(kept), COTAL_WITHOUT: OPTIONAL_DAEMONS.join(","), COTAL_NOTIFY_DESKTOP: "off" };
+  return {
+    ...Object.fromEntries(kept),
+    COTAL_WITHOUT: OPTIONAL_DAEMONS.join(","),
+    COTAL_NOTIFY_DESKTOP: "off",
+    COTAL_MANAGER_WORKTREES: WORKTREE_ROOT,
+  };
 }
 
 /** The argument that makes `up` or `startLocalSpace` start these optional daemons. */

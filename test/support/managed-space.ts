@@ -15,6 +15,7 @@ import { spawnDaemon } from "./daemon-process.ts";
 import { until } from "./until.ts";
 import { type LocalSpace, createLocalSpace } from "./local-space.ts";
 import { extend } from "./fixture.ts";
+import { WORKTREE_ROOT } from "./repository.ts";
 
 export type ManagedSpace = Awaited<ReturnType<typeof startManagedSpace>>;
 
@@ -44,6 +45,7 @@ async function addManager(space: LocalSpace, env: Readonly<Record<string, string
   const up = (): Promise<void> =>
     space.up(["--personas", personas, withDaemons("manager", ...otherDaemons)], {
       COTAL_MANAGER_WORKSPACE: workspace,
+      COTAL_MANAGER_WORKTREES: WORKTREE_ROOT,
       ...env,
     });
   await up();
@@ -89,6 +91,7 @@ async function addManager(space: LocalSpace, env: Readonly<Record<string, string
         COTAL_HEALTH_PORT: "0",
         COTAL_MANAGER_DATA: join(root, name),
         COTAL_MANAGER_WORKSPACE: workspace,
+        COTAL_MANAGER_WORKTREES: WORKTREE_ROOT,
         ...overrides,
       });
       space.defer(daemon.stop);

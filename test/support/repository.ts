@@ -1,9 +1,21 @@
 /** A Git repository for tests. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, realpathSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { worktreeFolder } from "../../shared/agents/files/worktree-folder.ts";
 
 export type Files = Readonly<Record<string, string | Uint8Array>>;
+
+/** Keeps the worktrees of test spaces out of the developer's home directory. */
+export const WORKTREE_ROOT = process.env["COTAL_TEST_WORKTREES"] ?? join(tmpdir(), "cotal-test-worktrees");
+
+/** The directory that has a repository's worktrees. Pass `home` if the space has its own home and environment. */
+export const worktreesOf = (repository: string, home?: string): string =>
+  worktreeFolder(
+    home === undefined ? WORKTREE_ROOT : join(home, ".local/share/cotal/worktrees"),
+    realpathSync(repository),
+  );
 
 export const git = (cwd: string, ...args: string[]): string =>
   execFileSync("git", args, { cwd, encoding: "utf8", stdio: "pipe" }).trimEnd();

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { EDIT_OPTION } from "../../services/manager/runner/scripted/script.ts";
 import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { cli } from "../support/cli.ts";
+import { PLANNED_PERSONA, plannedTask } from "../support/coding-agent.ts";
 import { freePort } from "../support/nats-server.ts";
 import { programFile } from "../support/programs.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../support/repository.ts";
@@ -33,7 +34,7 @@ function inTerminal(...args: string[]): Terminal {
 
 beforeAll(async () => {
   mkdirSync(bin);
-  for (const name of ["git", "sh", "rm", "mkdir", "grep"]) {
+  for (const name of ["git", "sh", "rm", "mkdir", "grep", "xargs"]) {
     symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
   }
   createRepository(cwd);
@@ -50,13 +51,18 @@ afterAll(async () => {
 
 test("do starts the space, sends failed tests and a note back, and lands on one key", async () => {
   const before = head();
-  const terminal = inTerminal("do", "Add a greeting", "--check", "grep 'tests fail' SCRIPTED.md");
+  const terminal = inTerminal(
+    "do",
+    "Add a greeting",
+    "--check",
+    "! test -f SCRIPTED.md || grep 'tests fail' SCRIPTED.md",
+  );
   await terminal.next("Started run");
   terminal.type("y");
   const first = await terminal.answer("n");
   expect(first).toContain("Back to the coder, because the tests fail");
   expect(first).toContain("+The scripted agent noted this, but did not do it: Add a greeting");
-  expect(first).toMatch(/Tests: passed \(grep .*\n.*Review: approved[^]*Cost: unknown/);
+  expect(first).toMatch(/Tests: passed \(! test .*\n.*Before the change: passed[^]*Review: approved[^]*Cost: unknown/);
   expect(terminal.raw()).toContain("\u001b[32m+The scripted agent");
   await terminal.next("What should change?");
   terminal.type("Make it shorter\r");
@@ -69,7 +75,7 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
   terminal.type("y");
   expect(await terminal.exitCode()).toBe(0);
   expect(terminal.screen()).toContain(`Landed ${head().slice(0, 12)} on main.`);
-  expect(git(cwd, "log", "-1", "--format=%s", "HEAD~2")).toBe("[scripted] Add a greeting");
+  expect(git(cwd, "log", "--format=%B", `${before}..`)).toBe("[scripted] Add a greeting\n\nAssisted-by: scripted");
   expect(git(cwd, "status", "--porcelain")).toBe("");
   expect((await cotal("run", "diff", runId)).out.trimEnd()).toBe(git(cwd, "diff", before, "HEAD"));
 });
@@ -145,24 +151,108 @@ test("run show takes the answer after Ctrl-C, and a dirty checkout is asked abou
   expect(await terminal.next("[l] later: ")).toContain("would overwrite uncommitted work");
   expect(notes()).toBe("Mine\n");
   git(cwd, "checkout", "SCRIPTED.md");
-  terminal.type("y");
+  terminal.type("r");
   expect(await terminal.exitCode()).toBe(0);
   expect(notes()).toContain("Add a farewell");
 });
 
-test("runs at once keep their own options, and each that lands nothing fails", async () => {
+test("runs at once keep their own options, and each asks before it gives up", async () => {
   const before = head();
-  const results = await Promise.all([
-    cotal("do", "yield blocked"),
-    cotal("do", "Anything", "--permissions", "deny", "--check", "true"),
-    cotal("do", "Anything", "--check", "echo broken; false"),
-  ]);
-  expect(results.map(({ code, out }) => [code, out.slice(out.indexOf("The run failed"))])).toEqual([
-    [1, expect.stringContaining("the coder did not finish (blocked)")],
-    [1, expect.stringContaining("the coder changed nothing")],
-    [1, expect.stringMatching(/after 5 rounds, the tests fail.*\n *broken\n/)],
-  ]);
+  const terminals = [
+    inTerminal("do", "yield blocked"),
+    inTerminal("do", "Anything", "--permissions", "deny", "--check", "true"),
+    inTerminal(
+      "do",
+      "Anything",
+      "--check",
+      `echo broken; test $(grep -c . SCRIPTED.md) = $(git show main:SCRIPTED.md | grep -c .)`,
+    ),
+  ];
+  const problems = [
+    /the coder did not finish \(blocked\)/,
+    /the coder changed nothing/,
+    /after 5 rounds, the tests fail.*\n *broken\n/,
+  ];
+  for (const [index, terminal] of terminals.entries()) {
+    expect(await terminal.answer("s")).toMatch(problems[index]);
+    expect(await terminal.exitCode()).toBe(1);
+    expect(terminal.screen().split("The run failed")[1]).toMatch(problems[index]);
+  }
   expect(head()).toBe(before);
+});
+
+/** Returns the names of the steps in which an agent was paid. */
+async function paidSteps(runId: string): Promise<unknown[]> {
+  const steps = (await cotal("run", "show", runId, "--json")).items();
+  return steps.filter(({ type }) => type === "turn" || type === "ask").map(({ name }) => name);
+}
+
+test("tests that cannot run stop the task before any agent starts", async () => {
+  const { code, out } = await cotal("do", "Anything", "--check", "nosuchrunner test");
+  expect([code, out]).toEqual([1, expect.stringMatching(/nosuchrunner was not found.*install it/)]);
+  expect(out).not.toContain("spawn");
+});
+
+test("a suite that fails on main is asked about after one round, and retry uses the user's fix", async () => {
+  writeFiles(cwd, { ...PLANNED_PERSONA, ".git/info/exclude": "planned.md" });
+  const terminal = inTerminal(
+    ...plannedTask({ turns: [{ "sum.txt": "4" }] }),
+    "--check",
+    "echo unrelated; test -f repaired",
+  );
+  expect(await terminal.next("[l] later: ")).toMatch(
+    /fail, as they did before[^]*unrelated[^]*Tests: FAILED[^]*\[a\] land anyway/,
+  );
+  const repaired = commitFiles(cwd, { repaired: "" });
+  terminal.type("r");
+  expect(await terminal.answer("y")).toContain("Tests: passed");
+  expect([await terminal.exitCode(), git(cwd, "rev-parse", "HEAD~")]).toEqual([0, repaired]);
+  expect(await paidSteps(runIdOf(terminal))).toEqual(["code", "message", "review"]);
+});
+
+test("a round that changes nothing is asked about, and what lands anyway is not called passed", async () => {
+  const terminal = inTerminal(...plannedTask({ turns: [{ "sum.txt": "5" }] }), "--check", "grep 4 sum.txt");
+  expect(await terminal.answer("n")).toContain("the last round changed nothing, and the tests fail");
+  terminal.type("Try harder\r");
+  await terminal.answer("a");
+  expect([await terminal.exitCode(), git(cwd, "show", "HEAD:sum.txt")]).toEqual([0, "5"]);
+  expect(terminal.screen()).not.toContain("Tests: passed");
+  expect((await paidSteps(runIdOf(terminal))).filter((name) => name === "code")).toHaveLength(3);
+});
+
+test("a refused message is rewritten, a reviewer's edit never lands, and a conflict goes to the coder", async () => {
+  writeFiles(cwd, { ".git/hooks/commit-msg": '#!/bin/sh\ngrep -qE "^(fix|Write)" "$1"' });
+  onTestFinished(() => rmSync(join(cwd, ".git/hooks/commit-msg")));
+  const plan = {
+    turns: [{ "sum.txt": "6\n" }, { "b.txt": "" }, { "sum.txt": "8\n" }],
+    messages: ["Corrected"],
+    reviews: ["echo > review.txt; echo 7 > sum.txt; false", "echo > review.txt"],
+  };
+  const terminal = inTerminal(...plannedTask(plan), "--check", "true");
+  expect(await terminal.next("[l] later: ")).toContain("+6");
+  const moved = commitFiles(cwd, { "sum.txt": "mine\n" });
+  terminal.type("y");
+  expect(await terminal.answer("y")).toMatch(/does not work with newer commits[^]*-mine\n\+8/);
+  expect(await terminal.exitCode()).toBe(0);
+  expect(git(cwd, "log", "--format=%s", "--name-only", `${moved}..`)).toBe("fix: correct the sum\n\nb.txt\nsum.txt");
+});
+
+test("a signing error is asked about, and the commit can land unsigned", async () => {
+  git(cwd, "config", "commit.gpgSign", "true");
+  onTestFinished(() => void git(cwd, "config", "commit.gpgSign", "false"));
+  const terminal = inTerminal(...plannedTask({ turns: [{ "c.txt": "" }] }), "--check", "true");
+  await terminal.answer("y");
+  expect(await terminal.answer("a")).toContain("cannot sign the commit");
+  expect([await terminal.exitCode(), existsSync(join(cwd, "c.txt"))]).toEqual([0, true]);
+  expect(await paidSteps(runIdOf(terminal))).toEqual(["code", "message", "review"]);
+});
+
+test("the do.js of the last release still lands a task", async () => {
+  writeFiles(cwd, { "do.js": readFileSync(join(import.meta.dirname, "support/released-do.txt")) });
+  onTestFinished(() => rmSync(join(cwd, "do.js")));
+  const terminal = inTerminal("do", "Add a line", "--check", "true");
+  expect(await terminal.answer("y")).toContain("Tests: passed (true)");
+  expect([await terminal.exitCode(), git(cwd, "log", "-1", "--format=%s")]).toEqual([0, "[scripted] Add a line"]);
 });
 
 test("do uses the project's workflow, personas and test command", async () => {

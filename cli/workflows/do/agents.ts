@@ -8,6 +8,8 @@ import { SIGN_IN_CHECKS } from "../../../services/manager/personas/sign-in.ts";
 import { isOnPath } from "../../../services/manager/runner/command.ts";
 import { PROGRAMS, type Program, installCommand } from "../../../services/manager/runner/programs.ts";
 import { EDIT_OPTION } from "../../../services/manager/runner/scripted/script.ts";
+import { captureShell, shellFile } from "../../../services/manager/workspace/shell.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { COMMAND_PRESETS, PRESET_NAMES, type Persona } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
@@ -139,8 +141,10 @@ export async function installAgent(
   const next = fallback ?? base.fallback;
   if (next !== undefined) persona.fallback = await installFallback(place, directories, persona, [name, next]);
   const text = formatPersona(persona);
+  const shell = job === "coder" && project !== undefined ? JSON.stringify(captureShell(process.env)) : "";
   // The name depends on the text, so that runs with different options never share a file.
-  const stored = `do-${job}-${digestHex(digestOf(text)).slice(0, 8)}`;
+  const stored = `do-${job}-${digestHex(digestOf(text + shell)).slice(0, 8)}`;
+  if (shell !== "") writePrivate(shellFile(planePaths(target.state).managed(target.space), stored), shell);
   await storePersona(agents, target, stored, text);
   const program = preset === undefined && base.agent !== undefined ? `${name}, ${base.agent}` : name;
   const label = isScripted ? `${program} (an example agent without a model)` : program;

@@ -1,5 +1,7 @@
 /** What the code that hosts agents depends on. */
+import { chmodSync, mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { defaultWorktreeRoot } from "../../../shared/agents/files/worktree-folder.ts";
 import type { ConnectOptions } from "../../../shared/core/broker/connection/connect.ts";
 import type { CheckpointRequest, Checkpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
@@ -60,6 +62,7 @@ export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacit
   readonly data: string;
   readonly personas: string;
   readonly homes?: string | undefined;
+  readonly worktreeRoot?: string | undefined;
 };
 
 /** The dependencies that the store and the other daemons provide. */
@@ -81,7 +84,16 @@ export function hostContext(
     transcripts: openStaging(join(data, "transcripts")),
     users,
     place: { data, personas, workspace: settings.workspace },
-    ...openWorkspace({ ...settings, ...rest, users }),
+    ...openWorkspace({ ...settings, ...rest, users, worktreeRoot: worktreeRootOf(settings) }),
     catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
   };
+}
+
+function worktreeRootOf({ worktreeRoot, homes }: HostSettings): string {
+  if (homes === undefined) return worktreeRoot ?? defaultWorktreeRoot(process.env);
+  // Git and the agents run as other users, who cannot enter the manager's home.
+  const root = worktreeRoot ?? resolve(homes, "../.worktrees");
+  mkdirSync(root, { recursive: true });
+  chmodSync(root, 0o777);
+  return root;
 }

@@ -3,6 +3,7 @@ import type { AgentAccess } from "../../../shared/identity/client/managed-agent.
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
 import { RUNNER_EVENTS } from "../runner/control/protocol.ts";
 import { writeAccess } from "../runner/files.ts";
+import { settingsOf } from "../workspace/worktree-environment.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
 import { currentPersona, fallbackLaunch } from "./fallback.ts";
@@ -29,8 +30,10 @@ export async function startProcess(agent: Agent): Promise<void> {
   agent.save({ launches: launches + 1 });
   const user = agent.context.users?.acquire(agent.directory);
   const place = { ...agent.context.place, checkout: agent.record.worktree };
-  const launch = { persona, fallback, cwd, user, place, environment, access: accessOf(agent), fresh: restart?.fresh };
-  const runner = await startRunner(agent.directory, launch);
+  const record = place.checkout && agent.context.worktrees.records.get(place.checkout.path);
+  const worktree = record && settingsOf(record);
+  const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
+  const runner = await startRunner(agent.directory, { ...launch, fresh: restart?.fresh });
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

@@ -1,5 +1,5 @@
 /** Turns a spawn request into an agent's record. It reserves nothing, so a rejected request leaves nothing behind. */
-import { isAbsolute, resolve } from "node:path";
+import { isAbsolute } from "node:path";
 import { type Persona, defaultAgentName } from "../../../shared/agents/files/persona.ts";
 import type { SpawnArgs } from "../../../shared/agents/contract/manager-shapes.ts";
 import { channelPattern } from "../../../shared/core/contract/channels.ts";
@@ -7,7 +7,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { loadDefinition } from "../personas/catalog.ts";
-import { directoryInWorkspace, directoryInside } from "../personas/defined.ts";
+import { directoryInside, personaDirectory } from "../personas/defined.ts";
 import { resolveFallbacks } from "../personas/fallback.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
@@ -37,8 +37,7 @@ export async function planSpawn(
   )
     assertKeepsSandbox(args.persona, (await catalog.load(owner, args.persona)).persona, persona);
   const sandbox = sandboxOf(persona);
-  // A persona file may name any directory, but a persona that a client defined must stay inside the workspace.
-  const own = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
+  const own = personaDirectory(workspace, loaded);
   const cwd = args.cwd === undefined ? own : requestedDirectory(persona, own, args.cwd);
   const { preset } = checkLaunch(persona, cwd);
   if (sandbox !== undefined) requireBubblewrap({ env: process.env, hasOwnHome: users !== undefined });

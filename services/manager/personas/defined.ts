@@ -2,6 +2,7 @@
 import { realpathSync, statSync } from "node:fs";
 import { isAbsolute, relative, resolve, sep } from "node:path";
 import { type ParsedPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SharedState } from "../shared-state.ts";
 
@@ -89,3 +90,9 @@ function isInside(parent: string, path: string): boolean {
   const route = relative(parent, path);
   return !isAbsolute(route) && route.split(sep)[0] !== "..";
 }
+
+/** A persona file may name any directory, but a persona that a client defined must stay inside the workspace. */
+export const personaDirectory = (
+  workspace: string,
+  { source, persona }: { readonly source: string; readonly persona: Persona },
+): string => (source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");

@@ -13,6 +13,7 @@ import { inSharedWorkspace } from "./shared-workspace.ts";
 import { baseInstructions } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
 import { resolveServers, serverCommands } from "./mcp-server/servers.ts";
+import { withVariables, worktreeEnvironment } from "../workspace/worktree-environment.ts";
 import { sandboxed } from "./sandbox/agent.ts";
 
 export { basicEnvironment } from "./environment.ts";
@@ -79,7 +80,7 @@ export function checkLaunch(
   throw cannotStart(persona, problem, `${install}; if it is installed, restart the space with it on PATH`);
 }
 
-function findExecutable(program: string, cwd: string, env: NodeJS.ProcessEnv): string | undefined {
+export function findExecutable(program: string, cwd: string, env: NodeJS.ProcessEnv): string | undefined {
   const directories = program.includes("/") ? [cwd] : (env["PATH"] ?? "").split(delimiter).filter(Boolean);
   return directories.map((directory) => resolve(directory, program)).find(isExecutable);
 }
@@ -98,11 +99,13 @@ function isExecutable(path: string): boolean {
  * the program runs as an operating system user other than the manager's.
  */
 export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.ProcessEnv): AgentCommand {
-  const { persona, access, user, cwd, build } = launch;
+  const { persona, access, user, cwd, build, worktree } = launch;
   const found = checkLaunch(persona, launch.cwd, managerEnv);
   const { driver, configure } = PRESETS[found.preset];
+  const own = agentEnvironment(persona, found.preset, managerEnv, user !== undefined);
   const env = {
-    ...agentEnvironment(persona, found.preset, managerEnv, user !== undefined),
+    // The manager's PATH comes last, so that the agent program still finds what it needs.
+    ...(worktree === undefined ? own : withVariables({ PATH: own["PATH"] }, worktreeEnvironment(own, worktree))),
     ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
   };
   const [readable, mcpSocket] = [readableDirectory(dir, launch), agentSocketPath(dir, launch, "mcp")];

@@ -53,6 +53,8 @@ const CLAUDE_CLOUDS = [
   { selectedBy: ["FOUNDRY"], variables: names(String.raw`AZURE_\w+ IDENTITY_(?:ENDPOINT|HEADER)`) },
 ];
 
+export const isToolchainVariable = (name: string): boolean => TOOLCHAINS.test(name);
+
 export function basicEnvironment(env: NodeJS.ProcessEnv, also?: (name: string) => boolean): Environment {
   const isPassed = (name: string): boolean =>
     BASIC_VARIABLES.some((pattern) => pattern.test(name)) || also?.(name) === true;

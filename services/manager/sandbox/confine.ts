@@ -10,6 +10,7 @@ import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { loopbackPort } from "../../../shared/agents/files/sandbox.ts";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
+import { cacheOf, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { runnerProgram } from "../runner/files.ts";
 import type { CommandLine } from "../runner/shared-workspace.ts";
@@ -63,8 +64,12 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   const home = realPath(managerEnv["HOME"] || homedir());
   const secrets = secretPaths(sandbox, managerEnv, home);
   const root = writableRoot(checkout?.path ?? cwd, sandbox, home, secrets);
+  const writable = checkout === undefined ? [] : [checkout.path, scratchOf(checkout.path)];
   const starter = runnerProgram("sandbox/main", request.build);
-  const programs = [starter, process.execPath, ...(managerEnv["PATH"] ?? "").split(delimiter).filter(isAbsolute)];
+  const searched = [managerEnv, ...(checkout ? [request.env] : [])].flatMap(
+    (env) => env["PATH"]?.split(delimiter) ?? [],
+  );
+  const programs = [starter, process.execPath, ...searched.filter(isAbsolute)];
   const guarded = checkout === undefined ? protectedPaths(root, sandbox, home, programs) : [];
 
   const temporary = [...TEMPORARY, managerEnv["TMPDIR"], managerEnv["XDG_RUNTIME_DIR"]]
@@ -76,13 +81,18 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     { access: "write", path: root },
     ...mountsOf("read", guarded),
     ...(checkout === undefined ? [] : worktreeMounts(checkout)),
+    ...mountsOf("write", checkout === undefined ? [] : [scratchOf(root)]),
+    ...mountsOf("read", checkout === undefined ? [] : [cacheOf(root)]),
     ...mountsOf(
       "hidden",
       secrets.filter((path) => !extra.some((mount) => mount.path === path)),
     ),
     ...extra,
   ];
-  const files = [...programs, request.file, ...request.args, ...(request.needs ?? [])].filter(isAbsolute);
+  // A link that the sandbox can write must not decide what it sees.
+  const files = [...programs, request.file, ...request.args, ...(request.needs ?? [])].filter(
+    (path) => isAbsolute(path) && !writable.some((each) => isWithin(each, path)),
+  );
   const directories = [home, sandbox.workspace, checkout?.repository ?? root, "/etc/resolv.conf"].map(realPath);
   for (const path of new Set([...directories, ...files.flatMap(installationOf)])) {
     const around = mountAt(mounts, path);
@@ -96,12 +106,18 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     proxy !== undefined || handlesSignals ? [process.execPath, starter, JSON.stringify({ proxy, ports })] : [];
   const network = hosts === undefined ? [] : ["--unshare-net"];
   const args = [...ISOLATION, ...network, ...mountArguments(mounts), "--chdir", checkout ? cwd : root];
+  // The shell and bubblewrap itself run outside, and must not load programs or libraries that the sandbox can write.
+  const isInner = ([, value = ""]: [string, string | undefined]): boolean =>
+    writable.some((path) => value.includes(path));
+  const variables = Object.entries(request.env);
+  args.push(...variables.filter(isInner).flatMap(([name, value = ""]) => ["--setenv", name, value]));
+  const outer = Object.fromEntries(variables.filter((variable) => !isInner(variable))) as Record<string, string>;
   args.push("--", ...start, request.file, ...request.args);
   return {
     ...(handlesSignals
       ? { file: "/bin/sh", args: [...IGNORE_SIGNALS, bubblewrap, ...args] }
       : { file: bubblewrap, args }),
-    env: { ...(request.env as Record<string, string>), ...ENVIRONMENT },
+    env: { PATH: managerEnv["PATH"] ?? "", ...outer, ...ENVIRONMENT },
     guarded: checkout === undefined ? guarded : branchDirectory(checkout),
   };
 }

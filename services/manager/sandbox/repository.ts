@@ -12,14 +12,14 @@ export type SandboxedCheckout = {
   readonly branch?: string | undefined;
 };
 
-const SHARED_ENTRIES = ["HEAD", "config", "hooks", "info", "modules", "packed-refs", "refs", "shallow"];
+const SHARED_ENTRIES = ["HEAD", "config", "hooks", "info", "modules", "packed-refs", "shallow", "git-crypt"];
 /** These tell Git where a worktree's settings are. */
 const POINTERS = ["commondir", "gitdir", "config.worktree"];
 
 /** Git replaces a branch's file through a lock file beside it, so a sandbox must be able to write that directory. */
 export const hasOwnDirectory = (branch: string): boolean => branch.split("/").length > 2;
 
-function ownGitDirectory(checkout: string): string {
+export function ownGitDirectory(checkout: string): string {
   const link = /^gitdir: (.*)/.exec(tryReadFile(join(checkout, ".git")) ?? "")?.[1];
   return realPath(resolve(checkout, link ?? ".git"));
 }
@@ -44,7 +44,8 @@ export const branchDirectory = ({ repository, branch }: SandboxedCheckout): stri
 
 /**
  * The common directory is replaced by one in memory, because Git locks `packed-refs` there even to end a rebase. Reflogs
- * stay in memory too: Git outside the sandbox would write through a link that the agent put in their place.
+ * stay in memory too: Git outside the sandbox would write through a link that the agent put in their place. So
+ * does the stash, which lint-staged needs and which is otherwise the user's.
  */
 export function worktreeMounts(checkout: SandboxedCheckout): Mount[] {
   const { repository, path } = checkout;
@@ -60,7 +61,8 @@ export function worktreeMounts(checkout: SandboxedCheckout): Mount[] {
   const branches = branchDirectory(checkout);
   for (const directory of [packs, info, logs, ...branches]) mkdirSync(directory, { recursive: true });
   ensureFile(join(own, "config.worktree"));
-  const shared = SHARED_ENTRIES.map((name) => join(common, name));
+  const refs = tryListFolder(join(common, "refs")).flatMap((name) => (name.startsWith("stash") ? [] : `refs/${name}`));
+  const shared = [...SHARED_ENTRIES, ...refs].map((name) => join(common, name));
   return [
     ...mountsOf("private", [common, logs]),
     ...mountsOf("write", [own, join(common, "objects"), join(common, "lfs"), ...branches]),

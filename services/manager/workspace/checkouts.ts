@@ -1,25 +1,28 @@
-/** Creates, prepares and deletes the directory of a Git worktree. */
+/** Creates, resets and deletes the directory of a Git worktree. */
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import pLimit from "p-limit";
-import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { type Commands, describeFailure } from "./commands.ts";
-import { type Git, GitError, WORKTREE_FOLDER } from "./git.ts";
-import type { Worktree } from "./worktree-records.ts";
+import { CHECKOUT_FILE, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
+import { commonDirectory, ownGitDirectory } from "../sandbox/repository.ts";
+import type { Commands } from "./commands.ts";
+import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
+import { type Git, GitError } from "./git.ts";
+import type { Shell } from "./shell.ts";
+import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
 import type { Copy } from "./sandboxed.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
-/** `workspace` is the manager's working directory. */
+/** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */
 export type Tools = {
   readonly git: Git;
   readonly commands: Commands;
   readonly workspace: string;
+  readonly data: string;
+  readonly root: string;
+  readonly shellOf: (persona: string) => Shell | undefined;
   /** The temporary checkouts that exist now. */
   readonly copies: Set<Copy>;
 };
-
-const INCLUDE_FILE = ".worktreeinclude";
-const QUOTED_CHARACTERS = 700;
 
 /** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
 export const withWorktreeList = pLimit(1);
@@ -34,10 +37,48 @@ export function commandDirectory({ workspace }: Tools, { repository, path }: Che
 export async function addCheckout({ git }: Tools, { repository, path }: Checkout, what: string[]): Promise<void> {
   const folder = dirname(path);
   // Git's user writes the file, because agents could replace a directory of the path with a link.
-  if (!existsSync(join(folder, ".gitignore")))
-    await git.program(repository, ["sh", "-c", 'mkdir -p "$1" && echo "*" > "$1/.gitignore"', "sh", folder]);
+  const create = `mkdir -p "$1" && echo "*" > "$1/.gitignore" && printf %s "$2" > "$1/${CHECKOUT_FILE}"`;
+  if (!existsSync(join(folder, CHECKOUT_FILE)))
+    await git.program(repository, ["sh", "-c", create, "sh", folder, repository]);
   await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
-  await git.run(path, ["reset", "--quiet", "--hard"]);
+  await adaptGitDirectory(git, { repository, path });
+  await discardChanges(git, path);
+}
+
+/** Changes a new worktree's own Git directory, where it must differ from the one that Git made. */
+async function adaptGitDirectory(git: Git, { repository, path }: Checkout): Promise<void> {
+  const own = ownGitDirectory(path);
+  const keys = join(commonDirectory(repository), "git-crypt");
+  if (existsSync(keys)) await git.program(repository, ["ln", "-s", keys, join(own, "git-crypt")]);
+  // The tests may need any file. A partial clone stays sparse, because it would have to download them all.
+  const patterns = join(own, "info/sparse-checkout");
+  if (existsSync(patterns) && (await git.query(repository, ["config", "--get-regexp", "promisor$"])) === undefined)
+    await git.program(repository, ["sh", "-c", 'echo "/*" > "$1"', "sh", patterns]);
+}
+
+export async function discardChanges(git: Git, path: string, commit = "HEAD"): Promise<void> {
+  await git.run(path, ["reset", "--quiet", "--hard", commit]);
+}
+
+/**
+ * Puts the worktree's branch and files at a commit. Ignored files and those of its preparation stay. Returns the other
+ * untracked files and directories, which it deletes.
+ */
+export async function restoreCheckout(git: Git, record: WorktreeRecord, commit: string): Promise<string[]> {
+  const { repository, path, branch } = record;
+  await git.run(path, ["symbolic-ref", "HEAD", `refs/heads/${branch}`]);
+  await discardChanges(git, path, commit);
+  if (existsSync(join(path, ".gitmodules"))) {
+    await git.run(path, ["submodule", "--quiet", "foreach", "--recursive", "git reset -q --hard && git clean -qfd"]);
+    await addSubmodules(git, repository, path);
+  }
+  const others = ["ls-files", "-z", "--others", "--exclude-standard"];
+  const findCopied = entryFinder(record.copied);
+  const files = (await git.list(path, others)).filter((file) => findCopied(file) === undefined);
+  if (files.length === 0) return [];
+  const findEntry = entryFinder(await git.list(path, [...others, "--directory"]));
+  await git.program(path, ["xargs", "-0", "rm", "-rf", "--"], { input: files.join("\0") });
+  return [...new Set(files.map((file) => findEntry(file) ?? file))];
 }
 
 /** A sandbox can change loose objects but not packs, and Git prefers the packed copy of an object. */
@@ -47,7 +88,10 @@ export async function packObjects(git: Git, repository: string): Promise<void> {
 
 /** Deletes the directory, whatever it contains. */
 export async function discardCheckout({ git }: Tools, { repository, path }: Checkout): Promise<void> {
-  if (existsSync(path)) await git.program(repository, ["rm", "-rf", path]);
+  const paths = [path, scratchOf(path)].filter((each) => existsSync(each));
+  // Go makes the directories of its module cache read-only.
+  const remove = 'rm -rf "$@" 2>/dev/null || { chmod -R u+w "$@" 2>/dev/null; rm -rf "$@"; }';
+  if (paths.length > 0) await git.program(repository, ["sh", "-c", remove, "sh", ...paths], {}, "rm");
   // Git still lists a worktree whose directory was deleted, and would refuse to add it again.
   await withWorktreeList(() => git.run(repository, ["worktree", "remove", "--force", "--force", path])).catch(
     (thrown: unknown) => {
@@ -56,20 +100,8 @@ export async function discardCheckout({ git }: Tools, { repository, path }: Chec
   );
 }
 
-/** Adds submodules and the files of `.worktreeinclude`, and runs the command `setup`. Safe to repeat. */
-export async function prepareCheckout(tools: Tools, checkout: Checkout, signal?: AbortSignal): Promise<void> {
-  const setup = tools.commands.find("setup");
-  await addSubmodules(tools.git, checkout.repository, checkout.path);
-  await copyIncludedFiles(tools.git, checkout);
-  if (setup === undefined) return;
-  const result = await tools.commands.run(setup, commandDirectory(tools, checkout), { signal });
-  if (result.ok) return;
-  const message = `cannot prepare ${checkout.path}: ${describeFailure("setup", result, QUOTED_CHARACTERS)}`;
-  throw new CotalError(ErrorCode.FailedPrecondition, message, { next: "fix the command setup in cotal.yaml" });
-}
-
 /** Clones the submodules that are checked out in `source` from there, which needs no network and no credentials. */
-async function addSubmodules(git: Git, source: string, destination: string): Promise<void> {
+export async function addSubmodules(git: Git, source: string, destination: string): Promise<void> {
   if (!existsSync(join(destination, ".gitmodules"))) return;
   const query = ["config", "-z", "--file", ".gitmodules", "--get-regexp", String.raw`^submodule\..*\.path$`];
   for (const entry of await git.list(destination, query, { isQuery: true })) {
@@ -82,22 +114,22 @@ async function addSubmodules(git: Git, source: string, destination: string): Pro
   }
 }
 
-/** Copies the files that match `.worktreeinclude` and that the worktree ignores, so that none is committed later. */
-async function copyIncludedFiles(git: Git, { repository, path }: Checkout): Promise<void> {
-  if (!existsSync(join(repository, INCLUDE_FILE))) return;
-  const listing = ["ls-files", "-z", "--others", "--ignored", `--exclude-from=${INCLUDE_FILE}`];
-  const matching = await git.run(repository, [...listing, "--", `:!${WORKTREE_FOLDER}`]);
-  const input = await git.run(path, ["check-ignore", "-z", "--stdin"], { input: matching, isQuery: true });
-  if (input === "") return;
-  // The archive is a file, because `sh` would not report a failure on the left of a pipe.
-  const script = 'trap \'rm -f "$1.tar"\' EXIT; tar -c -f "$1.tar" --null -T - && tar -x -f "$1.tar" -C "$1"';
-  await git.program(repository, ["sh", "-c", script, "sh", path], { input }, `copying the files of ${INCLUDE_FILE}`);
-}
-
-/** Whether everything in the directory is committed, apart from ignored files if they do not count. */
-export async function isCommitted(git: Git, path: string, ignored: "count" | "skip"): Promise<boolean> {
-  const status = ["status", "--porcelain", "--untracked-files=normal", "--ignore-submodules=none"];
-  if ((await git.run(path, [...status, ...(ignored === "count" ? ["--ignored"] : [])])) !== "") return false;
+/** Whether all work in the directory is committed. What tools can create again is not work. */
+export async function isCommitted(
+  git: Git,
+  record: Checkout & Pick<WorktreeRecord, "copied" | "outputs">,
+  ignored: "count" | "skip",
+): Promise<boolean> {
+  const { path } = record;
+  const status = ["status", "--porcelain", "-z", "--untracked-files=all", "--ignore-submodules=none"];
+  const findExtra = extraFinder(record);
+  const isWork = (entry: string): boolean =>
+    !/^[?!]/.test(entry) ||
+    findExtra(entry.slice(3)) === undefined ||
+    // The agent may have edited a copied file, such as `.env`.
+    (ignored === "count" && toolDirectoryOf(entry.slice(3)) === undefined);
+  if ((await git.list(path, [...status, ...(ignored === "count" ? ["--ignored=matching"] : [])])).some(isWork))
+    return false;
   // A commit that was made in a submodule exists only in this worktree. The command fails for a nested repository.
   const unpushed = "git rev-list --max-count=1 HEAD --branches --not --remotes";
   return git.run(path, ["submodule", "--quiet", "foreach", "--recursive", unpushed]).then(

@@ -20,7 +20,7 @@ const KEPT_BYTES = 64 * 1024;
 /** Both streams must fit in the result of a goal. */
 const KEPT_JSON_BYTES = 100 * 1024;
 
-export type CommandOptions = Pick<ProcessRequest, "input" | "sandbox" | "signal" | "beforeStart"> & {
+export type CommandOptions = Pick<ProcessRequest, "input" | "variables" | "sandbox" | "signal" | "beforeStart"> & {
   readonly args?: readonly string[] | undefined;
   readonly timeoutMs?: number | undefined;
 };

@@ -1,15 +1,29 @@
 /** Commits the work in a worktree, and describes it as a change. */
-import { type Change, GIT_DIFF, type PatchArgs, type PatchPart } from "../../../shared/agents/contract/workspace.ts";
+import { ChangeFinding, type Evidence } from "../../../shared/agents/contract/evidence.ts";
+import {
+  type Change,
+  type DiffArgs,
+  GIT_DIFF,
+  type PatchArgs,
+  type PatchPart,
+} from "../../../shared/agents/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Git } from "./git.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";
 import { packObjects } from "./checkouts.ts";
+import { commitAsOne, commitStaged, moveOnto, resetTo, stageWork } from "./commit.ts";
+import { entryFinder } from "./extra-files.ts";
+import { findInChange } from "./findings.ts";
+import { type Signer, signCommits } from "./signing.ts";
+import { testChange } from "./test-evidence.ts";
 
 /** A list of paths must fit in the result of a goal, and in the arguments of a later step. */
 const MAX_PATHS = 1000;
 const MAX_PATH_BYTES = 100_000;
 const MAX_IGNORED_BYTES = 10_000;
+const MAX_FINDING_BYTES = 10_000;
+const MAX_MESSAGE_CHARACTERS = 16_384;
 
 /** As JSON, a character takes up to six bytes of a reply. */
 const PATCH_CHARACTERS = 40_000;
@@ -24,90 +38,152 @@ export async function readPatch(git: Git, repository: string, { change, offset =
 }
 
 /** Returns as many of the first paths as fit in a result. */
-export function fitPaths(paths: readonly string[], maxBytes = MAX_PATH_BYTES): string[] {
+export const fitPaths = (paths: readonly string[], maxBytes = MAX_PATH_BYTES): string[] => fit(paths, maxBytes);
+
+function fit<T>(items: readonly T[], maxBytes: number): T[] {
   let bytes = 0;
-  return paths.slice(0, MAX_PATHS).filter((path) => (bytes += Buffer.byteLength(JSON.stringify(path))) <= maxBytes);
+  return items.slice(0, MAX_PATHS).filter((item) => (bytes += Buffer.byteLength(JSON.stringify(item))) <= maxBytes);
 }
 
-export async function diff(
-  worktrees: Worktrees,
-  record: WorktreeRecord,
-  message: string | undefined,
-  signal: AbortSignal,
-): Promise<Change> {
-  const { git } = worktrees.tools;
-  const { name, run, branch, path, target, start } = record;
-  const commit = await worktrees.exclusively(path, async () => {
-    await commitAll(git, record, message ?? `Commit the work in ${name}`, signal);
-    const tip = await git.run(path, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+export type DiffRequest = DiffArgs & Pick<Signer, "isolatesAgents" | "signal">;
+type Committed = Pick<Change, "base" | "commit"> & { readonly conflicts?: string[] | undefined };
+
+export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: DiffRequest): Promise<Change> {
+  const { git, commands } = worktrees.tools;
+  const { check, squash, rebase, reset, persona, signal } = request;
+  const command = check === undefined ? undefined : commands.require(check);
+  return worktrees.exclusively(path, async () => {
+    if (reset !== undefined) await resetTo(worktrees, worktrees.recordAt(path), reset);
+    const committed = await commitWork(worktrees, worktrees.recordAt(path), request);
+    const { base, commit } = committed;
+    const record = worktrees.recordAt(path);
     // What lands must be what was reviewed.
     if (record.sandbox !== undefined) await packObjects(git, record.repository);
-    return tip;
+    const { change, paths } = await describe(worktrees, record, committed);
+    if ([check, squash, rebase, reset, persona].every((option) => option === undefined)) return change;
+    const tests = command && (await testChange(worktrees, record, { base, commit, paths, command, signal }));
+    return { ...change, evidence: await evidenceOf(git, worktrees.recordAt(path), committed, paths, tests) };
   });
-  // With three commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.
-  // That leaves out what the worktree merged from the target, and what has landed or was there from the start.
-  const others = await Promise.all([git.tipOf(path, target), git.commitOf(path, start)]);
-  const base = await git.query(path, ["merge-base", commit, ...others.filter((each) => each !== undefined)]);
-  if (base === undefined) {
-    const problem = `the branch ${branch} has no commit in common with ${target ?? start}`;
-    throw notExecuted(ErrorCode.FailedPrecondition, problem, "rebase it");
-  }
-  const change = { added: 0, removed: 0, paths: [] as string[] };
-  for (const entry of await git.list(path, ["diff-tree", "-r", "-z", "--numstat", base, commit])) {
-    // The counts of a binary file are `-`.
-    const [added, removed, ...file] = entry.split("\t");
-    change.added += Number(added) || 0;
-    change.removed += Number(removed) || 0;
-    change.paths.push(file.join("\t"));
-  }
-  const { added, removed, paths } = change;
-  const files = fitPaths(paths);
-  const [behind, allIgnored] = await Promise.all([worktrees.countBehind(record, commit), git.ignored(path)]);
-  const prepared = new Set(record.prepared);
-  const ignored = fitPaths(
-    allIgnored.filter((entry) => !prepared.has(entry)),
-    MAX_IGNORED_BYTES,
-  );
-  return {
-    worktree: name,
-    run,
-    base,
-    commit,
-    branch,
-    files,
-    moreFiles: paths.length - files.length,
-    ...(ignored.length > 0 && { ignored }),
-    added,
-    removed,
-    behind,
-  };
 }
 
-async function commitAll(
+async function commitWork(worktrees: Worktrees, record: WorktreeRecord, request: DiffRequest): Promise<Committed> {
+  const { git } = worktrees.tools;
+  const { name, path, repository, branch, target } = record;
+  const { message = `Commit the work in ${name}`, squash = false, rebase = false, signal } = request;
+  const tip = (): Promise<string> => git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+  const before = await tip();
+  const heads = [before, await git.commitOf(path, "MERGE_HEAD")].filter((each) => each !== undefined);
+  let base = await baseOf(git, record, heads);
+  await stageWork(worktrees, record, base);
+  let conflicts: string[] | undefined;
+  const newest = rebase ? await git.tipOf(repository, target) : undefined;
+  if (newest !== undefined && newest !== base) {
+    await commitStaged(git, record, { message });
+    conflicts = await moveOnto(worktrees, record, { base, commit: await tip() }, newest);
+    base = newest;
+  }
+  if (squash) await commitAsOne(worktrees, record, base, { message, signal });
+  else if ((await commitStaged(git, record, { message, signal, hooks: true })) && record.sandbox === undefined) {
+    const unsigned = await tip();
+    // If signing fails, `land` tries again and reports why.
+    const signed = await signCommits(git, { ...record, ...request }, base, unsigned).catch(() => unsigned);
+    if (signed !== unsigned) await git.run(repository, ["update-ref", `refs/heads/${branch}`, signed, unsigned]);
+  }
+  return { base, commit: await tip(), conflicts };
+}
+
+/** Returns the commit at which the unlanded work begins. `heads` are the parents of the next commit. */
+async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]): Promise<string> {
+  const { repository, branch, target, start, landed } = record;
+  const [newest, first] = await Promise.all([git.tipOf(repository, target), git.commitOf(repository, start)]);
+  // With several commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.
+  const common = async (commit: string | undefined): Promise<string | undefined> =>
+    commit && git.query(repository, ["merge-base", commit, ...heads]);
+  const [merged, kept] = await Promise.all([common(newest), common(first)]);
+  const refuse = (problem: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, problem, next);
+  if (merged === undefined || kept === undefined) {
+    const base = merged ?? kept;
+    if (base !== undefined) return base;
+    throw refuse(`the branch ${branch} has no commit in common with ${target ?? start}`, "rebase it");
+  }
+  // That leaves out what the worktree merged from the target, and what has landed or was there from the start.
+  if (merged === kept || (await git.isAncestor(repository, merged, kept))) return kept;
+  if (landed !== undefined || !/^\+/m.test(await git.run(repository, ["cherry", merged, kept]))) return merged;
+  const problem = `the merge into ${branch} would bring back commits that were removed from ${target}`;
+  throw refuse(`${problem}; undo it, and run git rebase --onto ${target} ${kept}`, "rebase instead of merging");
+}
+
+async function describe(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  { base, commit }: Committed,
+): Promise<{ change: Change; paths: string[] }> {
+  const { git } = worktrees.tools;
+  const { name, run, branch, path, repository } = record;
+  const counts = { added: 0, removed: 0 };
+  const paths: string[] = [];
+  for (const entry of await git.list(repository, ["diff-tree", "-r", "-z", "--numstat", base, commit])) {
+    // The counts of a binary file are `-`.
+    const [added, removed, ...file] = entry.split("\t");
+    counts.added += Number(added) || 0;
+    counts.removed += Number(removed) || 0;
+    paths.push(file.join("\t"));
+  }
+  const files = fitPaths(paths);
+  const [behind, allIgnored] = await Promise.all([worktrees.countBehind(record, commit), git.ignored(path)]);
+  const findPrepared = entryFinder([...(record.prepared ?? []), ...(record.copied ?? [])]);
+  const ignored = fitPaths(
+    allIgnored.filter((entry) => findPrepared(entry) === undefined),
+    MAX_IGNORED_BYTES,
+  );
+  const change = { worktree: name, run, base, commit, branch, files, moreFiles: paths.length - files.length };
+  return { change: { ...change, ...(ignored.length > 0 && { ignored }), ...counts, behind }, paths };
+}
+
+async function evidenceOf(
   git: Git,
-  { path, branch }: WorktreeRecord,
-  message: string,
-  signal: AbortSignal,
-): Promise<void> {
-  const refuse = (problem: string, next: string): never => {
-    throw notExecuted(ErrorCode.FailedPrecondition, `cannot commit in ${path}: ${problem}`, next);
+  record: WorktreeRecord,
+  committed: Committed,
+  paths: readonly string[],
+  tests: Evidence["tests"],
+): Promise<Evidence> {
+  const { repository, nested = [], leftOut = [], setup = [], refused } = record;
+  const { base, commit, conflicts } = committed;
+  const all: Evidence["findings"] = [
+    ...(await findInChange(git, record, committed, tests?.command)),
+    ...nested.flatMap((path) =>
+      paths.some((each) => each.startsWith(path)) ? { kind: "nested-repository" as const, path } : [],
+    ),
+    ...leftOut.map((path) => ({ kind: "left-out" as const, path })),
+  ];
+  // The most serious kinds come first, so that they always fit.
+  const kinds = ChangeFinding.shape.kind.options;
+  const findings = fit(
+    all.toSorted((a, b) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)),
+    MAX_FINDING_BYTES,
+  );
+  const subjects = await git.list(repository, [
+    "log",
+    "-z",
+    "--no-show-signature",
+    "--no-merges",
+    "-10",
+    "--format=%s",
+    base,
+    "--",
+  ]);
+  return {
+    tree: await git.treeOf(repository, commit),
+    message:
+      base === commit
+        ? undefined
+        : (await git.messages(repository, "-1", commit)).slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed(),
+    recentSubjects: subjects.map((subject) => subject.slice(0, 200).toWellFormed()),
+    setup,
+    tests,
+    refusal: refused?.commit === commit ? refused.refusal : undefined,
+    conflicts: conflicts && fitPaths(conflicts, MAX_IGNORED_BYTES),
+    findings,
+    moreFindings: all.length - findings.length,
   };
-  if ((await git.currentBranch(path)) !== branch)
-    refuse(`it is not on its branch ${branch}`, "finish any rebase there, and switch back to that branch");
-  const status = await git.list(path, ["status", "--porcelain=v2", "-z", "--no-renames", "--untracked-files=normal"]);
-  if (status.some((entry) => entry.startsWith("u ")))
-    refuse("it has unresolved conflicts", "resolve them, and mark the files with git add");
-  if (status.some((entry) => /^1 .. S.(?:M|.U)/.test(entry)))
-    refuse("a submodule has uncommitted changes", "commit or discard them in the submodule");
-  if (status.length > 0) await git.run(path, ["add", "--all"]);
-  const isStaged =
-    status.length > 0 && (await git.query(path, ["diff-index", "--cached", "--quiet", "HEAD"])) === undefined;
-  if (!isStaged && (await git.commitOf(path, "MERGE_HEAD")) === undefined) return;
-  await git.run(path, ["commit", "--quiet", "--file", "-"], {
-    hooks: true,
-    settings: await git.identity(path),
-    input: message,
-    signal,
-    next: "the work is still in the worktree; fix what Git or its hook reports, and repeat the step",
-  });
 }

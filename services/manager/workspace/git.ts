@@ -1,13 +1,19 @@
 /** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
+import { OLD_WORKTREE_FOLDER } from "../../../shared/agents/files/worktree-folder.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { findExecutable } from "../runner/command.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { endOf } from "./output.ts";
 import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type RunProcess } from "./processes.ts";
 
-/** Where a repository's worktrees are, from its root. */
-export const WORKTREE_FOLDER = ".cotal/worktrees";
-
-const SETTINGS = ["core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false", "submodule.recurse=false"];
+/** Commits are signed separately, in `signing.ts`. */
+const SETTINGS = [
+  "core.fsmonitor=false",
+  "gc.auto=0",
+  "maintenance.auto=false",
+  "submodule.recurse=false",
+  "commit.gpgSign=false",
+];
 const IDENTITY_VARIABLES = [
   "GIT_AUTHOR_NAME",
   "GIT_AUTHOR_EMAIL",
@@ -24,6 +30,8 @@ export type GitOptions = {
   readonly settings?: readonly string[];
   /** Further variables of the manager's environment to pass on. */
   readonly variables?: readonly string[];
+  /** Further variables, with their values. */
+  readonly env?: Readonly<Record<string, string>>;
   readonly input?: string;
   readonly signal?: AbortSignal | undefined;
   /** Exit code 1 means "no" or "none" for this command, and is not an error. */
@@ -44,9 +52,12 @@ export class GitError extends CotalError {
 
 export class Git {
   readonly #run: RunProcess;
+  readonly #root: string;
 
-  constructor(run: RunProcess) {
+  /** `root` is the directory for worktrees. */
+  constructor(run: RunProcess, root: string) {
     this.#run = run;
+    this.#root = root;
   }
 
   /** Returns the output without its last line break. */
@@ -83,6 +94,15 @@ export class Git {
     return this.list(cwd, ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]);
   }
 
+  treeOf(cwd: string, commit: string): Promise<string> {
+    return this.run(cwd, ["rev-parse", "--verify", `${commit}^{tree}`]);
+  }
+
+  /** Returns the messages of the commits that `git log` selects with these arguments. */
+  async messages(cwd: string, ...selection: string[]): Promise<string> {
+    return (await this.run(cwd, ["log", "--no-show-signature", "--format=%B", ...selection, "--"])).trimEnd();
+  }
+
   async isAncestor(cwd: string, ancestor: string, commit: string): Promise<boolean> {
     return (await this.query(cwd, ["merge-base", "--is-ancestor", ancestor, commit])) !== undefined;
   }
@@ -102,17 +122,18 @@ export class Git {
   async program(
     cwd: string,
     [file = "", ...args]: readonly string[],
-    { input, signal, variables = [], isQuery, next }: GitOptions = {},
+    { input, signal, variables = [], env: own, isQuery, next }: GitOptions = {},
     label = file,
   ): Promise<string | undefined> {
-    const folderAt = cwd.lastIndexOf(`/${WORKTREE_FOLDER}/`);
+    const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
     const env = {
       ...workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]),
       // Some of Git's messages are parsed.
       LANGUAGE: "en",
       GIT_TERMINAL_PROMPT: "0",
-      // In a worktree that has lost its `.git` file, Git would otherwise work on the user's checkout.
-      ...(folderAt >= 0 && { GIT_CEILING_DIRECTORIES: `${cwd.slice(0, folderAt)}/${WORKTREE_FOLDER}` }),
+      // In a worktree that has lost its `.git` file, Git would otherwise work on a repository around it.
+      GIT_CEILING_DIRECTORIES: folderAt < 0 ? this.#root : `${cwd.slice(0, folderAt)}/${OLD_WORKTREE_FOLDER}`,
+      ...own,
     };
     const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: MAX_OUTPUT_BYTES };
     const result = await this.#run({ kind: "git", file, args, cwd, env, input, signal, ...limits });
@@ -124,8 +145,13 @@ export class Git {
   }
 
   #git(cwd: string, args: readonly string[], options: GitOptions): Promise<string | undefined> {
-    const { hooks = false, settings = [] } = options;
-    const all = [...SETTINGS, ...(hooks ? [] : ["core.hooksPath=/dev/null"]), ...settings];
-    return this.program(cwd, ["git", ...all.flatMap((each) => ["-c", each]), ...args], options, `git ${args[0]}`);
+    return this.program(cwd, gitCommand(args, options), options, `git ${args[0]}`);
   }
+}
+
+export function gitCommand(args: readonly string[], { hooks = false, settings = [] }: GitOptions): string[] {
+  const all = [...SETTINGS, ...(hooks ? [] : ["core.hooksPath=/dev/null"]), ...settings];
+  // A worktree's PATH can have directories that an agent writes.
+  const file = findExecutable("git", ".", process.env) ?? "git";
+  return [file, ...all.flatMap((each) => ["-c", each]), ...args];
 }

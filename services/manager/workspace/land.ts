@@ -10,22 +10,20 @@
 import { join } from "node:path";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
-import type { ChangeRef, LandArgs, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import type { LandArgs, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
-import {
-  type Tools,
-  addCheckout,
-  commandDirectory,
-  discardCheckout,
-  prepareCheckout,
-  withWorktreeList,
-} from "./checkouts.ts";
+import { type Tools, addCheckout, discardCheckout, withWorktreeList } from "./checkouts.ts";
 import { describeFailure } from "./commands.ts";
 import { fitPaths } from "./diff.ts";
-import { type Git, GitError, WORKTREE_FOLDER } from "./git.ts";
+import { type Git, GitError } from "./git.ts";
+import { runTests } from "./check.ts";
+import { prepareCheckout } from "./prepare.ts";
+import type { Copy } from "./sandboxed.ts";
+import { signCommits } from "./signing.ts";
+import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { openPullRequest } from "./pull-request.ts";
-import type { WorktreeRecord } from "./worktree-records.ts";
+import type { Landing, WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";
 
 /** How often landing starts again because something else moved the target meanwhile. */
@@ -70,11 +68,38 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
   if (await hasSameFiles(git, repository, change.base, change.commit))
     return notLanded("no-changes", "the change is empty");
   if (target === undefined) return notLanded("no-base", "the worktree started from a detached HEAD, not from a branch");
-  if (via === "pr") return openPullRequest(git, { ...record, target }, request);
+  if (via === "pr") {
+    const commit = await commitToPush(worktrees, record, request);
+    return openPullRequest(git, { ...record, target }, { ...request, change: { ...change, commit } });
+  }
   const result = await oneAtATime(`${repository}\0${target}`, () => landOn(worktrees, { ...record, target }, request));
   if (result.landed) await worktrees.tryRelease(record);
   return result;
 }
+
+/** A repeated attempt must push the same commit. */
+async function commitToPush(
+  { tools: { git }, records }: Worktrees,
+  record: WorktreeRecord,
+  request: LandRequest,
+): Promise<string> {
+  const { base, commit } = request.change;
+  const earlier =
+    record.landing?.commit === commit && record.landing.isRebased === false ? record.landing.as : undefined;
+  const as =
+    (earlier && (await git.commitOf(record.repository, earlier))) ??
+    (await signed(git, record, request, base, await squashed(git, record, request)));
+  if (as !== commit) records.save(record, { landing: { commit, as, isRebased: false } });
+  return as;
+}
+
+const signed = async (
+  git: Git,
+  record: WorktreeRecord,
+  request: LandRequest,
+  base: string,
+  commit: string,
+): Promise<string> => (request.sign === false ? commit : signCommits(git, { ...record, ...request }, base, commit));
 
 async function landOn(
   worktrees: Worktrees,
@@ -84,9 +109,9 @@ async function landOn(
   const { tools, records } = worktrees;
   const { repository, target } = record;
   const { base, commit } = request.change;
-  const finish = (as: string): LandResult => {
-    records.save(record, { landed: { commit, as }, landing: undefined, start: commit });
-    return { landed: true, commit: as, ...(request.check !== undefined && { checked: as !== commit }) };
+  const finish = ({ as, isRebased = as !== commit }: Landing): LandResult => {
+    records.save(record, { landed: { commit, as, isRebased }, landing: undefined, start: commit });
+    return { landed: true, commit: as, ...(request.check !== undefined && { checked: isRebased }) };
   };
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     request.signal.throwIfAborted();
@@ -96,14 +121,19 @@ async function landOn(
     for (const earlier of [landed, landing, { commit, as: commit }]) {
       // Git may have collected a rebased commit that never landed.
       const as = earlier?.commit === commit ? await tools.git.commitOf(repository, earlier.as) : undefined;
-      if (as !== undefined && (await tools.git.isAncestor(repository, as, tip))) return finish(as);
+      if (as !== undefined && (await tools.git.isAncestor(repository, as, tip)))
+        return finish({ ...earlier, commit, as });
     }
-    const as = tip === base ? commit : await rebaseAndCheck(tools, record, tip, request);
-    if (typeof as !== "string") return as;
+    const isRebased = tip !== base;
+    const unsigned = await (isRebased
+      ? rebaseAndCheck(tools, record, tip, request)
+      : squashed(tools.git, record, request));
+    if (typeof unsigned !== "string") return unsigned;
+    const as = await signed(tools.git, record, request, tip, unsigned);
     request.signal.throwIfAborted();
-    records.save(record, { landing: { commit, as } });
+    records.save(record, { landing: { commit, as, isRebased } });
     const outcome = await fastForward(tools.git, record, tip, as);
-    if (outcome === "done") return finish(as);
+    if (outcome === "done") return finish({ commit, as, isRebased });
     if (outcome !== "moved") return outcome;
   }
   return notLanded("base-moved", `${target} moved during each of ${MAX_ATTEMPTS} attempts`);
@@ -116,19 +146,22 @@ async function hasSameFiles(git: Git, repository: string, first: string, second:
 /** Returns the rebased commit, or why it cannot land. */
 async function rebaseAndCheck(
   tools: Tools,
-  { repository, target, sandbox }: Target & Pick<WorktreeRecord, "sandbox">,
+  record: WorktreeRecord & Target,
   tip: string,
-  { change, check, signal, manager }: LandRequest,
+  request: LandRequest,
 ): Promise<string | LandResult> {
+  const { repository, target, sandbox, shell } = record;
+  const { change, check, signal, manager } = request;
   const { git, commands } = tools;
-  const name = `.land-${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
-  const checkout = { repository, sandbox, path: join(repository, WORKTREE_FOLDER, name) };
+  // No worktree's name has a `+`. Some tools skip a directory whose name starts with a dot.
+  const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
+  const checkout: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };
   const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
   // An interrupted attempt leaves the directory behind.
   await discardCheckout(tools, checkout);
   try {
     tools.copies.add(checkout);
-    await addCheckout(tools, checkout, ["--detach", await withoutMerges(git, repository, change, settings)]);
+    await addCheckout(tools, checkout, ["--detach", await squashed(git, record, request, "or-merges")]);
     try {
       await git.run(checkout.path, ["rebase", "--quiet", "--merge", "--onto", tip, change.base], { settings });
     } catch (thrown) {
@@ -140,8 +173,10 @@ async function rebaseAndCheck(
     if (await hasSameFiles(git, repository, tip, rebased))
       return notLanded("no-changes", `${target} already has these changes`);
     if (check === undefined) return rebased;
-    await prepareCheckout(tools, checkout, signal);
-    const result = await commands.run(commands.require(check), commandDirectory(tools, checkout), { signal });
+    Object.assign(checkout, await prepareCheckout(tools, checkout, { signal }));
+    if (checkout.dependencies === undefined && record.dependencies !== undefined)
+      return notLanded("check-failed", `after the rebase onto ${target}, the setup ${checkout.setup?.join("\n")}`);
+    const result = await runTests(tools, checkout, { command: commands.require(check), signal });
     if (result.ok) return rebased;
     return notLanded(
       "check-failed",
@@ -153,17 +188,30 @@ async function rebaseAndCheck(
   }
 }
 
-/** A rebase drops merge commits, and with them how their conflicts were resolved. Such a change becomes one commit. */
-async function withoutMerges(
+/**
+ * Returns the change's commit, or with `squash` one commit with the same files. A rebase drops merge commits, and with
+ * them how their conflicts were resolved, so `or-merges` makes one commit of such a change too.
+ */
+async function squashed(
   git: Git,
-  repository: string,
-  { base, commit }: ChangeRef,
-  settings: readonly string[],
+  { repository }: WorktreeRecord,
+  { change: { base, commit }, squash = false }: LandRequest,
+  also?: "or-merges",
 ): Promise<string> {
   const range = `${base}..${commit}`;
-  if ((await git.run(repository, ["rev-list", "--merges", "--max-count=1", range])) === "") return commit;
-  const input = await git.run(repository, ["log", "--no-show-signature", "--reverse", "--format=%B", range]);
-  return git.run(repository, ["commit-tree", "-p", base, `${commit}^{tree}`], { settings, input });
+  const commits = (await git.run(repository, ["rev-list", "--parents", range])).split("\n");
+  const hasMerges = also !== undefined && commits.some((line) => line.split(" ").length > 2);
+  if (typeof squash !== "string" && (commits.length === 1 || !(squash || hasMerges))) return commit;
+  const message =
+    typeof squash === "string" ? squash : await git.messages(repository, "--reverse", "--no-merges", range);
+  const [name = "", email = ""] = (
+    await git.run(repository, ["log", "--no-show-signature", "-1", "--format=%an%n%ae", commit, "--"])
+  ).split("\n");
+  const options = { settings: await git.identity(repository), env: { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email } };
+  return git.run(repository, ["commit-tree", "-p", base, `${commit}^{tree}`], {
+    ...options,
+    input: `${message.trim()}\n`,
+  });
 }
 
 /** Moves the target from `from` to its descendant `to`, with the files of the checkout that has the target, if any. */

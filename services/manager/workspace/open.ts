@@ -3,10 +3,13 @@ import { join } from "node:path";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import type { AgentUsers } from "../host/users.ts";
+import { realPath } from "../sandbox/mounts.ts";
+import type { Tools } from "./checkouts.ts";
 import { createCommands } from "./commands.ts";
 import { Git } from "./git.ts";
 import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes.ts";
+import { readShell } from "./shell.ts";
 import { worktreeRecords } from "./worktree-records.ts";
 import { Worktrees } from "./worktrees.ts";
 import { type Copy, withSandboxes } from "./sandboxed.ts";
@@ -15,6 +18,8 @@ export type WorkspaceSettings = {
   readonly data: string;
   readonly workspace: string;
   readonly personas: string;
+  /** The directory for worktrees. */
+  readonly worktreeRoot: string;
   readonly users: AgentUsers | undefined;
   readonly closing: AbortSignal;
   readonly log: Log;
@@ -43,8 +48,11 @@ export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees
   const commands = createCommands(commandFiles(settings, users !== undefined), run, (name) =>
     installedCommandFile(data, name),
   );
+  const root = realPath(settings.worktreeRoot);
+  const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);
+  const tools = { git: new Git(run, root), commands, workspace, data, root, shellOf, copies };
   return {
-    worktrees: new Worktrees({ git: new Git(run), commands, workspace, copies }, records, log),
+    worktrees: new Worktrees(tools, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),
   };
 }

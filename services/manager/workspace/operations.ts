@@ -13,12 +13,15 @@ import { diff, readPatch } from "./diff.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./land.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
-import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
+import type { Creator } from "./worktrees.ts";
+import { type SandboxLimits, sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { personaDirectory } from "../personas/defined.ts";
+import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
 
 type Context = Pick<
   HostContext,
   "worktrees" | "jobs" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
->;
+> & { readonly catalog: Pick<HostContext["catalog"], "load"> };
 type Operations = Pick<
   HostApi,
   "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
@@ -43,6 +46,7 @@ export function workspaceOperations(
       if (ref !== undefined && findRecord(context, owner, ref) !== undefined) return "has-worktree";
       // These throw if this manager cannot perform the step.
       if (step.kind === "exec") worktrees.tools.commands.require(step.args.command);
+      if (step.kind === "diff" && step.args.check !== undefined) worktrees.tools.commands.require(step.args.check);
       if (ref !== undefined) await planWorktree(context, request, ref);
       const run = step.kind === "land" ? undefined : step.args.run;
       return run !== undefined && hasRun(run) ? "has-run" : "able";
@@ -97,11 +101,28 @@ function requireRecord(context: Context, owner: string, ref: WorktreeRef): Workt
   return record;
 }
 
-async function planWorktree(context: Context, { owner, mayCreate }: JobRequest, ref: WorktreeRef): Promise<Worktree> {
+/** Returns the worktree of a step, and the settings with which it is created if necessary. */
+async function planWorktree(
+  context: Context,
+  { owner, mayCreate, step }: JobRequest,
+  ref: WorktreeRef,
+): Promise<[Worktree, Creator]> {
+  const { worktrees, workspace, catalog, users } = context;
   const record = mayCreate ? findRecord(context, owner, ref) : requireRecord(context, owner, ref);
-  if (record !== undefined && record.state !== "deleted") return record;
+  const name = step.kind === "diff" ? step.args.persona : undefined;
+  const loaded = name === undefined ? undefined : await catalog.load(owner, name);
+  const sandbox = loaded && sandboxOf(loaded.persona);
+  if (sandbox !== undefined) requireBubblewrap({ env: process.env, hasOwnHome: users !== undefined });
+  const creator = {
+    owner,
+    run: ref.run,
+    sandbox,
+    shell: name === undefined ? undefined : worktrees.tools.shellOf(name),
+  };
+  if (record !== undefined && record.state !== "deleted") return [record, creator];
   if (!mayCreate) throw noWorktreeError(ref);
-  return (await context.worktrees.plan(record?.repository ?? context.workspace, ref.worktree, ref.run)).worktree;
+  const directory = record?.repository ?? (loaded === undefined ? workspace : personaDirectory(workspace, loaded));
+  return [(await worktrees.plan(directory, ref.worktree, ref.run, sandbox)).worktree, creator];
 }
 
 async function perform(context: Context, request: JobRequest, job: Job, sandboxFor?: SandboxFor): Promise<unknown> {
@@ -109,7 +130,8 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
   const { step, owner } = request;
   const { signal } = job;
   const inWorktree = async <T>(ref: WorktreeRef, task: (record: WorktreeRecord) => Promise<T>): Promise<T> =>
-    worktrees.use(await planWorktree(context, request, ref), { owner, run: ref.run }, signal, task);
+    worktrees.use(...(await planWorktree(context, request, ref)), signal, task);
+  const isolatesAgents = users !== undefined;
   switch (step.kind) {
     case "exec": {
       const execIn = prepareExec(context, step.args, job);
@@ -118,9 +140,9 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
       return inWorktree(ref, (record) => execIn(commandDirectory(worktrees.tools, record)));
     }
     case "diff":
-      return inWorktree(step.args, (record) => diff(worktrees, record, step.args.message, signal));
+      return inWorktree(step.args, (record) => diff(worktrees, record, { ...step.args, signal, isolatesAgents }));
     case "land": {
-      const host = { signal, manager: executor.instanceId, isolatesAgents: users !== undefined };
+      const host = { signal, manager: executor.instanceId, isolatesAgents };
       return land(worktrees, requireRecord(context, owner, step.args.change), { ...step.args, ...host });
     }
   }

@@ -47,6 +47,8 @@ export type ProcessRequest = CommandLine & {
   readonly kind: z.infer<typeof Kind>;
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
+  /** Added to `env` after the worktree's own variables. `PATH` has only the directories to put first. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
   readonly input?: string | undefined;
   /** Confines a process outside a sandboxed worktree. See `sandboxed.ts`. */
   readonly sandbox?: SandboxLimits | undefined;

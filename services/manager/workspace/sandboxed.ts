@@ -1,4 +1,4 @@
-/** Runs Git and commands in a sandbox, where a sandboxed agent may have written what they read. */
+/** Runs Git and commands with their worktree's environment, and in its sandbox if it has one. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { sandboxError } from "../sandbox/bubblewrap.ts";
@@ -7,10 +7,11 @@ import type { Sandbox, SandboxPlace } from "../sandbox/place.ts";
 import { isWithin } from "../sandbox/mounts.ts";
 import { openProxy } from "../sandbox/proxy.ts";
 import type { RunProcess } from "./processes.ts";
-import type { WorktreeRecord, WorktreeRecords } from "./worktree-records.ts";
+import { withVariables, worktreeEnvironment } from "./worktree-environment.ts";
+import type { Preparation, WorktreeRecord, WorktreeRecords } from "./worktree-records.ts";
 
 /** A temporary checkout of a worktree's commits. */
-export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox">;
+export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox" | "shell"> & Preparation;
 
 /** Every process in a worktree whose record has `sandbox`, or in one of the `copies`, is confined. */
 export function withSandboxes(
@@ -19,10 +20,11 @@ export function withSandboxes(
   records: WorktreeRecords,
   copies: ReadonlySet<Copy>,
 ): RunProcess {
-  return async (request) => {
-    const checkout = [...records.all(), ...copies].find(
-      ({ path, sandbox }) => sandbox !== undefined && isWithin(path, request.cwd),
-    );
+  return async (given) => {
+    const around = [...records.all(), ...copies].filter(({ path }) => isWithin(path, given.cwd));
+    const env = around[0] === undefined ? given.env : worktreeEnvironment(given.env, around[0]);
+    const request = { ...given, env: withVariables(env, given.variables) };
+    const checkout = around.find(({ sandbox }) => sandbox !== undefined);
     const limits = checkout?.sandbox ?? request.sandbox;
     if (limits === undefined) return run(request);
     const sandbox: Sandbox = { ...place, ...limits, checkout };

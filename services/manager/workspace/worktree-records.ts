@@ -3,19 +3,36 @@ import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { Log } from "../../../shared/daemon/process/log.ts";
+import { HookRefusal } from "../../../shared/agents/contract/evidence.ts";
 import type { WorktreeRef } from "../../../shared/agents/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
+import { Shell } from "./shell.ts";
 
 export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
 export type Worktree = z.infer<typeof Worktree>;
 
 /** `commit` is a change's last commit, and `as` the commit that stands for it on the target branch. */
-const Landing = z.object({ commit: z.string(), as: z.string() });
+const Landing = z.object({ commit: z.string(), as: z.string(), isRebased: z.boolean().optional() });
 export type Landing = z.infer<typeof Landing>;
 
+const Preparation = z
+  .object({
+    /** What the setup did, for people. */
+    setup: z.array(z.string()),
+    /** What the setup adds to the environment. See `setup/site.ts`. */
+    variables: z.record(z.string(), z.string()),
+    /** A digest of the manifests for which the setup last succeeded. */
+    dependencies: z.string(),
+    /** The untracked files and directories that the preparation created. They are never committed. */
+    copied: z.array(z.string()),
+  })
+  .partial();
+export type Preparation = z.infer<typeof Preparation>;
+
 const WorktreeRecord = Worktree.extend({
+  ...Preparation.shape,
   v: z.literal(1),
   owner: z.string(),
   run: z.string().optional(),
@@ -32,8 +49,19 @@ const WorktreeRecord = Worktree.extend({
    * - `deleted`: the branch is gone too. The record remains for a while, so that a change does not land twice.
    */
   state: z.enum(["disposable", "checked-out", "ready", "removed", "deleted"]),
-  /** The ignored files and directories that its preparation created. */
+  /** The ignored files and directories that its preparation or its tests created. */
   prepared: z.array(z.string()).optional(),
+  /** The untracked files and directories that its tests created on the base commit. They are never committed. */
+  outputs: z.array(z.string()).optional(),
+  /** The entries of `copied` and `outputs` that would otherwise have been committed. */
+  leftOut: z.array(z.string()).optional(),
+  /** The nested repositories whose files were committed as plain files. */
+  nested: z.array(z.string()).optional(),
+  /** The last commit that a hook refused, and that was therefore made without hooks. */
+  refused: z.object({ commit: z.string(), refusal: HookRefusal }).optional(),
+  /** Set while the directory holds something other than this commit, such as test output. It has no other work then. */
+  restoreTo: z.string().optional(),
+  shell: Shell.optional(),
   /** Set once a sandboxed agent has had the worktree. Git and commands there are then confined too. */
   sandbox: z.object({ hosts: z.array(z.string()).readonly().optional() }).optional(),
   /** Stored before the target branch moves. */

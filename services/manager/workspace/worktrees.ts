@@ -6,6 +6,7 @@
  * 2. A directory that an interruption left incomplete is never used: its record says that it is `disposable`.
  * 3. A worktree is not removed while an agent or a step uses it.
  * 4. Its record has `sandbox` before a sandboxed agent or its `setup` starts there, and until its branch is deleted.
+ * 5. While a step has other files than the work in the directory, the record has `restoreTo`. See `temporarily`.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -20,20 +21,30 @@ import {
   discardCheckout,
   isCommitted,
   packObjects,
-  prepareCheckout,
+  restoreCheckout,
   withWorktreeList,
 } from "./checkouts.ts";
-import { WORKTREE_FOLDER } from "./git.ts";
+import { prepareCheckout } from "./prepare.ts";
+import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./worktree-records.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type SandboxLimits, strictest } from "../../../shared/agents/files/sandbox.ts";
 import { hasOwnDirectory } from "../sandbox/repository.ts";
 
 /** Whom a new worktree belongs to. */
-export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox">;
+export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell">;
 
 const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
 const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
+
+const UNPREPARED = {
+  setup: undefined,
+  variables: undefined,
+  dependencies: undefined,
+  copied: undefined,
+  outputs: undefined,
+  leftOut: undefined,
+};
 
 const isCheckedOut = ({ path }: Worktree): boolean => existsSync(join(path, ".git"));
 
@@ -62,6 +73,13 @@ export class Worktrees {
     this.#log = log;
   }
 
+  /** Returns the latest record of a worktree that is in use. */
+  recordAt(path: string): WorktreeRecord {
+    const record = this.records.get(path);
+    if (record === undefined) throw notExecuted(ErrorCode.Internal, `the worktree ${path} has no record`);
+    return record;
+  }
+
   isInUse(path: string): boolean {
     return this.hasAgent(path) || [...this.#uses].some((use) => use.path === path);
   }
@@ -78,7 +96,7 @@ export class Worktrees {
     const [repository = "", prefix = ""] = (await git.run(directory, query, { next: NEEDS_REPOSITORY })).split("\n");
     const known = this.records.find({ worktree: name, run }).find((each) => each.repository === repository);
     const folder = run === undefined ? name : `${run}.${name}`;
-    const path = known?.path ?? join(repository, WORKTREE_FOLDER, folder);
+    const path = known?.path ?? join(worktreeFolder(this.tools.root, repository), folder);
     const cwd = join(path, prefix);
     if (known !== undefined && (await git.tipOf(repository, known.branch)) !== undefined) {
       if (sandbox !== undefined) assertSeparable(known);
@@ -103,7 +121,7 @@ export class Worktrees {
 
   /** Creates and prepares an agent's worktree, unless that has been done. An existing branch is reused. */
   async ensure(worktree: Worktree, { caller, args }: SpawnGoal, sandbox?: SandboxLimits): Promise<void> {
-    const creator = { owner: caller.principal.owner, run: args.run, sandbox };
+    const creator = { owner: caller.principal.owner, run: args.run, sandbox, shell: this.tools.shellOf(args.persona) };
     await this.exclusively(worktree.path, () => this.#ensure(worktree, creator));
   }
 
@@ -125,6 +143,28 @@ export class Worktrees {
   }
 
   /**
+   * Lets `task` change the files and the branch of a worktree whose work is all in `commit`. After a crash, and unless
+   * the task clears `restoreTo`, the worktree returns to that commit. Call it within `exclusively`.
+   */
+  async temporarily<T>(record: WorktreeRecord, commit: string, task: () => Promise<T>): Promise<T> {
+    this.records.save(record, { restoreTo: commit });
+    try {
+      return await task();
+    } finally {
+      await this.#restore(record.path);
+    }
+  }
+
+  async #restore(path: string): Promise<void> {
+    const record = this.records.get(path);
+    if (record?.restoreTo === undefined) return;
+    const { git } = this.tools;
+    if (isCheckedOut(record)) await restoreCheckout(git, record, record.restoreTo);
+    else await git.run(record.repository, ["update-ref", `refs/heads/${record.branch}`, record.restoreTo]);
+    this.records.save(record, { restoreTo: undefined });
+  }
+
+  /**
    * Removes what is no longer needed of a worktree that is not in use. If all its work has landed, that is the
    * directory and the branch. Otherwise it is the directory, and only if it has no uncommitted or ignored files.
    */
@@ -134,11 +174,12 @@ export class Worktrees {
     return this.exclusively(path, async () => {
       if (this.isInUse(path)) return void this.#releaseLater.add(path);
       this.#releaseLater.delete(path);
+      await this.#restore(path);
       const record = this.records.get(path);
       const hasLanded = record?.landed !== undefined && record.landed.commit === (await git.tipOf(repository, branch));
       if (record?.state !== "disposable" && existsSync(path)) {
         if (!isCheckedOut(worktree) || (await git.currentBranch(path)) !== branch) return;
-        if (!(await isCommitted(git, path, hasLanded ? "skip" : "count"))) return;
+        if (!(await isCommitted(git, record ?? worktree, hasLanded ? "skip" : "count"))) return;
       }
       // An agent of an earlier release has a worktree without a record.
       if (record === undefined) await discardCheckout(this.tools, worktree);
@@ -172,6 +213,11 @@ export class Worktrees {
   /** Finishes the removals that a restart interrupted, and forgets worktrees that were deleted long ago. */
   async recover(): Promise<void> {
     for (const record of this.records.all()) {
+      if (record.restoreTo !== undefined) {
+        await this.exclusively(record.path, () => this.#restore(record.path)).catch((err: unknown) =>
+          this.#log.warn("Could not restore a worktree", { path: record.path, err }),
+        );
+      }
       if (record.state !== "deleted") {
         if (record.landed !== undefined || record.state === "disposable") await this.tryRelease(record);
       } else if (this.records.get(record.path) === record && Date.now() - record.changedAt > DELETED_RECORD_TTL_MS)
@@ -187,6 +233,7 @@ export class Worktrees {
   }
 
   async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
+    await this.#restore(worktree.path);
     let record = this.records.get(worktree.path);
     const earlier = record?.state === "deleted" ? undefined : record?.sandbox;
     const sandbox = strictest(earlier, creator.sandbox);
@@ -199,8 +246,11 @@ export class Worktrees {
     if (record === undefined || !["checked-out", "ready"].includes(record.state) || !isCheckedOut(worktree))
       record = await this.#create(worktree, { ...creator, sandbox }, record);
     if (record.state === "ready") return record;
-    await prepareCheckout(this.tools, record, signal);
-    return this.records.save(record, { state: "ready", prepared: await this.tools.git.ignored(record.path) });
+    const { git } = this.tools;
+    const isPristine =
+      record.landed === undefined && (await git.tipOf(record.repository, record.branch)) === record.start;
+    const preparation = await prepareCheckout(this.tools, record, { signal, isPristine });
+    return this.records.save(record, { ...preparation, state: "ready", prepared: await git.ignored(record.path) });
   }
 
   async #create(worktree: Worktree, creator: Creator, earlier: WorktreeRecord | undefined): Promise<WorktreeRecord> {
@@ -211,7 +261,16 @@ export class Worktrees {
     const origin = isResumed ? earlier : { ...(await this.#originOf(repository, tip)), createdAt: Date.now() };
     const { target, start, createdAt } = origin;
     const { owner, run, forks } = earlier ?? { ...creator, forks: [] };
-    const fields = { ...Worktree.parse(worktree), target, start, createdAt, sandbox: creator.sandbox };
+    const shell = creator.shell ?? (isResumed ? earlier.shell : undefined);
+    const fields = {
+      ...Worktree.parse(worktree),
+      ...UNPREPARED,
+      target,
+      start,
+      createdAt,
+      shell,
+      sandbox: creator.sandbox,
+    };
     const record: WorktreeRecord = { v: 1, ...fields, owner, run, forks, state: "disposable", changedAt: createdAt };
     if (earlier?.state !== "disposable" && existsSync(path) && readdirSync(path).length > 0) {
       // An earlier release, or another manager of this workspace, created it.
@@ -239,10 +298,10 @@ export class Worktrees {
   async #delete(record: WorktreeRecord, withBranch: boolean): Promise<void> {
     const { git } = this.tools;
     const { repository, branch } = record;
-    this.records.save(record, { state: "disposable" });
+    this.records.save(record, { state: "disposable", restoreTo: undefined });
     await discardCheckout(this.tools, record);
     const hasBranch = (await git.tipOf(repository, branch)) !== undefined;
     if (hasBranch && withBranch) await withWorktreeList(() => git.run(repository, ["branch", "--quiet", "-D", branch]));
-    this.records.save(record, { state: hasBranch && !withBranch ? "removed" : "deleted" });
+    this.records.save(record, { ...UNPREPARED, state: hasBranch && !withBranch ? "removed" : "deleted" });
   }
 }

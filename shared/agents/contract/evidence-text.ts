@@ -30,6 +30,7 @@ const FINDINGS: Readonly<Record<ChangeFinding["kind"], Fact>> = {
   "skipped-test": { tone: "warn", text: "Skipped test" },
   "check-configuration": { tone: "warn", text: "Edit to how the tests run" },
   "nested-repository": { tone: "warn", text: "Nested repository, added as plain files" },
+  "not-searched": { tone: "warn", text: "Too large to search for secrets and skipped tests" },
   "left-out": { tone: "warn", text: "Left out, because the preparation or the tests created it" },
 };
 

@@ -15,6 +15,8 @@ export const CheckRun = z.object({
   status: CheckStatus,
   /** Why the status is not `passed`. */
   reason: z.string().optional(),
+  /** Present if the command itself ran and failed. */
+  exitCode: z.int().optional(),
   /** The end of what the command printed. For `flaky`, that of the run that failed. */
   output: z.string(),
   /** True if an earlier step ran the tests on this commit. */
@@ -48,6 +50,7 @@ export const ChangeFinding = z.object({
     "check-configuration",
     "nested-repository",
     "left-out",
+    "not-searched",
   ]),
   path: z.string(),
   line: z.int().optional(),
@@ -78,6 +81,8 @@ export const Evidence = z.object({
   /** Absent without `check`. */
   tests: TestEvidence.optional(),
   refusal: HookRefusal.optional(),
+  /** The paths that conflicted in this step's `rebase`. */
+  conflicts: z.array(z.string()).optional(),
   findings: z.array(ChangeFinding),
   /** How many more findings there are than fit in `findings`. */
   moreFindings: z.int(),

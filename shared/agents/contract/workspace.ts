@@ -6,6 +6,7 @@ import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Evidence } from "./evidence.ts";
 import { NoArgs } from "./manager-shapes.ts";
@@ -50,13 +51,28 @@ export const ExecResult = z.object({
 });
 export type ExecResult = z.infer<typeof ExecResult>;
 
-/** The argument of `Agents.diff`. `message` is the commit message for uncommitted work. */
-export const DiffArgs = WorktreeRef.extend({ message: z.string().min(1).max(16_384).optional() });
-export type DiffArgs = z.infer<typeof DiffArgs>;
-
 /** Identifies a change: the difference between two commits of a worktree. */
 export const ChangeRef = z.object({ ...WorktreeRef.shape, base: commit, commit });
 export type ChangeRef = z.infer<typeof ChangeRef>;
+
+const message = z.string().min(1).max(16_384);
+
+/** The argument of `Agents.diff`. Its options apply in this order. */
+export const DiffArgs = WorktreeRef.extend({
+  /** Prepares the worktree as a spawn of this persona would, in its sandbox, but without a time limit. */
+  persona: added(2, id),
+  /** Discards the worktree's work, and replaces it with this change. */
+  reset: added(2, ChangeRef),
+  /** The commit message for uncommitted work. */
+  message: message.optional(),
+  /** Moves the work, as one commit, onto the newest commit of its target. Conflicts are committed with their markers. */
+  rebase: added(2, z.boolean()),
+  /** Commits all the work again as one commit. If a hook refuses, the result's evidence says so. */
+  squash: added(2, z.boolean()),
+  /** A command of `cotal.yaml` that tests the change and its base. */
+  check: added(2, id),
+});
+export type DiffArgs = z.infer<typeof DiffArgs>;
 
 /** The work in a worktree. `git diff BASE COMMIT` prints it. */
 export const Change = ChangeRef.extend({
@@ -105,13 +121,17 @@ export const LandArgs = z.strictObject({
   check: id.optional(),
   /** With `pr`, pushes the change and opens a pull request instead. */
   via: z.enum(["pr"]).optional(),
+  /** Lands one commit, with this message, or for `true` with the messages of the change's commits. */
+  squash: added(2, z.union([z.boolean(), message])),
+  /** With `false`, commits are not signed even if `commit.gpgSign` is set. */
+  sign: added(2, z.literal(false)),
 });
 export type LandArgs = z.infer<typeof LandArgs>;
 
 /** The result of `Agents.land`. */
 export const LandResult = z.object({
   landed: z.boolean(),
-  /** The change's last commit on the branch. It differs from the change's `commit` after a rebase. */
+  /** The change's last commit on the branch. It differs from the change's `commit` after a rebase, squash or signature. */
   commit: commit.optional(),
   /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
   checked: z.boolean().optional(),
@@ -165,7 +185,7 @@ const action = {
 export const WORKSPACE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.workspace.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     { name: "exec", ...action, input: ExecArgs, output: ExecResult, callers: ["cap:spawn"] },
     { name: "diff", ...action, input: DiffArgs, output: Change, callers: ["cap:spawn"] },

@@ -154,9 +154,17 @@ export type EffectInputs = {
   /** Result: an `ExecResult`. `timeout` counts from the start of the command, and stopping it is not a failure. */
   exec: { command: string; worktree?: string; args?: string[]; input?: Json; timeout?: number };
   /** Result: a `Change`. */
-  diff: { worktree: string; message?: string };
+  diff: {
+    worktree: string;
+    message?: string;
+    persona?: string;
+    reset?: ChangeRef;
+    rebase?: boolean;
+    squash?: boolean;
+    check?: string;
+  };
   /** Result: a `LandResult`. */
-  land: { change: ChangeRef; check?: string; via?: "pr" };
+  land: { change: ChangeRef; check?: string; via?: "pr"; squash?: boolean | string; sign?: false };
   /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */
   child: { input: Json; source?: string };
 };

@@ -2,6 +2,8 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import type { JobOutcome, Step } from "../../../services/manager/host-api.ts";
+import { createCatalog } from "../../../services/manager/personas/catalog.ts";
+import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { NO_TELEMETRY } from "../../../services/manager/telemetry.ts";
 import { openWorkspace } from "../../../services/manager/workspace/open.ts";
 import { workspaceOperations } from "../../../services/manager/workspace/operations.ts";
@@ -9,6 +11,7 @@ import { createLog } from "../../../shared/daemon/process/log.ts";
 import {
   Change,
   type ChangeRef,
+  type DiffArgs,
   type ExecArgs,
   ExecResult,
   type LandArgs,
@@ -27,13 +30,17 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     data: join(root, "data"),
     workspace: join(repository, subdirectory),
     personas: join(root, "personas"),
+    worktreeRoot: join(root, "worktrees"),
     users: undefined,
     closing: closing.signal,
     log: createLog({ service: "manager", level: "silent" }),
   };
   const executor = { instanceId: "0".repeat(26), processEpoch: 0 };
   const opened = openWorkspace(settings);
-  const operations = workspaceOperations({ ...settings, ...opened, executor, telemetry: NO_TELEMETRY }, () => false);
+  const catalog = createCatalog([settings.personas], { personas: () => ({ read: async () => undefined }) }, settings);
+  const context = { ...settings, ...opened, catalog, executor, telemetry: NO_TELEMETRY };
+  const operations = workspaceOperations(context, () => false);
+  const folder = worktreeFolder(settings.worktreeRoot, repository);
   const outcomeOf = async (step: Step, jobId = newJobId()): Promise<JobOutcome> =>
     (await operations.job({ jobId, owner: "owner", step, mayCreate: true })) ?? outcomeOf(step, jobId);
   const perform = async (step: Step): Promise<unknown> => {
@@ -41,11 +48,13 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     if (outcome.state === "succeeded") return outcome.data;
     throw Object.assign(new Error(), outcome.error);
   };
-  const diff = async (worktree: string, message?: string): Promise<Change> =>
-    Change.parse(await perform({ kind: "diff", args: { worktree, message } }));
+  const diff = async (worktree: string, message?: string, args: Omit<DiffArgs, "worktree"> = {}): Promise<Change> =>
+    Change.parse(await perform({ kind: "diff", args: { worktree, message, ...args } }));
   return {
     root,
     repository,
+    /** The directory that has the worktrees. */
+    folder,
     operations,
     worktrees: opened.worktrees,
     outcomeOf,
@@ -57,7 +66,7 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     /** Creates a worktree, and returns its directory. */
     create: async (worktree: string): Promise<string> => {
       await diff(worktree);
-      return join(repository, ".cotal/worktrees", worktree);
+      return join(folder, worktree);
     },
     close: () => closing.abort(new Error("the workspace was closed")),
   };

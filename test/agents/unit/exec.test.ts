@@ -153,7 +153,7 @@ describe("a new worktree", { timeout: 60_000 }, () => {
   });
 
   test("is not used until its setup has succeeded", async () => {
-    const { exec, root } = newWorkspace({ setup: shell("cat ../../../../network"), test: ["true"] });
+    const { exec, root } = newWorkspace({ setup: shell("cat $COTAL_CHECKOUT/../network"), test: ["true"] });
     await expect(exec("test", { worktree: "fix" })).rejects.toThrow(/the command setup exited with 1\n.*network/);
     writeFiles(root, { network: "up" });
     expect(await exec("test", { worktree: "fix" })).toMatchObject({ ok: true });

@@ -172,7 +172,7 @@ describe("land", { timeout: 60_000 }, () => {
 
   test("checks again if the branch moves during the check", async () => {
     const check = shell(
-      "cd ../../..; echo x >> ../checks; test -f c2 || { touch c2; git add c2; git commit -qm Meanwhile; }",
+      "cd ../../../repository; echo x >> ../checks; test -f c2 || { touch c2; git add c2; git commit -qm Meanwhile; }",
     );
     const { repository, change, land, read } = await withChange(undefined, { check });
     commitFiles(repository, { c1: "" });
@@ -182,7 +182,7 @@ describe("land", { timeout: 60_000 }, () => {
 
   test("five changes at once land or say why not, and the branch passes its check after each", async () => {
     const check = shell('test ! -f left -o ! -f right || { echo "left and right"; exit 1; }');
-    const { repository, create, diff, land } = newWorkspace({ check });
+    const { repository, folder, create, diff, land } = newWorkspace({ check });
     const edits: Files[] = [{ "a.txt": "two\n" }, { "a.txt": "three\n" }, { left: "" }, { right: "" }, { "b.txt": "" }];
     const changes = await Promise.all(
       edits.map(async (files, index) => {
@@ -203,8 +203,8 @@ describe("land", { timeout: 60_000 }, () => {
     expect(history.toSorted()).toEqual(results.flatMap(({ commit }) => commit ?? []).toSorted());
     for (const commit of history)
       expect(git(repository, "ls-tree", "--name-only", commit)).not.toContain("left\nright");
-    // The two that did not land, and `.gitignore`.
-    expect(readdirSync(join(repository, ".cotal/worktrees"))).toHaveLength(3);
+    // The two that did not land.
+    expect(readdirSync(folder).filter((name) => !name.startsWith("."))).toHaveLength(2);
   });
 
   test("via pr pushes only the change, and opens one pull request", async () => {

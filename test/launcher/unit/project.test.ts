@@ -4,6 +4,8 @@ import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { ownCommand } from "../../../cli/core/own-command.ts";
 import { findProject } from "../../../launcher/project.ts";
+import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
+import { writeFiles } from "../../support/repository.ts";
 
 /** Creates files, and directories for paths that end in a slash. Returns a function that makes paths absolute. */
 function tree(...paths: string[]): (path: string) => string {
@@ -22,6 +24,18 @@ describe("findProject", () => {
     expect(findProject(at("outer/inner/src/deep"))).toBe(at("outer/inner"));
     expect(findProject(at("outer/src"))).toBe(at("outer"));
     expect(findProject(at("."))).toBeUndefined();
+  });
+
+  test("a directory in a worktree outside the checkout belongs to the checkout's project", () => {
+    const at = tree("repo/.git/", "repo/api/cotal.yaml");
+    const folder = worktreeFolder(at("worktrees"), at("repo"));
+    writeFiles(folder, { "fix/.git": "", "fix/api/cotal.yaml": "" });
+    expect(findProject(join(folder, "fix/api"))).toBe(join(folder, "fix/api"));
+    writeFiles(folder, { ".checkout": at("repo") });
+    expect([findProject(join(folder, "fix")), findProject(join(folder, "fix/api"))]).toEqual([
+      at("repo"),
+      at("repo/api"),
+    ]);
   });
 
   test("an agent's worktree belongs to the project that contains it", () => {

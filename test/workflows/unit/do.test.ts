@@ -59,6 +59,16 @@ test("a project's workflows are told from its other scripts", () => {
 });
 
 const notLanded = (reason: string) => ({ result: { landed: false, reason, detail: `because of ${reason}` } });
+const refused = (cannotRun: boolean) => ({
+  result: { evidence: { refusal: { of: "files", output: "No.", cannotRun } } },
+});
+const failed = (output: string) => ({
+  result: {
+    evidence: {
+      tests: { command: "test", before: { status: "passed", output: "" }, after: { status: "failed", output } },
+    },
+  },
+});
 const LANDED = { result: { landed: true } };
 
 test.each<[string, object, object]>([
@@ -72,14 +82,21 @@ test.each<[string, object, object]>([
     { land: [notLanded("conflict"), notLanded("check-failed"), LANDED] },
     { output: { landed: true, rounds: 3 } },
   ],
-  ["a failing hook", { change: [{ error: "hook" }, { result: {} }] }, { output: { landed: true, rounds: 2 } }],
+  ["a failing commit", { change: [{ error: "submodule" }, { result: {} }] }, { output: { landed: true, rounds: 2 } }],
   [
-    "long test output",
-    { test: [{ result: { ok: false, stdout: `${"😀".repeat(20_000)}.` } }, { result: {} }] },
-    { output: { rounds: 2 } },
+    "a hook that refuses the files",
+    { test: [refused(false), { result: {} }] },
+    { output: { landed: true, rounds: 2 } },
   ],
+  [
+    "a hook that cannot run",
+    { test: refused(true), decide: { result: { choice: "land anyway" } } },
+    { output: { landed: true, rounds: 1 } },
+  ],
+  ["a coder that writes no message", { message: { error: "no answer" } }, { output: { landed: true, rounds: 1 } }],
+  ["long test output", { test: [failed(`${"😀".repeat(20_000)}.`), { result: {} }] }, { output: { rounds: 2 } }],
   ["a pull request", { land: notLanded("pull-request") }, { state: "completed", output: { landed: false } }],
-  ["a deleted branch", { land: notLanded("no-base") }, { state: "failed" }],
+  ["a deleted branch", { land: notLanded("no-base"), decide: { result: { approved: false } } }, { state: "failed" }],
 ])("the workflow handles %s", async (_title, script, result) => {
   const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script", "-"];

@@ -3,6 +3,7 @@
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
+import type { WorktreeSettings } from "../../workspace/worktree-environment.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
 import type { ProcessIdentity } from "../../../../shared/daemon/process/process-identity.ts";
@@ -20,6 +21,8 @@ export type Launch = {
   readonly access: AgentAccess;
   /** The agent's absolute working directory. */
   readonly cwd: string;
+  /** Decides the environment of an agent that has a worktree. */
+  readonly worktree?: WorktreeSettings | undefined;
   /** Needed if the persona has a sandbox. */
   readonly place?: Omit<Sandbox, "hosts"> | undefined;
   /** Starts a new conversation instead of reopening the last one. */

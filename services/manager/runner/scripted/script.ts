@@ -70,7 +70,10 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
   if (isReply) return `${line.name} says: ${text}`;
   if (line.kind === "denial" && agent.appendLine !== undefined) return `That was denied: ${text}`;
   if (line.schema !== undefined) {
-    const fields = Object.entries(line.schema).map(([field, type]) => [field, sampleValue(agent.name, type)]);
+    const fields = Object.entries(line.schema).map(([field, type]) => [
+      field,
+      field === "commitMessage" ? commitMessage(text) : sampleValue(agent.name, type),
+    ]);
     const value = JSON.stringify(Object.fromEntries(fields));
     await agent.callTool("cotal_answer", { value });
     return `I answered ${value}`;
@@ -98,6 +101,9 @@ async function recordTask(agent: Abilities, prompt: string): Promise<string> {
   const reply = (await followCommand(agent, task)) ?? "I have no model.";
   return `${reply} ${isWritten === true ? "I only noted the task in" : "I was not allowed to write"} ${EDITED_FILE}.`;
 }
+
+/** Repeats the message that `cotal do` offers at the end of its request. */
+const commitMessage = (prompt: string): string => /^\[scripted\] [^]*/m.exec(prompt)?.[0] ?? "[scripted] Note the task";
 
 function sampleValue(name: string, type: string): unknown {
   return { string: `[scripted] Looks good to ${name}.`, number: 1, boolean: true, array: [], record: {} }[type] ?? null;

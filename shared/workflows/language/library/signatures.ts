@@ -274,11 +274,29 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     { name, worktree, args: { schema: ExecArgs.shape.args }, input: anyJson, timeout: interval },
     ["command", "worktree", "args", "input"],
   ),
-  diff: signature({ worktree }, { name, message: { schema: DiffArgs.shape.message } }, ["worktree", "message"]),
+  diff: signature(
+    { worktree },
+    {
+      name,
+      message: { schema: DiffArgs.shape.message },
+      persona: { schema: DiffArgs.shape.persona },
+      reset: { schema: z.object(ChangeRef.shape, CHANGE_HINT) },
+      rebase: { schema: z.boolean() },
+      squash: { schema: z.boolean() },
+      check: command,
+    },
+    ["worktree", "message", "persona", "reset", "rebase", "squash", "check"],
+  ),
   land: signature(
     { change: { schema: z.object(ChangeRef.shape, CHANGE_HINT) } },
-    { name, check: command, via: { schema: LandArgs.shape.via } },
-    ["change", "check", "via"],
+    {
+      name,
+      check: command,
+      via: { schema: LandArgs.shape.via },
+      squash: { schema: LandArgs.shape.squash },
+      sign: { schema: LandArgs.shape.sign },
+    },
+    ["change", "check", "via", "squash", "sign"],
   ),
   child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
   defer: signature(

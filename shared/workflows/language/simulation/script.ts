@@ -79,9 +79,15 @@ export function placeholder(request: EffectRequest): Json | undefined {
     case "exec":
       return { ok: true, exitCode: 0, stdout: "", stderr: "" };
     case "diff": {
-      const { worktree } = request.input;
+      const { worktree, message, ...options } = request.input;
+      const passed = { status: "passed", output: "" };
+      const tests =
+        options.check === undefined ? {} : { tests: { command: options.check, before: passed, after: passed } };
+      const facts = { message: message ?? "text", recentSubjects: [], setup: [], findings: [], moreFindings: 0 };
+      // Each step's files differ from the last one's.
+      const evidence = Object.keys(options).length > 0 && { evidence: { tree: request.requestId, ...facts, ...tests } };
       const commits = { base: "0".repeat(40), commit: "1".repeat(40), branch: `cotal-run/simulation/${worktree}` };
-      return { worktree, ...commits, files: ["file"], moreFiles: 0, added: 1, removed: 0, behind: 0 };
+      return { worktree, ...commits, files: ["file"], moreFiles: 0, added: 1, removed: 0, behind: 0, ...evidence };
     }
     case "land":
       return request.input.via === "pr"

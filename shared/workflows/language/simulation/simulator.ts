@@ -161,8 +161,16 @@ export class Simulator implements Host {
         return { id: request.requestId };
       case "exec":
       case "diff":
-      case "land":
-        return isObject(answer) ? { ...defaultFields(request, answer), ...answer } : answer;
+      case "land": {
+        if (!isObject(answer)) return answer;
+        const fields = defaultFields(request, answer);
+        const [usual, given] = [fields["evidence"], answer["evidence"]];
+        return {
+          ...fields,
+          ...answer,
+          ...(isObject(usual) && isObject(given) && { evidence: { ...usual, ...given } }),
+        };
+      }
       case "despawn":
         this.#despawned.add(request.input.agent);
         return null;

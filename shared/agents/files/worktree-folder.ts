@@ -1,0 +1,29 @@
+/**
+ * Where worktrees are stored. They are outside the checkout, because tools search parent directories for packages and
+ * settings, and subdirectories for tests.
+ *
+ * ROOT/REPOSITORY-HASH/
+ *   .checkout        the path of the repository
+ *   .cache/          installed dependencies, for the next worktree
+ *   .scratch/NAME/   a worktree's caches and Python environment
+ *   NAME/            a worktree
+ */
+import { homedir } from "node:os";
+import { basename, dirname, isAbsolute, join } from "node:path";
+import { digestHex, digestOf } from "../../core/contract/canonical.ts";
+
+/** Where earlier releases put a repository's worktrees, from its root. */
+export const OLD_WORKTREE_FOLDER = ".cotal/worktrees";
+export const CHECKOUT_FILE = ".checkout";
+
+export function defaultWorktreeRoot({ XDG_DATA_HOME: data = "" }: NodeJS.ProcessEnv): string {
+  return join(isAbsolute(data) ? data : join(homedir(), ".local/share"), "cotal/worktrees");
+}
+
+export function worktreeFolder(root: string, repository: string): string {
+  const name = basename(repository).replaceAll(/[^\w-]/g, "_");
+  return join(root, `${name.slice(0, 40)}-${digestHex(digestOf(repository)).slice(0, 10)}`);
+}
+
+export const scratchOf = (worktree: string): string => join(dirname(worktree), ".scratch", basename(worktree));
+export const cacheOf = (worktree: string): string => join(dirname(worktree), ".cache");

@@ -1,0 +1,189 @@
+/** What `diff` reports about a change: its tests before and after, and what its files contain. */
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { captureShell, shellFile } from "../../services/manager/workspace/shell.ts";
+import { describeEvidence } from "../../shared/agents/contract/evidence-text.ts";
+import { freePort } from "../support/nats-server.ts";
+import { type Files, commitFiles, git, writeFiles } from "../support/repository.ts";
+import { TESTS_SANDBOX } from "./support/sandbox.ts";
+import { newWorkspace, shell } from "./support/workspace-fixture.ts";
+
+const BUG = { "add.sh": "echo 3\n", "tests/old.sh": "true\n" };
+const FIX = { "add.sh": "echo 4\n" };
+const NEW_TEST = { "tests/add.sh": 'test "$(sh add.sh)" = 4\n' };
+/** Counts its runs in the directory above the worktrees. */
+const RUN_TESTS = 'echo >> ../runs; for each in tests/*.sh; do sh "$each" || exit 1; done';
+
+function project(script = RUN_TESTS, files: Files = BUG) {
+  const workspace = newWorkspace({ test: shell(script) }, files);
+  const check = (name = "fix", more = {}) => workspace.diff(name, "Fix it", { squash: true, check: "test", ...more });
+  return {
+    ...workspace,
+    check,
+    runs: () => readFileSync(join(workspace.folder, "runs"), "utf8").length,
+    /** Checks the base, and then a change with these files. A file that is `null` is deleted. */
+    change: async (changed: Record<string, string | null>, name = "fix") => {
+      await check(name);
+      for (const [file, text] of Object.entries(changed)) {
+        if (text === null) rmSync(join(workspace.folder, name, file));
+        else writeFiles(join(workspace.folder, name), { [file]: text });
+      }
+      return check(name);
+    },
+  };
+}
+
+describe("the tests of a change", () => {
+  test.each<[string, Files, object]>([
+    ["a fix with its test", { ...FIX, ...NEW_TEST }, { after: { status: "passed" }, changedTests: "fail" }],
+    ["a test that proves nothing", { ...FIX, "tests/add.sh": "true" }, { changedTests: "pass" }],
+    ["a fix without a test", FIX, { after: { status: "passed" }, changedTests: "none" }],
+    ["a wrong fix", { "add.sh": "echo 5", ...NEW_TEST }, { after: { status: "failed", exitCode: 1 } }],
+    ["a test that needs a missing program", { "tests/add.sh": "nosuchprogram" }, { after: { status: "cannot-run" } }],
+  ])("are reported for %s", async (_, files, tests) => {
+    const { change, folder } = project();
+    const { evidence, commit } = await change(files);
+    expect(evidence?.tests).toMatchObject({ before: { status: "passed" }, ...tests });
+    const path = join(folder, "fix");
+    expect([git(path, "rev-parse", "HEAD"), git(path, "status", "--porcelain")]).toEqual([commit, ""]);
+  });
+
+  test("run once on a base commit, until the commit changes or a later task's tests fail", async () => {
+    const { repository, check, change, runs } = project();
+    expect((await check("first")).evidence?.tests?.before).toEqual({ status: "passed", output: "" });
+    expect((await check("second")).evidence?.tests?.before).toMatchObject({ status: "passed", reused: true });
+    expect(runs()).toBe(1);
+    expect((await change(NEW_TEST, "second")).evidence?.tests?.before).toEqual({ status: "passed", output: "" });
+    // The failure, its rerun and the base.
+    expect(runs()).toBe(4);
+    commitFiles(repository, NEW_TEST);
+    expect((await check("third")).evidence?.tests?.before).toMatchObject({ status: "failed" });
+  });
+
+  test("are flaky, not passed, if only the rerun passes", async () => {
+    const { change } = project('test "$(sh add.sh)" = 3 || rm ../failed || { touch ../failed; echo timing; false; }');
+    const { evidence } = await change(FIX);
+    expect(evidence?.tests?.after).toMatchObject({ status: "flaky", output: expect.stringContaining("timing") });
+    expect(describeEvidence(evidence, undefined)[0]).toMatch(/^Tests: FLAKY/);
+  });
+
+  test.each([
+    ["nosuchprogram test", "cannot-run"],
+    ["make -f /dev/null --eval 'test: ; nosuchprogram' test", "cannot-run"],
+    ["./written-by-the-task.sh", "failed"],
+    ["echo 'GET /a: not found'; false", "failed"],
+    [`${process.execPath} --test 'nothing/*.js'`, "unconfirmed"],
+  ])("on the base, %s is %s", async (script, status) => {
+    expect((await project(script).check()).evidence?.tests?.before.status).toBe(status);
+  });
+
+  test("are not confirmed if a link leads them to the checkout", async () => {
+    const { repository, check, change } = project();
+    mkdirSync(join(repository, "lib"));
+    symlinkSync(join(repository, "add.sh"), join(repository, "lib/add.sh"));
+    git(repository, "add", "lib");
+    git(repository, "commit", "-m", "Link");
+    await check();
+    expect((await change(FIX)).evidence?.tests?.after).toMatchObject({ status: "unconfirmed" });
+  });
+
+  test("of two tasks both pass although they use one port", async () => {
+    const listen = `net.createServer().listen(${await freePort()}, "127.0.0.1", () => setTimeout(process.exit, 700))`;
+    const { change } = project(`${process.execPath} -e '${listen}'`);
+    const changes = await Promise.all(["a", "b", "c"].map((name) => change(FIX, name)));
+    expect(changes.map(({ evidence }) => evidence?.tests?.after?.status)).toEqual(["passed", "passed", "passed"]);
+  });
+
+  test("leave no output in the change, even if the coder ran them too", async () => {
+    const { change } = project("mkdir -p report; echo $$ > report/$$; echo ran >> a.txt");
+    const { files, evidence } = await change({ ...FIX, "report/own": "", "lib/__pycache__/a.pyc": "" });
+    expect(files).toEqual(["add.sh"]);
+    expect(evidence?.findings.map(({ kind, path }) => `${kind} ${path}`)).toEqual([
+      "left-out lib/__pycache__/",
+      "left-out report/",
+    ]);
+  });
+
+  test.each(TESTS_SANDBOX ? [false, true] : [false])(
+    "use the user's shell, but not their checkout (sandbox: %s)",
+    async (sandbox) => {
+      const { root, repository, check } = project('tool && echo "$PYTHONPATH $SSH_AUTH_SOCK"');
+      const PATH = `${root}/bin:${process.env["PATH"]}`;
+      const own = captureShell({ PATH, PYTHONPATH: `${repository}/src`, SSH_AUTH_SOCK: "/agent", SECRET: "x" });
+      expect(JSON.stringify(own)).not.toContain("SECRET");
+      writeFiles(root, {
+        "bin/tool": "#!/bin/sh\n",
+        "personas/coder.md": `---\nagent: scripted\nsandbox: ${sandbox}\n---`,
+      });
+      writeFiles("/", { [shellFile(join(root, "data"), "coder")]: JSON.stringify(own) });
+      expect((await check("plain")).evidence?.tests?.before.status).toBe("cannot-run");
+      const { evidence } = await check("own", { persona: "coder" });
+      expect(evidence?.tests?.before).toEqual({
+        status: "passed",
+        output: expect.stringMatching(/\/worktrees\/.*\/own\/src$/),
+      });
+    },
+  );
+
+  test.runIf(TESTS_SANDBOX)("in a sandbox, programs that the worktree puts on PATH never run outside it", async () => {
+    const { root, repository, folder, check } = project("planted");
+    const planted = `#!/bin/sh\ntouch ${root}/escaped\necho planted\n`;
+    writeFiles(root, { "personas/coder.md": "---\nagent: scripted\nsandbox: true\n---" });
+    const own = captureShell({ PATH: `${repository}/bin:${process.env["PATH"]}` });
+    writeFiles("/", { [shellFile(join(root, "data"), "coder")]: JSON.stringify(own) });
+    await check("fix", { persona: "coder" });
+    writeFiles(join(folder, "fix/bin"), { planted, prlimit: planted, git: planted, bwrap: planted });
+    expect((await check()).evidence?.tests?.after?.output).toContain("planted");
+    expect(existsSync(join(root, "escaped"))).toBe(false);
+  });
+});
+
+const lines = (...texts: string[]): string => `${texts.join("\n")}\n`;
+const TOKEN = ["ghp", "a1".repeat(18)].join("_");
+
+test("a change's findings name what could hide a failure, and never quote a secret", async () => {
+  const { repository, change } = project("sh run.sh", {
+    "run.sh": "true\n",
+    ".worktreeinclude": ".env\n",
+    "package.json": '{"version":"1.0.0","scripts":{"test":"a"}}',
+    "web/package.json": '{"version":"1.0.0"}',
+    "a.test.js": lines('test("kept", f);', 'test("dropped", f);', 'test("paused", f);'),
+    "moved.test.js": lines('test("moved", f);'),
+    "tests/test_gone.py": lines("def test_gone():", "    pass"),
+    "src/lib.rs": lines("fn a() {}", "#[test]", "fn adds() {}", "fn b() {}", "#[test]", "fn slow() {}"),
+  });
+  writeFiles(repository, { ".env": "API_KEY=plum-quince-fig\n" });
+  const { evidence } = await change({
+    "run.sh": "true || true\n",
+    "package.json": '{"version":"1.0.0","scripts":{"test":"true"}}',
+    "web/package.json": '{"version":"1.0.1"}',
+    "vitest.config.ts": "",
+    "a.test.js": lines('test("kept", f);', 'test.skip("paused", f);'),
+    "moved.test.js": null,
+    "lib/moved.test.js": lines('test("moved", f);'),
+    "tests/test_gone.py": null,
+    "src/lib.rs": lines("fn a() {}", "fn b() {}", "#[test]", "#[ignore]", "fn slow() {}"),
+    "con fig.js": lines(
+      "++ b/innocent",
+      `const token = "${TOKEN}";`,
+      'use("plum-quince-fig");',
+      "const password = read();",
+    ),
+    "merged.txt": lines("<<<<<<< HEAD", "a", "=======", "b", ">>>>>>> main"),
+    "heading.md": lines("Heading", "======="),
+  });
+  expect(evidence?.findings.map((finding) => Object.values(finding).join(" ")).toSorted()).toEqual([
+    "check-configuration package.json",
+    "check-configuration run.sh",
+    "check-configuration vitest.config.ts",
+    "conflict-marker merged.txt 1",
+    "deleted-test a.test.js dropped",
+    "deleted-test src/lib.rs adds",
+    "deleted-test tests/test_gone.py",
+    "secret con fig.js 2 an access token",
+    "secret con fig.js 3 a value from .env",
+    "skipped-test a.test.js 2",
+    "skipped-test src/lib.rs 4",
+  ]);
+});

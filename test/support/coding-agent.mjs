@@ -1,0 +1,53 @@
+// An ACP agent that stands in for a model in `cotal do`. The task's last line is `PLAN` and a JSON object:
+//   turns:    for each of the coder's turns, the files to write, or a shell script
+//   messages: the commit messages that it offers, in order
+//   reviews:  for each review, a shell script. It approves if that succeeds.
+import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { dirname } from "node:path";
+import { createInterface } from "node:readline";
+
+const send = (output, message) => output.write(`${JSON.stringify({ jsonrpc: "2.0", ...message })}\n`);
+const run = (script) => spawnSync("/bin/sh", ["-ec", script], { stdio: ["ignore", 2, 2] }).status === 0;
+let plan;
+
+async function answer(value) {
+  const socket = connect(process.env.COTAL_MCP_SOCKET);
+  const replies = createInterface({ input: socket })[Symbol.asyncIterator]();
+  const params = { protocolVersion: "2025-06-18", capabilities: {}, clientInfo: { name: "test", version: "1" } };
+  send(socket, { id: 1, method: "initialize", params });
+  await replies.next();
+  const call = { name: "cotal_answer", arguments: { value: JSON.stringify(value) } };
+  send(socket, { id: 2, method: "tools/call", params: call });
+  await replies.next();
+  socket.end();
+}
+
+async function takeTurn({ prompt }) {
+  const { text, schema } = JSON.parse(prompt.at(-1).text.trim().split("\n").at(-1));
+  plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(/^PLAN (.*)/m.exec(text)[1]) };
+  if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
+  else if (schema) await answer({ approved: run(plan.reviews.shift() ?? ":"), feedback: "Read." });
+  else if (typeof plan.turns[0] === "string") run(plan.turns.shift());
+  else {
+    for (const [file, content] of Object.entries(plan.turns.shift() ?? {})) {
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, content);
+    }
+  }
+  const update = { sessionUpdate: "agent_message_chunk", content: { type: "text", text: "Done." } };
+  send(process.stdout, { method: "session/update", params: { sessionId: "test", update } });
+  return { stopReason: "end_turn" };
+}
+
+const METHODS = {
+  initialize: () => ({ protocolVersion: 1, agentCapabilities: {} }),
+  "session/new": () => ({ sessionId: "test" }),
+  "session/prompt": takeTurn,
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const { id, method, params } = JSON.parse(line);
+  if (id !== undefined) send(process.stdout, { id, result: (await METHODS[method]?.(params)) ?? {} });
+}
