@@ -1,6 +1,7 @@
 /** Reads a project's files. An agent may have replaced any of them with a link, a FIFO or a huge file. */
 import { createHash } from "node:crypto";
 import { closeSync, constants, existsSync, fstatSync, openSync, readSync, realpathSync, statSync } from "node:fs";
+import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative } from "node:path";
 import { isExecutable } from "../../../../shared/core/files.ts";
 import { isWithin } from "../../sandbox/mounts.ts";
@@ -67,3 +68,11 @@ export function findProgram(shell: Variables | NodeJS.ProcessEnv, name: string):
   const paths = (shell["PATH"] ?? "").split(delimiter).map((directory) => join(directory, name));
   return paths.find((path) => isAbsolute(path) && existsSync(path) && isExecutable(path));
 }
+
+/** Returns the closest of the directories to the one where commands run, at or above it. */
+export const nearestOf = (site: Site, directories: readonly string[]): string | undefined =>
+  enclosing(site).find((directory) => directories.includes(directory));
+
+/** Returns the directory that a variable of the user's shell names, or else `fallback` in the user's home. */
+export const userDirectory = ({ shell }: Site, variable: string, fallback: string): string =>
+  shell[variable] || join(shell["HOME"] ?? homedir(), fallback);

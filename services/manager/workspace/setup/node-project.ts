@@ -5,7 +5,7 @@ import { RE2JS } from "re2js";
 import { parse as parseYaml } from "yaml";
 import { z } from "zod";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
-import { enclosing, findProgram, projectDirectories, readText, trackedFiles, upwards } from "./files.ts";
+import { findProgram, nearestOf, projectDirectories, readText, trackedFiles, upwards } from "./files.ts";
 import type { Site, Variables } from "./site.ts";
 
 const Strings = z.record(z.string(), z.string()).catch({});
@@ -25,7 +25,7 @@ const Manifest = z.looseObject({
 });
 export type Manifest = z.infer<typeof Manifest>;
 
-/** `marker` is the file in `node_modules` that shows which tool installed it. */
+/** `markers` are the files in `node_modules` that show which tool installed it. */
 export const TOOLS = {
   pnpm: { lockfiles: ["pnpm-lock.yaml"], markers: [".modules.yaml"] },
   yarn: { lockfiles: ["yarn.lock"], markers: [".yarn-integrity", ".yarn-state.yml"] },
@@ -98,7 +98,7 @@ export function choosePackageManager(source: string, checkout: string, shell: No
 /** Lists the projects around the directory where commands run, and any other that the user has installed. */
 export function nodeProjects(site: Site): NodeProject[] {
   const directories = projectDirectories(site, /^package\.json$/);
-  const nearest = enclosing(site).find((directory) => directories.includes(directory));
+  const nearest = nearestOf(site, directories);
   const isInstalled = (directory: string): boolean =>
     ["node_modules", ".pnp.cjs"].some((name) => existsSync(join(site.repository, directory, name)));
   const all = trackedFiles(site, /^package\.json$/)

@@ -4,7 +4,16 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
-import { MAX_LOCKFILE_BYTES, digestFiles, findProgram, readText, upwards } from "./files.ts";
+import { buildNode, findNodeLeaks } from "./node-build.ts";
+import {
+  MAX_LOCKFILE_BYTES,
+  digestFiles,
+  findProgram,
+  readText,
+  trackedFiles,
+  upwards,
+  userDirectory,
+} from "./files.ts";
 import {
   type NodeProject,
   TOOLS,
@@ -15,9 +24,9 @@ import {
   withoutHookInstallers,
 } from "./node-project.ts";
 import { DECLARE_SETUP, ignoreDirectories, once, requireSuccess, runScript, tryCopy } from "./run.ts";
-import type { Setup, Site } from "./site.ts";
+import type { Ecosystem, Setup, Site, Variables } from "./site.ts";
 
-export const NODE_FILES =
+const NODE_FILES =
   /^(?:package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-(?:lock|workspace)\.yaml|yarn\.lock|bun\.lockb?|\.npmrc|\.yarnrc(?:\.yml)?|\.pnpmfile\.cjs|.+\.patch)$/;
 
 const MODULES = {
@@ -126,7 +135,7 @@ async function seedNpmCache(site: Site, { root }: NodeProject): Promise<string[]
     const hex = Buffer.from(integrity.slice("sha512-".length), "base64").toString("hex");
     return join("_cacache/content-v2/sha512", hex.slice(0, 2), hex.slice(2, 4), hex.slice(4));
   });
-  const from = site.shell["npm_config_cache"] ?? join(site.shell["HOME"] ?? "/", ".npm");
+  const from = userDirectory(site, "npm_config_cache", ".npm");
   const to = join(site.scratch, "npm");
   await tryCopy(site, { from, to, paths, mode: "links" });
   return ["--cache", to];
@@ -171,7 +180,7 @@ async function provideModules(site: Site, project: NodeProject, paths: string[],
   return `Ran ${label}`;
 }
 
-export async function installNode(site: Site): Promise<Setup> {
+async function installNode(site: Site): Promise<Setup> {
   const steps: string[] = [];
   for (const project of nodeProjects(site)) {
     const { root, packages, tool } = project;
@@ -181,18 +190,74 @@ export async function installNode(site: Site): Promise<Setup> {
       packages.length === 1 && packages.every(({ manifest }) => Object.keys(dependenciesOf(manifest)).length === 0);
     if (isVendored || (needsNothing && !isBerry(site, project))) continue;
     const name = `node-${digestFiles(site.path, [], root).slice(0, 8)}`;
-    const files = site.tracked.filter((path) => NODE_FILES.test(path.slice(path.lastIndexOf("/") + 1)));
+    const files = trackedFiles(site, NODE_FILES);
     // Native modules are built for one version of Node.
     const { stdout: version } = await site.run(["node", "--version"]);
     const key = digestFiles(site.path, files, `${tool} ${version} ${site.isSandboxed}`);
     const isPresent = [paths[0] ?? "", join(root, ".pnp.cjs")].some((path) => existsSync(join(site.path, path)));
-    if (!isPresent) await runScript(site, 'rm -f "$1"', [join(site.scratch, `${name}.done`)]);
-    const done = await once(site, name, key, async () => {
-      const step = await provideModules(site, project, paths, join(site.cache, name, key));
-      await ignoreDirectories(site, paths);
-      return [root === "." ? step : `${step} (${root})`];
-    });
+    const done = await once(
+      site,
+      name,
+      key,
+      async () => {
+        const step = await provideModules(site, project, paths, join(site.cache, name, key));
+        await ignoreDirectories(site, paths);
+        return [root === "." ? step : `${step} (${root})`];
+      },
+      !isPresent,
+    );
     steps.push(...done);
   }
   return { steps, variables: {} };
 }
+
+/** Links the package managers that Corepack has downloaded, and Yarn's archives, which never change. */
+async function seedCaches(site: Site, hasBerry: boolean): Promise<string[]> {
+  const corepack =
+    site.shell["COREPACK_HOME"] || join(userDirectory(site, "XDG_CACHE_HOME", ".cache"), "node/corepack");
+  const script = `for d in "$1"/v1/*/*; do [ -d "$d" ] || continue; to="$2/v1/$(basename "\${d%/*}")"
+    mkdir -p "$to"; ln -sf "$d" "$to/"; done; cp "$1/lastKnownGood.json" "$2/" || true`;
+  if (existsSync(corepack)) await runScript(site, script, [corepack, join(site.scratch, "corepack")]);
+  const data = site.shell["XDG_DATA_HOME"];
+  const from =
+    site.shell["YARN_GLOBAL_FOLDER"] || (data ? join(data, "yarn/berry") : userDirectory(site, "", ".yarn/berry"));
+  if (hasBerry) await tryCopy(site, { from, to: join(site.scratch, "yarn"), paths: ["cache"], mode: "links" });
+  return [];
+}
+
+async function variables(site: Site): Promise<Variables> {
+  const projects = nodeProjects(site);
+  if (projects.length === 0) return {};
+  const hasBerry = projects.some((project) => isBerry(site, project));
+  const pnpm = {
+    package_import_method: "clone-or-copy",
+    enable_global_virtual_store: "false",
+    // pnpm would take the copied files for outdated, and install them again before it runs a script.
+    verify_deps_before_run: "false",
+    ...(site.isSandboxed && { store_dir: join(site.scratch, "pnpm") }),
+  };
+  const result: Record<string, string> = {
+    COREPACK_ENABLE_AUTO_PIN: "0",
+    ...(hasBerry && { YARN_NM_MODE: "classic" }),
+  };
+  // pnpm 11 changed the prefix. npm warns about settings that it does not know.
+  if (projects.some(({ tool }) => tool === "pnpm"))
+    for (const [name, value] of Object.entries(pnpm))
+      result[`npm_config_${name}`] = result[`pnpm_config_${name}`] = value;
+  if (!site.isSandboxed) return result;
+  await once(site, "node-caches", `${hasBerry}`, () => seedCaches(site, hasBerry));
+  return {
+    ...result,
+    npm_config_cache: join(site.scratch, "npm"),
+    COREPACK_HOME: join(site.scratch, "corepack"),
+    [hasBerry ? "YARN_GLOBAL_FOLDER" : "YARN_CACHE_FOLDER"]: join(site.scratch, "yarn"),
+  };
+}
+
+export const node: Ecosystem = {
+  files: NODE_FILES,
+  variables,
+  install: installNode,
+  build: buildNode,
+  leaks: findNodeLeaks,
+};

@@ -1,4 +1,5 @@
 /** The writes that all kinds of setup share. They go through `Site.run`, so that they have only an agent's rights. */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
@@ -8,6 +9,7 @@ import { readText } from "./files.ts";
 import type { RunOptions, Site } from "./site.ts";
 
 const QUOTED_CHARACTERS = 1200;
+const MAX_RECORD_BYTES = 4096;
 
 export const DECLARE_SETUP = "declare the command setup in cotal.yaml";
 
@@ -45,13 +47,39 @@ export async function runScript(site: Site, script: string, args: readonly strin
 export const ignoreDirectories = (site: Site, paths: readonly string[]): Promise<void> =>
   runScript(site, 'for d; do [ ! -d "$d" ] || [ -e "$d/.gitignore" ] || echo "*" > "$d/.gitignore"; done', paths);
 
-/** Runs `work` unless its last run was complete and had the same `key`. `work` must start again from nothing. */
-export async function once(site: Site, name: string, key: string, work: () => Promise<string[]>): Promise<string[]> {
+/** Runs `work`, which must start from nothing, unless its last run was complete, had this `key` and is not lost. */
+export async function once(
+  site: Site,
+  name: string,
+  key: string,
+  work: () => Promise<string[]>,
+  isLost = false,
+): Promise<string[]> {
   const file = `${name}.done`;
-  const last = readText(site.scratch, file);
-  if (last === key) return [];
+  const [last, ...lastSteps] = readText(site.scratch, file, MAX_RECORD_BYTES).split("\n");
+  if (last === key && !isLost) return lastSteps;
   if (last !== "") await runScript(site, 'rm -f "$1"', [join(site.scratch, file)]);
   const steps = await work();
-  await runScript(site, 'mkdir -p "$1"; cat > "$1/$2"', [site.scratch, file], key);
+  await runScript(site, 'mkdir -p "$1"; cat > "$1/$2"', [site.scratch, file], [key, ...steps].join("\n"));
   return steps;
+}
+
+/** Returns those of the paths that Git ignores in the worktree. That of a missing directory must end with a slash. */
+export async function ignoredAmong(site: Site, paths: readonly string[]): Promise<string[]> {
+  if (paths.length === 0) return [];
+  const input = paths.map((path) => `${path}\0`).join("");
+  const { stdout } = await site.run(["git", "check-ignore", "-z", "--stdin"], { cwd: site.path, input });
+  return stdout.split("\0").filter((path) => paths.includes(path));
+}
+
+/** Copies those of the paths that the checkout has and Git ignores, the first time only. Returns the step. */
+export async function copyIgnored(site: Site, name: string, paths: readonly string[]): Promise<string[]> {
+  const tracked = new Set(site.tracked);
+  const present = paths.filter((path) => !tracked.has(path) && existsSync(join(site.repository, path)));
+  if (present.length === 0) return [];
+  return once(site, name, "copied", async () => {
+    const ignored = await ignoredAmong(site, present);
+    await copyFromCheckout(site, ignored);
+    return ignored.length === 0 ? [] : [`Copied ${ignored.join(", ").slice(0, 200)} from your checkout`];
+  });
 }

@@ -44,3 +44,13 @@ export type Setup = {
   /** What every later process in the worktree needs. `PATH` has only the directories to put first. */
   readonly variables: Variables;
 };
+
+/** The parts of `index.ts` for one language's tools. Each does nothing in a repository that does not use them. */
+export type Ecosystem = {
+  /** Matches the names of manifests and lockfiles. */
+  readonly files: RegExp;
+  readonly variables: (site: Site) => Variables | Promise<Variables>;
+  readonly install: (site: Site) => Promise<Partial<Setup>>;
+  readonly build?: (site: Site) => Promise<ExecResult | undefined>;
+  readonly leaks?: (site: Site, commandLine: readonly string[]) => string[] | Promise<string[]>;
+};

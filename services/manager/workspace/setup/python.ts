@@ -1,0 +1,251 @@
+/** Gives a worktree a Python environment that has the user's packages, but the worktree's copy of the project. */
+import { existsSync } from "node:fs";
+import { basename, dirname, join, relative } from "node:path";
+import { z } from "zod";
+import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
+import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { tryListFolder } from "../../../../shared/core/files.ts";
+import { isWithin } from "../../sandbox/mounts.ts";
+import {
+  digestFiles,
+  enclosing,
+  findProgram,
+  isInCheckout,
+  nearestOf,
+  readText,
+  trackedFiles,
+  tryRealPath,
+} from "./files.ts";
+import {
+  type Module,
+  PYTHON_FILES,
+  activeEnvironment,
+  modulesOf,
+  pythonProjects,
+  usesUv,
+  virtualEnvironmentIn,
+} from "./python-project.ts";
+import { CREATE_OVERLAY, LIST_MISSING, LOCATE_MODULES, PUT_SOURCE_FIRST } from "./python-scripts.ts";
+import { DECLARE_SETUP, copy, copyIgnored, ignoreDirectories, once, requireSuccess, runScript } from "./run.ts";
+import type { Ecosystem, RunOptions, Setup, Site } from "./site.ts";
+
+const NEXT = `activate a working virtual environment, or ${DECLARE_SETUP}`;
+const RELOCATED = String.raw`/pyvenv\.cfg$|/bin/[^/]+$|/site-packages/(?:[^/]+\.(?:pth|egg-link)|_[^/]+\.py|[^/]+/direct_url\.json)$`;
+const Located = z.object({ origins: z.record(z.string(), z.string()), path: z.array(z.string()) });
+
+const runPython = (
+  site: Site,
+  python: string,
+  script: string,
+  settings: object,
+  options?: RunOptions,
+): Promise<ExecResult> => site.run([python, "-B", "-c", script, JSON.stringify(settings)], options);
+
+/** Ignores what a `sitecustomize` module printed first. */
+const resultOf = ({ stdout }: ExecResult): unknown => parseJson(stdout.trimEnd().split("\n").at(-1) ?? "");
+
+/** pyenv's shims choose a version by a file that the worktree may not have. */
+const asInCheckout = (site: Site): RunOptions => ({
+  variables: { PATH: site.shell["PATH"] ?? "", PYENV_DIR: join(site.repository, relative(site.path, site.directory)) },
+});
+
+async function createOverlay(site: Site, python: string, overlay: string): Promise<string[]> {
+  await runScript(site, 'rm -rf "$1"', [overlay]);
+  const settings = { overlay, checkout: site.repository, worktree: site.path };
+  requireSuccess(await runPython(site, python, CREATE_OVERLAY, settings, asInCheckout(site)), python, NEXT);
+  return [`Created a virtual environment with the packages of ${python}`];
+}
+
+/** Gives the worktree its own version of a virtual environment in the checkout. */
+function mirrorEnvironment(site: Site, path: string): Promise<string[]> {
+  const source = join(site.repository, path);
+  const isMissing = !existsSync(join(site.path, path, "pyvenv.cfg"));
+  return once(
+    site,
+    `venv-${digestFiles(site.path, [], path)}`,
+    "copied",
+    async () => {
+      // The scripts in a linked environment name its real path.
+      if (tryRealPath(source) !== source) return createOverlay(site, join(source, "bin/python"), join(site.path, path));
+      const request = { from: site.repository, to: site.path, paths: [path], replaces: true, keepsTimes: true };
+      await copy(site, { ...request, rewrite: RELOCATED });
+      return [`Copied ${path} from your checkout`];
+    },
+    isMissing,
+  );
+}
+
+/** Returns the interpreter on the user's `PATH`. If only another one has pytest, that is the one that runs the tests. */
+async function shellInterpreter(site: Site): Promise<string | undefined> {
+  const pytest = tryRealPath(findProgram(site.shell, "pytest") ?? "/") ?? "/";
+  const ofPytest = /^#! ?(\/\S*python[\d.]*)\s/.exec(readText(dirname(pytest), basename(pytest)))?.[1];
+  const candidates = [findProgram(site.shell, "python3"), findProgram(site.shell, "python"), ofPytest];
+  const found = [...new Set(candidates.filter((python) => python !== undefined))];
+  const hasPytest = "import importlib.util as u, sys; sys.exit(u.find_spec('pytest') is None)";
+  for (const python of found.length > 1 ? found : [])
+    if ((await runPython(site, python, hasPytest, {}, asInCheckout(site))).ok) return python;
+  return found[0];
+}
+
+/** A failure is only reported, because the tests may not need what is missing. */
+async function installMissing(site: Site, python: string, project: string): Promise<string[]> {
+  const options = { cwd: join(site.path, project) };
+  const missing = z
+    .array(z.string())
+    .catch([])
+    .parse(resultOf(await runPython(site, python, LIST_MISSING, {}, options)));
+  if (missing.length === 0) return [];
+  const installer =
+    findProgram(site.shell, "uv") === undefined || (await site.run([python, "-m", "pip", "--version"])).ok
+      ? [python, "-m", "pip", "install", "--quiet", "--no-input", "--retries=1"]
+      : ["uv", "pip", "install", "--python", python];
+  const { ok } = await site.run([...installer, "--", ...missing], options);
+  return [`${ok ? "Installed" : "Could not install"} ${missing.join(", ").slice(0, 200)}`];
+}
+
+/** Lists what installing a project writes beside its source. */
+function generatedFiles(site: Site, projects: readonly string[], modules: readonly Module[]): string[] {
+  const directories = new Set([...projects, ...modules.map(({ root }) => root)]);
+  const metadata = [...directories].flatMap((directory) =>
+    tryListFolder(join(site.repository, directory)).flatMap((name) =>
+      name.endsWith(".egg-info") ? join(directory, name, "/") : [],
+    ),
+  );
+  const versions = modules.flatMap(({ file }) =>
+    ["_version.py", "version.py", "__version__.py"].map((name) => join(dirname(file), name)),
+  );
+  return [...new Set([...metadata, ...versions])];
+}
+
+async function install(site: Site): Promise<Partial<Setup>> {
+  const projects = pythonProjects(site);
+  if (projects.length === 0) return {};
+  const modules = modulesOf(site, projects);
+  const steps = await copyIgnored(site, "python-files", generatedFiles(site, projects, modules));
+  const variables: Record<string, string> = {};
+
+  const active = activeEnvironment(site.shell);
+  const activePath = active && [active, tryRealPath(active) ?? active].find((path) => isInCheckout(site, path));
+  const environmentIn = (directory: string): string[] => {
+    const name = virtualEnvironmentIn(join(site.repository, directory));
+    return name === undefined ? [] : [join(directory, name)];
+  };
+  const own = [
+    ...(activePath ? [relative(site.repository, activePath)] : []),
+    ...enclosing(site).flatMap(environmentIn),
+  ];
+  const isUntracked = (path: string): boolean =>
+    path !== "" && !site.tracked.some((file) => file.startsWith(`${path}/`));
+  const mirrored = [...new Set([...own, ...projects.flatMap(environmentIn)])].filter(isUntracked);
+  for (const path of mirrored) steps.push(...(await mirrorEnvironment(site, path)));
+  const environments = mirrored.map((path) => join(site.path, path));
+
+  const uv = enclosing(site).find((directory) => usesUv(join(site.path, directory), site.shell));
+  const nearest = own.find(isUntracked);
+  let main = nearest === undefined || (active !== undefined && !activePath) ? undefined : join(site.path, nearest);
+  if (uv !== undefined) {
+    main = join(site.path, uv, ".venv");
+    variables["UV_PROJECT_ENVIRONMENT"] = main;
+    const result = await site.run(["uv", "sync", "--frozen", "--inexact"], { variables });
+    if (!environments.includes(main))
+      requireSuccess(result, "uv sync", `run uv sync in your checkout, or ${DECLARE_SETUP}`);
+    // `uv run` would fail in the same way, although the copied environment may be complete.
+    if (!result.ok) variables["UV_NO_SYNC"] = "1";
+    steps.push(result.ok ? "Ran uv sync" : "Could not run uv sync");
+  } else if (main === undefined) {
+    const python = active === undefined ? await shellInterpreter(site) : join(active, "bin/python");
+    if (python !== undefined) {
+      const overlay = (main = join(site.scratch, "venv"));
+      steps.push(...(await once(site, "overlay", python, () => createOverlay(site, python, overlay))));
+    }
+  }
+
+  const roots = [...new Set(modules.map(({ root }) => join(site.path, root)))];
+  for (const environment of new Set([...environments, ...(main === undefined ? [] : [main])])) {
+    const python = join(environment, "bin/python");
+    const settings = { roots, environment: tryRealPath(environment) ?? environment };
+    await ignoreDirectories(site, [environment]);
+    const result = await runPython(site, python, PUT_SOURCE_FIRST, settings);
+    if (environment === main) requireSuccess(result, python, NEXT);
+  }
+  if (main === undefined) return { steps };
+
+  const project = nearestOf(site, projects);
+  const files = trackedFiles(site, PYTHON_FILES);
+  const isCurrent =
+    (active ?? nearest) !== undefined && digestFiles(site.path, files) === digestFiles(site.repository, files);
+  if (uv === undefined && project !== undefined && !isCurrent)
+    steps.push(...(await installMissing(site, join(main, "bin/python"), project)));
+  return { steps, variables: { ...variables, VIRTUAL_ENV: main, PATH: join(main, "bin") } };
+}
+
+/** Rebuilds the extension modules that the user has built in place. */
+async function build(site: Site): Promise<ExecResult | undefined> {
+  for (const project of pythonProjects(site)) {
+    if (!readText(site.path, join(project, "setup.py")).includes("ext_modules")) continue;
+    const isBuilt = modulesOf(site, [project]).some(({ file }) =>
+      tryListFolder(join(site.repository, dirname(file))).some((name) => name.endsWith(".so")),
+    );
+    if (!isBuilt) continue;
+    const command = ["python", "setup.py", "--quiet", "build_ext", "--inplace", "--force"];
+    const result = await site.run(command, { cwd: join(site.path, project) });
+    if (!result.ok) return result;
+  }
+  return undefined;
+}
+
+/** Prints the interpreter that runs the program `$1`. */
+const INTERPRETER_OF = String.raw`p=$(command -v "$1") || exit; case "$1" in *python*) echo "$p"; exit;; esac
+sed -n '1s/^#! *\(\/[^ ]*python[0-9.]*\).*/\1/p' "$p" | grep . || ls "$(dirname "$p")/python"`;
+
+async function leaks(site: Site, commandLine: readonly string[]): Promise<string[]> {
+  const projects = pythonProjects(site);
+  if (projects.length === 0) return [];
+  const modules = modulesOf(site, projects).slice(0, 300);
+  const words = commandLine.flatMap((argument) => argument.split(/[\s;&|()"']+/));
+  const named = words.filter((word) => /^(?:python[\d.]*|pytest(?:-3)?|py\.test)$/.test(basename(word)));
+  const [local] = enclosing(site).flatMap((directory) => {
+    const name = virtualEnvironmentIn(join(site.path, directory));
+    return name === undefined ? [] : join(site.path, directory, name, "bin/python");
+  });
+  // These commands choose the environment themselves.
+  const isIndirect = named.length === 0 || words.some((word) => /(?:^|\/)(?:uv|poetry|pdm|activate)$/.test(word));
+  const programs = isIndirect ? [local ?? "python3"] : [...new Set(named)];
+  // Otherwise the command may not run Python at all, and an installed release of a subproject is harmless.
+  const mayRunPython = named.length > 0 || nearestOf(site, projects) !== undefined;
+  const found: string[] = [];
+  for (const program of programs) {
+    const { ok, stdout } = await site.run(["sh", "-c", INTERPRETER_OF, "sh", program]);
+    if (!ok) continue;
+    const settings = { names: modules.map(({ name }) => name), searchesDirectory: words.includes("-m") };
+    const result = await runPython(site, stdout.trim(), LOCATE_MODULES, settings);
+    const located = Located.safeParse(resultOf(result)).data;
+    if (located === undefined) {
+      if (named.length > 0) found.push(`Cannot determine where ${program} imports the project from.`);
+      continue;
+    }
+    for (const [name, origin] of Object.entries(located.origins)) {
+      const isInstalled = /\/(?:site|dist)-packages\//.test(origin);
+      if (isWithin(site.path, origin) && !isInstalled) continue;
+      if (mayRunPython || isInCheckout(site, origin)) found.push(`Python imports ${name} from ${origin}.`);
+    }
+    const searched = located.path.filter(
+      (path) => isInCheckout(site, path) && !/\/lib(?:64)?\/py(?:thon|py)\d/.test(path),
+    );
+    found.push(...searched.map((path) => `Python searches ${path}, which is in your checkout.`));
+  }
+  return found;
+}
+
+export const python: Ecosystem = {
+  files: PYTHON_FILES,
+  install,
+  build,
+  leaks,
+  variables(site) {
+    if (!site.tracked.some((path) => path.endsWith(".py"))) return {};
+    const caches = { UV_CACHE_DIR: join(site.scratch, "uv"), PIP_CACHE_DIR: join(site.scratch, "pip") };
+    // Bytecode would hide an edit that keeps a file's size and is made within the same second.
+    return { PYTHONDONTWRITEBYTECODE: "1", UV_LINK_MODE: "copy", ...(site.isSandboxed && caches) };
+  },
+};
