@@ -4,7 +4,7 @@ import { runsOf } from "../../shared/workflows/client/index.ts";
 import { startManagedSpace } from "../support/managed-space.ts";
 import { createRepository, git, writeFiles } from "../support/repository.ts";
 import { type Report, benchLine } from "./line.ts";
-import { inTurn } from "./rounds.ts";
+import { inTurn, timed } from "./rounds.ts";
 
 const FILES = 10_000;
 const ROUNDS = 7;
@@ -25,12 +25,6 @@ const SCRIPT = `
   git merge -q --ff-only bare
   git worktree remove .cotal/worktrees/bare
   git branch -qD bare`;
-
-async function timed(work: () => Promise<unknown>): Promise<number> {
-  const start = performance.now();
-  await work();
-  return performance.now() - start;
-}
 
 export async function land(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();

@@ -22,6 +22,7 @@ import { loadIdle } from "./load-idle.ts";
 import { loadRecovery } from "./load-recovery.ts";
 import { loadSlow } from "./load-slow.ts";
 import { manager } from "./manager.ts";
+import { prepare } from "./prepare.ts";
 import { recovery } from "./recovery.ts";
 import { repeated } from "./rounds.ts";
 import { serving } from "./serving.ts";
@@ -48,6 +49,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   "load-copies": (report) => loadSlow(report, "load-copies"),
   manager,
   land,
+  prepare,
   cli,
   console: consoleBench,
   workflow,

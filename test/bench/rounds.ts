@@ -42,3 +42,10 @@ export async function repeated(
     report(benchLine(lines[0]?.bench ?? "", about, column("value"), column("bare")), about);
   }
 }
+
+/** Returns how many milliseconds `work` takes. */
+export async function timed(work: () => Promise<unknown>): Promise<number> {
+  const start = performance.now();
+  await work();
+  return performance.now() - start;
+}
