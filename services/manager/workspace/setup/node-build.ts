@@ -83,7 +83,8 @@ function scriptCommand(site: Site, project: NodeProject, { directory, manifest }
   // A script with other operators cannot be split safely, so its installers are only switched off.
   const rest = script.split(/&&|;/).filter((part) => !HOOK_INSTALLER.test(part));
   if (rest.every((part) => part.trim() === "")) return [];
-  if (/["'`(]|\b(?:then|do)\b/.test(script)) return /^node /.test(script) ? [] : [[...project.command, "run", name]];
+  if (/["'`(]|\b(?:then|do)\b/.test(script))
+    return script.startsWith("node -e ") ? [] : [[...project.command, "run", name]];
   const programs = upwards(directory).map((above) => join(site.path, above, "node_modules/.bin"));
   return [["sh", "-c", `PATH="$0:$PATH"; ${rest.filter((part) => part.trim()).join("&&")}`, programs.join(":")]];
 }
