@@ -297,10 +297,14 @@ describe("atomic batches", () => {
     expect(await streamState(link.nc, "DLV_s")).toMatchObject({ lastSeq, messages });
   });
 
-  test("two batches in flight from one marker: one commits", async () => {
+  test("two batches in flight from one marker: one commits, and the other stores nothing", async () => {
     const { lastSeq: at } = await publishBatch(link.nc, "DLV_s", [marker(0, 4)]);
     const ran = await Promise.allSettled([1, 2].map((n) => publishBatch(link.nc, "DLV_s", [copy(n), marker(at, 4)])));
-    expect(ran.filter(({ status }) => status === "fulfilled")).toHaveLength(1);
+    const winner = ran.findIndex(({ status }) => status === "fulfilled");
+    expect(ran[winner]).toMatchObject({ value: { lastSeq: at + 2, count: 2 } });
+    expect(ran[1 - winner]).toMatchObject({ reason: { code: "conflict", outcome: "not-executed" } });
+    expect((await streamState(link.nc, "DLV_s")).lastSeq).toBe(at + 2);
+    expect(await leaderGet(link.nc, "DLV_s", at + 1)).toMatchObject({ subject: copy(winner + 1).subject });
   });
 
   test("stores nothing until the commit, and commits two batches in order", async () => {

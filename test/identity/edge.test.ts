@@ -516,13 +516,18 @@ describe("junk on the callout's subject", () => {
     header.set(Header.ServerXkey, curve.publicKey);
     const sealed = (bytes: Uint8Array): Uint8Array => curve.seal(by.curves[0]?.publicKey ?? "", bytes);
     const before = space.ledger.writes.length;
+    const replies = requester.subscribe("replies");
     const heap = heapMiB();
     for (let n = 0; n < 2000; n += 1) {
       const bytes = pick([noise, () => sealed(noise()), () => request("x", "y"), () => new Uint8Array()])();
-      requester.publish(sys.userAuth, bytes, pick([{}, { headers: header }]));
+      requester.publish(sys.userAuth, bytes, { reply: "replies", ...pick([{}, { headers: header }]) });
     }
     await requester.flush();
     await vi.waitFor(() => expect(space.verdicts.length).toBe(2000), 10_000);
+    // Any reply would arrive before the second flush returns.
+    await responder.flush();
+    await requester.flush();
+    expect(replies.getReceived()).toBe(0);
     expect(heapMiB() - heap).toBeLessThan(20);
     expect(new Set(space.verdicts.map(({ kind }) => kind))).toEqual(new Set(["unreadable"]));
     expect(space.ledger.writes.length).toBe(before);

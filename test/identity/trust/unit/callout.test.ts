@@ -80,7 +80,10 @@ describe("parsing a request", () => {
       const read = readCalloutRequest(sealed, serverCurve.publicKey, { ...scope, curves: [curve, second] });
       if (!read.ok) throw new Error(`it was refused: ${read.fault}`);
       const by: Responder = { account: account.publicKey, signer, curves: [curve, second] };
-      expect(serverCurve.open(to.publicKey, denyResponse(read.request, by, "no", NOW))).toBeDefined();
+      const reply = denyResponse(read.request, by, "no", NOW);
+      const jwt = Buffer.from(serverCurve.open(to.publicKey, reply) ?? []).toString();
+      expect(decode<AuthorizationResponse>(jwt).nats.error).toBe("no");
+      expect(serverCurve.open((to === curve ? second : curve).publicKey, reply)).toBeUndefined();
     }
   });
 
