@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { closeSync, ftruncateSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
-import { threadCpuMs } from "../../shared/endpoints/contract/schema/meter.ts";
 import { TEST_SEED, seeded } from "../support/seeded.ts";
 import { mutate } from "./mutate.ts";
 import type { Target } from "./target.ts";
@@ -12,6 +11,7 @@ import { WIRE_TARGETS } from "./wire-targets.ts";
 
 /** For one input. CPU time does not depend on how busy the machine is. */
 const MAX_CPU_MS = 3000;
+const cpuMs = ({ user, system } = process.cpuUsage()): number => (user + system) / 1000;
 
 function isRefusal({ refusal }: Target, thrown: unknown): boolean {
   if (refusal !== undefined) return refusal !== "returned" && thrown instanceof refusal;
@@ -31,13 +31,13 @@ async function fuzz(target: Target, file: string, runs: number): Promise<void> {
   };
   for (const seed of seeds) assert(await parse(seed), "a valid input was refused");
   for (let run = 0; run < runs; run += 1) {
-    const [input, start] = [toBytes(target.regressions?.[run] ?? mutate(seeds, random)), threadCpuMs()];
+    const [input, start] = [toBytes(target.regressions?.[run] ?? mutate(seeds, random)), cpuMs()];
     try {
       await parse(input);
     } catch (thrown) {
       if (!isRefusal(target, thrown)) throw thrown;
     }
-    assert(threadCpuMs() - start < MAX_CPU_MS, "one input took too much CPU time");
+    assert(cpuMs() - start < MAX_CPU_MS, "one input took too much CPU time");
     assert.deepEqual(Object.keys(Object.prototype), []);
   }
   closeSync(descriptor);

@@ -79,7 +79,7 @@ const NAME_PARSERS = [
   parseCapability,
 ];
 
-const validators = createValidators(() => 0);
+const validators = createValidators();
 const JSON_VALUES = fc.sample(fc.jsonValue(), { seed: 1, numRuns: 5 });
 const OLD_SCHEMA = schemaClosure(pydantic.cases[0]?.schema);
 

@@ -34,8 +34,8 @@ import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabili
 export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 export type Approvers = Pick<ApprovalRequest, "owner" | "approver">;
 
-/** Time limit for validating an answer. It is higher than usual, because this may be the answer's only validation. */
-const ANSWER_BUDGET_MS = 100;
+/** Work units for validating an answer. It is higher than usual, because this may be the answer's only validation. */
+const ANSWER_BUDGET = 2_000_000;
 
 const validators = createValidators();
 
@@ -128,7 +128,7 @@ function assertOffered({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, 
 function assertMatches(schema: unknown, value: unknown): void {
   if (schema === undefined) return;
   const compiled = compileAnswerSchema(schema);
-  const problems = compiled.check(orEmptyObject(compiled, value), ANSWER_BUDGET_MS);
+  const problems = compiled.check(orEmptyObject(compiled, value), ANSWER_BUDGET);
   if (problems.length === 0) return;
   if (value === undefined)
     throw badRequest("this checkpoint needs a value as its answer", "pass --value with JSON that matches its schema");

@@ -24,8 +24,7 @@ import {
 import { assertUnique, contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
 import type { ClusterDocument, CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { assertValidCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
-import { contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
-import { threadCpuMs } from "../../../shared/endpoints/contract/schema/meter.ts";
+import { SchemaLimit, contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
 import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
@@ -36,9 +35,9 @@ const MAX_COMMANDS = 12 * 16;
 /** Two per command, with the remainder for attributes and events. */
 const MAX_SCHEMAS = 512;
 
-/** Limits on the total size and compile CPU time of one submission's schemas. */
+/** Limits on the total size and compile work of one submission's schemas. */
 const MAX_SCHEMA_BYTES = 16 * 1024 * 1024;
-const COMPILE_MS = 2_000;
+const MAX_COMPILE_WORK = 10 * SchemaLimit.compileWork;
 
 export type SubmittedCluster = {
   readonly document: ClusterDocument;
@@ -138,15 +137,15 @@ type Budget = { readonly spend: (closure: SchemaClosure) => void };
 
 function createBudget(): Budget {
   let bytes = 0;
-  let compileMs = 0;
+  let work = 0;
   return {
     spend: (closure) => {
       for (const member of closure.members.values()) bytes += member.bytes;
       assertWithinLimit("bytes of schemas", bytes, MAX_SCHEMA_BYTES);
-      const before = threadCpuMs();
-      validators.of(closure);
-      compileMs += threadCpuMs() - before;
-      if (compileMs > COMPILE_MS) throw contractInvalid(`its schemas take more than ${COMPILE_MS} ms to compile`);
+      // A cached schema counts too, so that the result does not depend on earlier submissions.
+      work += validators.of(closure).work;
+      if (work > MAX_COMPILE_WORK)
+        throw contractInvalid(`its schemas need more than ${MAX_COMPILE_WORK} work units to compile`);
     },
   };
 }

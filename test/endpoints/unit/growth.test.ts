@@ -208,7 +208,7 @@ describe("a schema", () => {
 });
 
 describe("a cluster", () => {
-  const validators = createValidators(() => 0);
+  const validators = createValidators();
   const ceiling = { maxBytes: 100, maxDepth: 4, maxItems: 10 };
   const start: CommandDeclaration = {
     name: "start",

@@ -227,15 +227,25 @@ describe("catastrophic patterns", () => {
     expect(compilePattern(source).test(text)).toBe(false);
   });
 
-  /** Compiles a schema with this pattern and no time budget. */
   const patterned = (pattern: string): SchemaClosure => schemaClosure({ type: "string", pattern });
 
   test("PA.04: rejects a match up front if it could exceed the budget", () => {
-    const small = createValidators(() => 0).of(patterned("^[a-z]{1,900}$"));
+    const small = createValidators().of(patterned("^[a-z]{1,900}$"));
     const { size } = compilePattern("^[a-z]{1,900}$");
     const longest = Math.floor(2_000_000 / size);
     expect(small.check("a".repeat(longest))).toHaveLength(1);
     const error = refusal(() => small.check("a".repeat(longest + 1)));
-    expect([error.code, error.message]).toEqual(["contract-invalid", expect.stringContaining("10 ms")]);
+    expect([error.code, error.message]).toEqual(["contract-invalid", expect.stringContaining("work units")]);
+  });
+
+  test.each([
+    ["^[a-z]{1,255}$", 3],
+    ["^[a-z]+$", 5],
+    ["a{20}", 21],
+    ["^a*a{20}", 24],
+    ["^a|b{20}", 23],
+  ])("PA.04: %s is charged %i steps for each character", (source, steps) => {
+    const pattern = compilePattern(source);
+    expect(pattern.steps(1) - pattern.steps(0)).toBe(steps);
   });
 });

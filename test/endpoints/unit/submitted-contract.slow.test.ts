@@ -372,7 +372,7 @@ describe("PA.04 resource limits", () => {
   });
 
   test("PA.04 all schemas also share one compilation budget", async () => {
-    // Each takes some tens of milliseconds to compile.
+    // Each is well within the budget of one schema.
     const heavy = Array.from({ length: 200 }, (_, at) =>
       schemaClosure({
         properties: Object.fromEntries(
@@ -380,7 +380,9 @@ describe("PA.04 resource limits", () => {
         ),
       }),
     );
-    await expectRefused(submit(showing(...heavy), ...heavy), "contract-invalid", "to compile");
+    await expectRefused(submit(showing(...heavy), ...heavy), "contract-invalid", "its schemas need");
+    // The schemas that were compiled are now cached.
+    await expectRefused(submit(showing(...heavy), ...heavy), "contract-invalid", "its schemas need");
   }, 120_000);
 
   test("PA.04 shared members count once for each closure", async () => {

@@ -19,7 +19,7 @@ import { LEAF_SAMPLES, UNDECLARED, samples } from "../support/zod-arbitraries.ts
 import pydantic from "../../vectors/pydantic.json" with { type: "json" };
 import released from "../../vectors/schema-digests.json" with { type: "json" };
 
-const validators = createValidators(() => 0);
+const validators = createValidators();
 const overWire = (value: unknown): unknown => (value === undefined ? undefined : JSON.parse(JSON.stringify(value)));
 const accepts = (schema: unknown, value: unknown) => validators.of(schemaClosure(schema)).check(value).length === 0;
 const hasUndeclared = (value: unknown): boolean => fc.stringify(value).includes(UNDECLARED);

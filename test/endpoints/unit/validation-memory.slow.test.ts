@@ -4,7 +4,7 @@ import { createValidators } from "../../../shared/endpoints/contract/schema/vali
 import { heapMiB } from "../../support/process-usage.ts";
 
 test("PA.04: compiling 10,000 schemas caches at most 256 and leaks no memory", () => {
-  const validators = createValidators(() => 0);
+  const validators = createValidators();
   const run = (from: number, to: number) => {
     for (let index = from; index < to; index += 1) {
       const compiled = validators.of(

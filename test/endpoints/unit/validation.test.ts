@@ -1,4 +1,4 @@
-/** Validation against compiled schemas: results, time budgets, hostile input and caching. */
+/** Validation against compiled schemas: results, work budgets, hostile input and caching. */
 import { Ajv2020 } from "ajv/dist/2020.js";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -12,25 +12,14 @@ import { runs } from "../../support/seeded.ts";
 
 const parsed = (text: string): unknown => JSON.parse(text);
 
-/** No time budget applies. */
-const timeless = createValidators(() => 0);
+const shared = createValidators();
 const problems = (schema: unknown, value: unknown, others: readonly unknown[] = []) =>
-  timeless.of(schemaClosure(schema, others)).check(value);
+  shared.of(schemaClosure(schema, others)).check(value);
 const isValid = (schema: unknown, value: unknown) => problems(schema, value).length === 0;
 
-/** A fake CPU clock that advances by the given milliseconds on each read. */
-function ticking(perReading: number) {
-  let readings = 0;
-  return {
-    cpuMs: () => readings++ * perReading,
-    get readings() {
-      return readings;
-    },
-  };
-}
-
-/** With a tenth of the budget per reading, the twelfth reading is the first one over it. There are two attempts. */
-const MAX_READINGS = 2 * 12;
+const times = <T>(length: number, item: T): T[] => Array.from({ length }, () => item);
+const fields = (count: number, schema: unknown) =>
+  named(Array.from({ length: count }, (_, index) => [`f${index}`, schema]));
 
 describe("results", () => {
   test("PA.05: the void schema accepts null and an absent value", () => {
@@ -224,7 +213,7 @@ describe("compared with stock Ajv", () => {
         // optimiser drops variables that it needs.
         const options = { allErrors: true, code: { optimize: false } };
         const plain = new Ajv2020({ strict: false, logger: false, validateSchema: false, ...options }).compile(whole);
-        const compiled = timeless.of(schemaClosure(whole));
+        const compiled = shared.of(schemaClosure(whole));
         for (const value of tried) expect(compiled.check(value).length === 0).toBe(plain(value));
       }),
       { numRuns: runs(300) },
@@ -233,50 +222,28 @@ describe("compared with stock Ajv", () => {
 });
 
 describe("the compilation budget", () => {
-  const schema = {
-    type: "object",
-    properties: { a: { type: "string" }, b: { type: "array", items: { type: "null" } } },
-  };
-
-  test("PA.04: allows at most 100 ms of CPU time", () => {
-    const counting = ticking(0);
-    createValidators(counting.cpuMs).of(schemaClosure(schema));
-    const steps = counting.readings - 1;
-    expect(steps).toBeGreaterThan(3);
-    expect(
-      createValidators(ticking(100 / steps - 1e-9).cpuMs)
-        .of(schemaClosure(schema))
-        .check({}),
-    ).toEqual([]);
-    const error = refusal(() => createValidators(ticking(100 / steps + 1e-6).cpuMs).of(schemaClosure(schema)));
-    expect([error.code, error.message]).toEqual(["contract-invalid", expect.stringContaining("100 ms to compile")]);
+  test("PA.04: 500 required fields with limits fit, and take the same work on every machine", () => {
+    const properties = fields(500, { type: "string", minLength: 1, maxLength: 9 });
+    const schema = { properties, required: Object.keys(properties), additionalProperties: false };
+    expect(shared.of(schemaClosure(schema)).work).toBe(609_563);
   });
 
-  test("PA.04: retries after an overrun caused by a one-off pause", () => {
-    let readings = 0;
-    // A pause of half a second, once.
-    const cpuMs = () => (readings++ < 2 ? 0 : 500);
-    expect(createValidators(cpuMs).of(schemaClosure(schema)).check({ a: 1 })).toHaveLength(1);
-  });
-
-  test("PA.04: aborts slow compilation soon after the budget", () => {
-    const properties = named(
-      Array.from({ length: 3000 }, (_, index) => [
-        `p${index}`,
-        { type: "object", properties: { a: { maxLength: 1 } } },
-      ]),
-    );
-    expect(refusal(() => createValidators().of(schemaClosure({ properties }))).code).toBe("contract-invalid");
-    const clock = ticking(10);
-    expect(refusal(() => createValidators(clock.cpuMs).of(schemaClosure({ properties }))).code).toBe(
-      "contract-invalid",
-    );
-    expect(clock.readings).toBeLessThanOrEqual(MAX_READINGS);
+  const wide = { $defs: { wide: { properties: fields(1500, true) } } };
+  test.each<[string, unknown]>([
+    ["many fields", { properties: fields(3000, { type: "object", properties: { a: { maxLength: 1 } } }) }],
+    ["many boolean schemas", { allOf: times(40_000, false) }],
+    ["many constants", { anyOf: times(1500, { const: 1 }) }],
+    ["many exclusive alternatives", { oneOf: times(1500, { type: "null" }) }],
+    ["many fields under a long name", { properties: { ["n".repeat(50_000)]: { properties: fields(200, false) } } }],
+    ["many copies of evaluated properties", { ...wide, anyOf: times(200, { $ref: "#/$defs/wide" }) }],
+    ["a long list of evaluated properties", { properties: fields(3000, true), unevaluatedProperties: false }],
+    ["patterns that are slow to compile", { pattern: `(?i)${"\\S".repeat(61)}` }],
+  ])("PA.04: aborts %s", (_, schema) => {
+    const { code, message } = refusal(() => shared.of(schemaClosure(schema)));
+    expect([code, message]).toEqual(["contract-invalid", "the schema needs more than 1200000 work units to compile"]);
   });
 
   test("PA.04: many references to one large schema are one function, not many", () => {
-    const fields = (count: number, schema: object) =>
-      named(Array.from({ length: count }, (_, index) => [`f${index}`, schema]));
     const large = { properties: fields(100, { type: "string" }) };
     const schema = { properties: fields(150, { $ref: "#/$defs/large" }), $defs: { large } };
     const compiled = createValidators().of(schemaClosure(schema));
@@ -298,38 +265,17 @@ describe("the validation budget", () => {
   };
   const nest = (depth: number): unknown => (depth === 0 ? 1 : { a: nest(depth - 1) });
 
-  test("PA.04: allows at most 10 ms of CPU time", () => {
-    // Fifty thousand items: some hundred readings of the clock.
-    const value = Array.from({ length: 50_000 }, () => 1);
-    const closure = schemaClosure({ items: { type: "integer" } });
-    const counting = ticking(0);
-    const counted = createValidators(counting.cpuMs).of(closure);
-    const before = counting.readings;
-    expect(counted.check(value)).toEqual([]);
-    const steps = counting.readings - before - 1;
-    expect(steps).toBeGreaterThan(50);
-
-    const at = (perReading: number) => {
-      let now = 0;
-      let step = 0;
-      const compiled = createValidators(() => (now += step)).of(closure);
-      step = perReading;
-      return compiled;
-    };
-    expect(at(10 / steps - 1e-9).check(value)).toEqual([]);
-    const error = refusal(() => at(10 / steps + 1e-6).check(value));
-    expect([error.code, error.message]).toEqual(["contract-invalid", expect.stringContaining("10 ms to validate")]);
+  test("PA.04: allows exactly 500,000 work units, whatever was validated before", () => {
+    // The list takes two units, and each item three.
+    const compiled = shared.of(schemaClosure({ items: { type: "integer" } }));
+    expect(compiled.check(times(166_666, 1))).toEqual([]);
+    const { code, message } = refusal(() => compiled.check(times(166_667, 1)));
+    expect([code, message]).toEqual(["contract-invalid", expect.stringContaining("500000 work units to validate")]);
+    expect(compiled.check(times(166_666, 1))).toEqual([]);
   });
 
-  test("PA.04: an ordinary value reads no clock", () => {
-    const counting = ticking(0);
-    const compiled = createValidators(counting.cpuMs).of(
-      schemaClosure({ properties: { a: { type: "string", pattern: "^[a-z]{1,32}$" } }, required: ["a"] }),
-    );
-    const before = counting.readings;
-    expect(compiled.check({ a: "hello" })).toEqual([]);
-    expect(compiled.check({ a: "HELLO" })).toHaveLength(1);
-    expect(counting.readings).toBe(before);
+  test("PA.04: a long list fits a pattern with many repetitions", () => {
+    expect(problems({ items: { pattern: "^[a-z/]{1,255}$" } }, times(4000, "a/".repeat(30)))).toEqual([]);
   });
 
   const large = "x".repeat(600_000);
@@ -414,15 +360,18 @@ describe("the validation budget", () => {
       { allOf: Array.from({ length: 100 }, (_, index) => ({ contains: { const: -1 - index } })) },
       many,
     ],
+    ["errors that each reference copies", { items: { $ref: "#/$defs/a" }, $defs: { a: { type: "null" } } }, many],
+    [
+      "errors under a name that is slow to escape",
+      { additionalProperties: { items: { type: "null" } } },
+      { ["/".repeat(10_000)]: many },
+    ],
   ];
 
   test.each(hostile)("PA.04: aborts %s", (_, schema, value) => {
-    let clock = ticking(0);
-    const compiled = createValidators(() => clock.cpuMs()).of(schemaClosure(schema));
-    clock = ticking(1);
-    expect(refusal(() => compiled.check(value)).code).toBe("contract-invalid");
-    expect(clock.readings).toBeLessThanOrEqual(MAX_READINGS);
-    clock = ticking(0);
+    const compiled = shared.of(schemaClosure(schema));
+    const { code, message } = refusal(() => compiled.check(value));
+    expect([code, message]).toEqual(["contract-invalid", expect.stringContaining("work units to validate")]);
     // The schema still validates ordinary values afterwards.
     expect(Array.isArray(compiled.check(null))).toBe(true);
   });
@@ -464,7 +413,7 @@ describe("the validation budget", () => {
 
 describe("the schema cache", () => {
   test("PA.04: holds 256 schemas and evicts the least recently used", () => {
-    const validators = createValidators(() => 0);
+    const validators = createValidators();
     const closures = Array.from({ length: 257 }, (_, index) => schemaClosure({ type: "string", minLength: index }));
     const made = closures.slice(0, 256).map((closure) => validators.of(closure));
     expect(validators.size).toBe(256);
@@ -478,7 +427,7 @@ describe("the schema cache", () => {
   });
 
   test("PA.04: is also bounded by schema size", () => {
-    const validators = createValidators(() => 0);
+    const validators = createValidators();
     for (let index = 0; index < 60; index += 1) {
       validators.of(schemaClosure({ $comment: `${index}${"x".repeat(250_000)}`, type: "null" }));
     }

@@ -3,7 +3,7 @@
  * limit causes `contract-invalid`.
  *
  * The specification defines `documentBytes` through `compiled`. The rest are Cotal's own. They bound memory and the
- * cost of one pattern match, which a time budget cannot interrupt.
+ * cost of one pattern match, which the meter cannot interrupt.
  */
 import { CotalError, ErrorCode } from "../../../core/contract/errors.ts";
 
@@ -16,9 +16,9 @@ export const SchemaLimit = {
   nesting: 32,
   /** Consecutive references that apply to the same value. */
   refChain: 32,
-  /** Milliseconds of processor time. */
-  compileMs: 100,
-  validationMs: 10,
+  /** Work units (`meter.ts`). They replace the specification's 100 ms and 10 ms, which depend on the machine. */
+  compileWork: 1_200_000,
+  validationWork: 500_000,
   /** Number of cached compiled schemas. */
   compiled: 256,
 

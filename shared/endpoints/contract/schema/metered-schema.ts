@@ -3,13 +3,14 @@ import { type Json } from "../../../core/contract/canonical.ts";
 import { isMap, keyword, schemasUnder } from "./keywords.ts";
 import { REPLACED_KEYWORDS } from "./plain-keywords.ts";
 
-/** The custom keyword that counts a subschema's cost against the CPU budget. Contracts themselves cannot use it. */
+/** The custom keywords that count a subschema's cost against the budget. Contracts themselves cannot use them. */
 export const COST_KEYWORD = "cotal-spend";
+export const MERGE_KEYWORD = "cotal-merge";
 
 /** Returns a copy, because artifact documents are shared. */
 export function meteredSchema(schema: Json): Json {
   if (!isMap(schema)) return schema;
-  const metered: { [key: string]: Json } = { [COST_KEYWORD]: weightOf(schema) };
+  const metered: { [key: string]: Json } = { [COST_KEYWORD]: weightOf(schema), [MERGE_KEYWORD]: true };
   for (const [name, keywordValue] of Object.entries(schema)) {
     const definition = keyword(name);
     if (definition === undefined || definition.annotation) continue;
@@ -26,7 +27,7 @@ function meteredSubschemas(holds: "schema" | "list" | "map", keywordValue: Json)
     : keywordValue;
 }
 
-/** Keywords whose implementations count their own cost. */
+/** Keywords whose implementations count the cost of their values. */
 const SELF_METERED: ReadonlySet<string> = new Set(REPLACED_KEYWORDS.map(({ keyword: name }) => name));
 
 /** The cost of applying a schema once: one unit, plus one per direct subschema and keyword value. */
@@ -34,8 +35,9 @@ function weightOf(schema: { readonly [key: string]: Json }): number {
   let weight = 1;
   for (const [name, keywordValue] of Object.entries(schema)) {
     const definition = keyword(name);
-    if (definition === undefined || definition.annotation || name === "$defs" || SELF_METERED.has(name)) continue;
-    weight += definition.holds === "value" ? countOf(keywordValue) : schemasUnder(definition, keywordValue).length;
+    if (definition === undefined || definition.annotation || name === "$defs") continue;
+    if (SELF_METERED.has(name)) weight += 1;
+    else weight += definition.holds === "value" ? countOf(keywordValue) : schemasUnder(definition, keywordValue).length;
   }
   return weight;
 }

@@ -14,12 +14,17 @@
 import { RE2Set } from "re2js";
 import { SchemaLimit, contractInvalid } from "./limits.ts";
 import { readPattern } from "./pattern-dialects.ts";
+import { compileWork, repeatedInstructions } from "./pattern-cost.ts";
 import { toRe2 } from "./re2-syntax.ts";
 
 export type BoundedPattern = {
   test(text: string): boolean;
   /** Number of RE2 instructions, which bounds the steps per input character. */
   readonly size: number;
+  /** The most steps that a text of this length can take. */
+  steps(length: number): number;
+  /** The work units (`meter.ts`) that compiling it took. */
+  readonly work: number;
 };
 
 /** Throws `contract-invalid` if the pattern is malformed or cannot be matched within the limits. */
@@ -31,6 +36,8 @@ export function compilePattern(source: string): BoundedPattern {
   const { ignoreCase, conditions } = readPattern(source);
   const cacheBytes = Math.floor(SchemaLimit.patternStates / conditions.length);
   let size = 0;
+  let repeated = 0;
+  let work = 0;
   const tests = conditions.map(({ source: part, expected }) => {
     // JavaScript rejects some of RE2's property names, so this check replaces each with `L`. RE2 checks them later.
     if (!isValidSyntax(part.replace(/(\\[pP])\{[A-Za-z][\w=]*\}/g, "$1{L}"))) {
@@ -45,9 +52,11 @@ export function compilePattern(source: string): BoundedPattern {
     }
     size += automaton.prog.numInst();
     if (size > SchemaLimit.patternProgram) throw invalidPattern(source, "has too many repetitions");
+    repeated += repeatedInstructions(automaton.prog);
+    work += compileWork(automaton.prog, part, ignoreCase);
     return (text: string) => automaton.match(text).length > 0 === expected;
   });
-  return { size, test: (text) => tests.every((test) => test(text)) };
+  return { size, work, steps: (length) => size + repeated * length, test: (text) => tests.every((test) => test(text)) };
 }
 
 /**

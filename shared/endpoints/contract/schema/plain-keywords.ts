@@ -1,5 +1,5 @@
 /**
- * Replacements for Ajv keywords that are slow or incorrect on hostile data. Their work counts against the CPU budget.
+ * Replacements for Ajv keywords that are slow or incorrect on hostile data. Their work counts against the budget.
  *
  * Ajv compares values pairwise (quadratic for `uniqueItems`) and calls any `valueOf` or `toString` property it finds.
  * These versions compare canonical string keys instead.

@@ -1,5 +1,5 @@
 /**
- * Checks a value against a published schema in advance. A value that is too large to check within the CPU budget
+ * Checks a value against a published schema in advance. A value that is too large to check within the work budget
  * passes here, because the endpoint validates it too.
  */
 import { CotalError } from "../../../core/contract/errors.ts";

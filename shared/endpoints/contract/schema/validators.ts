@@ -3,7 +3,6 @@ import { LRUCache } from "lru-cache";
 import { type SchemaClosure } from "./closure.ts";
 import { type CompiledSchema, compileClosure } from "./compile.ts";
 import { SchemaLimit } from "./limits.ts";
-import { type CpuClock, threadCpuMs } from "./meter.ts";
 
 export type Validators = {
   /** Returns the compiled schema. Throws `contract-invalid` if compilation exceeds its budget. */
@@ -11,7 +10,7 @@ export type Validators = {
   readonly size: number;
 };
 
-export function createValidators(cpuMs: CpuClock = threadCpuMs): Validators {
+export function createValidators(): Validators {
   const cache = new LRUCache<string, CompiledSchema>({
     max: SchemaLimit.compiled,
     maxSize: SchemaLimit.compiledBytes,
@@ -21,7 +20,7 @@ export function createValidators(cpuMs: CpuClock = threadCpuMs): Validators {
     of(closure) {
       const cached = cache.get(closure.digest);
       if (cached !== undefined) return cached;
-      const compiled = compileClosure(closure, cpuMs);
+      const compiled = compileClosure(closure);
       cache.set(closure.digest, compiled);
       return compiled;
     },
