@@ -17,9 +17,10 @@ export type BrokerProcessOptions = {
   readonly log: string;
   readonly host: string;
   readonly port: number;
+  readonly waiting?: (why: string) => void;
 };
 
-const READY_TIMEOUT_MS = 30_000;
+const START_IDLE_MS = 30_000;
 const LOG_LIMIT_BYTES = 8 * 1024 * 1024;
 
 export function launchBroker(options: BrokerProcessOptions): Promise<Child> {
@@ -30,7 +31,8 @@ export function launchBroker(options: BrokerProcessOptions): Promise<Child> {
     log,
     process: spawn(binary, args, { stdio: "ignore", detached: true }),
     untilReady: (ended) => waitForGreeting(host, port, ended),
-    readyTimeoutMs: READY_TIMEOUT_MS,
+    idleMs: START_IDLE_MS,
+    onSlow: options.waiting,
     exitError: (end) =>
       new CotalError(
         ErrorCode.FailedPrecondition,

@@ -7,9 +7,9 @@
  * 3. `end` resolves only after the process has exited.
  */
 import type { ChildProcess } from "node:child_process";
-import { withTimeout } from "../shared/core/async/wait.ts";
 import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
 import { type ProcessIdentity, identify } from "../shared/daemon/process/process-identity.ts";
+import { type StartLimit, watchStart } from "./start-limit.ts";
 
 export type ChildExit = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
@@ -27,15 +27,12 @@ export type Child = {
 /** The cause of a slow start and the suggested fix. */
 export type StartupDelay = { readonly why: string; readonly next: string };
 
-export type ChildOptions = {
+export type ChildOptions = Omit<StartLimit, "pid"> & {
   readonly name: string;
   readonly log: string;
   readonly process: ChildProcess;
   /** Resolves when the child is ready. `ended` aborts when it exits. */
   readonly untilReady: (ended: AbortSignal) => Promise<void>;
-  readonly readyTimeoutMs: number;
-  /** The time limit begins when this resolves. */
-  readonly released?: Promise<unknown> | undefined;
   /** Returns the cause of a slow start, if known. */
   readonly startupDelay?: () => StartupDelay | undefined;
   /** Creates the error for an exit during start-up. */
@@ -80,24 +77,23 @@ export async function trackChild(options: ChildOptions): Promise<Child> {
 }
 
 async function untilReady(options: ChildOptions, ended: Promise<ChildExit>, exited: AbortSignal): Promise<void> {
-  const { readyTimeoutMs, exitError } = options;
+  const { exitError } = options;
   const failed = ended.then((end) => {
     throw exitError(end);
   });
   // `options.untilReady` also resolves when the child exits, which must not count as ready.
   const ready = options.untilReady(exited).then(() => (exited.aborted ? failed : undefined));
   const started = Promise.race([ready, failed]);
-  await Promise.race([options.released, started]);
-  await withTimeout(started, readyTimeoutMs, () => startupTimeoutError(options));
+  const seconds = await watchStart(started, { ...options, pid: options.process.pid ?? 0 });
+  if (seconds !== undefined) throw startupTimeoutError(options, seconds);
+  await started;
 }
 
-function startupTimeoutError({ name, log, readyTimeoutMs, startupDelay }: ChildOptions): CotalError {
+function startupTimeoutError({ name, log, startupDelay }: ChildOptions, seconds: number): CotalError {
   const late = startupDelay?.();
-  const message = `${name} was not ready within ${readyTimeoutMs / 1000} s`;
+  const message = `${name} was not ready within ${seconds} s`;
   return late === undefined
-    ? new CotalError(ErrorCode.DeadlineExceeded, message, {
-        next: `read ${log}; on a slow machine, run cotal up again`,
-      })
+    ? new CotalError(ErrorCode.DeadlineExceeded, message, { next: `read ${log}` })
     : new CotalError(ErrorCode.DeadlineExceeded, `${message} (${late.why})`, {
         next: `${late.next}; its log is ${log}`,
       });

@@ -23,7 +23,7 @@ export type DaemonProcessOptions = {
   /** If given, the daemon loads its code at once, but starts only when this resolves. It must not reject. */
   readonly released?: Promise<unknown> | undefined;
   readonly listening: (healthPort: number) => void;
-  /** Called during a slow start, whenever the first failing health check changes. */
+  /** Called during a slow start, whenever the first failing health check changes, and to report progress. */
   readonly waiting: (why: string) => void;
   /**
    * Decides during a slow start whether the daemon counts as ready despite these failing checks. A daemon may serve
@@ -32,7 +32,7 @@ export type DaemonProcessOptions = {
   readonly canIgnore: (failing: readonly HealthCheck[]) => boolean;
 };
 
-const READY_TIMEOUT_MS = 30_000;
+const START_IDLE_MS = 30_000;
 const HEALTH_POLL_MS = 3000;
 /** A connection on loopback does not fail silently, and `cotal status` probes the broker itself. */
 const BROKER_PING_MS = 60_000;
@@ -71,7 +71,8 @@ export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
     process: child,
     untilReady: (ended) => untilReady(child, ended, { ...options, waiting }),
     startupDelay: () => delay,
-    readyTimeoutMs: READY_TIMEOUT_MS,
+    idleMs: START_IDLE_MS,
+    onSlow: options.waiting,
     released,
     exitError: (end) => exitError(name, log, end, file),
   });

@@ -4,7 +4,7 @@ import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 export type PlaneEvent =
   /** A start-up step finished. */
   | { readonly kind: "step"; readonly step: string; readonly ms: number; readonly detail?: string }
-  /** A child is slow to start. `why` is its failing health check. */
+  /** A child is slow to start. `why` is its failing health check, or says that it is making progress. */
   | { readonly kind: "waiting"; readonly child: string; readonly why: string }
   /** A child exited unexpectedly and will be restarted after `waitMs`. */
   | { readonly kind: "died"; readonly child: string; readonly why: string; readonly waitMs: number }

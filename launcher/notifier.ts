@@ -15,7 +15,7 @@ import { LOOPBACK, knownSpaces, planePaths } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 
 export const NOTIFIER = "notifier";
-const READY_TIMEOUT_MS = 60_000;
+const START_IDLE_MS = 60_000;
 const GRACE_MS = 2000;
 
 export type SpaceLocation = { readonly state: string; readonly space: string };
@@ -124,7 +124,7 @@ function launchNotifier(state: string, listening: (port: number) => void): Promi
     log,
     process: child,
     untilReady: () => ready,
-    readyTimeoutMs: READY_TIMEOUT_MS,
+    idleMs: START_IDLE_MS,
     exitError: (end) =>
       new CotalError(ErrorCode.Internal, `the notifier exited with ${describeChildExit(end)}; see ${log}`),
   });

@@ -69,6 +69,7 @@ export type Plane = {
 
 const daemonProgram = (daemon: string): string => programPath(`services/${daemon}/main`);
 const BROKER = "broker";
+const TRUST = "trust program";
 const BROKER_GRACE_MS = 2500;
 /** After this time, daemons start even if the auth service is not ready, and report what they are waiting for. */
 const ISSUER_WAIT_MS = 3000;
@@ -161,7 +162,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
           recorder.health(name, healthPort);
           onLoaded?.();
         },
-        waiting: (why) => report({ kind: "waiting", child: name, why }),
+        waiting: reportWaiting(report, name),
         canIgnore: (failing) => failing.every((check) => belongsToOtherSpace(check.name, space)),
       });
     });
@@ -212,13 +213,19 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   // new space, because an existing one keeps its mode.
   const isNew = storedAuthMode(state, space) === undefined;
   const spaceOptions = { state, space, server, ...(isNew ? { auth } : {}) };
-  const spaceCreated = isOpen ? undefined : runTrust(TrustCommand.Space, spaceOptions, signal);
-  // A failure is thrown when the promise is awaited below.
-  spaceCreated?.catch(() => undefined);
+  const createSpace = () => runTrust(TrustCommand.Space, spaceOptions, signal, reportWaiting(report, TRUST));
+  const spaceCreated = isOpen ? undefined : createSpace();
+  let hasFailedEarly = false;
+  spaceCreated?.catch(() => (hasFailedEarly = true));
   await timed("broker", `${binary.from} nats-server ${version}, ${server}`, () =>
-    startChild(BROKER, () => launchBroker(brokerOptions(state, binary, port))),
+    startChild(BROKER, () =>
+      launchBroker({ ...brokerOptions(state, binary, port), waiting: reportWaiting(report, BROKER) }),
+    ),
   );
-  if (spaceCreated !== undefined) await timed("space", `accounts and keys for ${space}`, () => spaceCreated);
+  if (spaceCreated !== undefined) {
+    // A slow broker can outlast the trust program's retries.
+    await timed("space", `accounts and keys for ${space}`, () => (hasFailedEarly ? createSpace() : spaceCreated));
+  }
   if (!isOpen) void renewUntilStopped(options);
   writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : {}) });
   while (loading.size < daemons.length) loadNext();
@@ -250,7 +257,12 @@ function initTrust(options: PlaneOptions, port: number, isOpen: boolean, version
       ...(isOpen && compareVersions(version, "2.15") >= 0 ? { "unlimited-consumers": true } : {}),
     },
     options.signal,
+    reportWaiting(options.report, TRUST),
   );
+}
+
+function reportWaiting(report: Report, child: string): (why: string) => void {
+  return (why) => report({ kind: "waiting", child, why });
 }
 
 function brokerOptions(state: string, binary: BrokerBinary, port: number): Parameters<typeof launchBroker>[0] {

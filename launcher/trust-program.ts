@@ -9,9 +9,10 @@ import { CotalError, ErrorCode, isErrorCode } from "../shared/core/contract/erro
 import { parseJson } from "../shared/core/contract/json.ts";
 import { childEnv } from "./child-env.ts";
 import { programPath } from "./program-path.ts";
+import { watchStart } from "./start-limit.ts";
 
 const PROGRAM = programPath("services/trust/main");
-const TIMEOUT_MS = 30_000;
+const IDLE_MS = 30_000;
 const MAX_OUTPUT = 1024 * 1024;
 
 const ErrorReply = z.looseObject({
@@ -42,11 +43,12 @@ export async function runTrust(
   command: TrustCommand,
   options: Readonly<Record<string, string | true>>,
   signal?: AbortSignal,
+  onSlow?: (why: string) => void,
 ): Promise<unknown> {
   const args = Object.entries(options).flatMap(([name, value]) =>
     value === true ? [`--${name}`] : [`--${name}`, value],
   );
-  const { output, stderr, code } = await run([PROGRAM, command, ...args], signal);
+  const { output, stderr, code } = await run([PROGRAM, command, ...args], signal, onSlow);
   const reply = parseJson(output.trim().split("\n").at(-1) ?? "");
   const failure = ErrorReply.safeParse(reply);
   if (failure.success) {
@@ -67,11 +69,10 @@ export async function runTrust(
 
 type ProcessResult = { readonly output: string; readonly stderr: string; readonly code: number | null };
 
-function run(args: readonly string[], signal?: AbortSignal): Promise<ProcessResult> {
+function run(args: readonly string[], signal?: AbortSignal, onSlow?: (why: string) => void): Promise<ProcessResult> {
   const child = spawn(process.execPath, args, {
     stdio: ["ignore", "pipe", "pipe"],
     env: childEnv(),
-    timeout: TIMEOUT_MS,
     killSignal: "SIGKILL",
     // Ctrl-C must reach only the launcher, which stops its own children.
     detached: true,
@@ -85,7 +86,7 @@ function run(args: readonly string[], signal?: AbortSignal): Promise<ProcessResu
   child.stderr.setEncoding("utf8").on("data", (text: string) => {
     stderr = (stderr + text).slice(-500);
   });
-  return new Promise((resolve, reject) => {
+  const result = new Promise<ProcessResult>((resolve, reject) => {
     child.once("error", (cause) =>
       reject(
         signal?.aborted === true
@@ -95,4 +96,8 @@ function run(args: readonly string[], signal?: AbortSignal): Promise<ProcessResu
     );
     child.once("close", (code) => resolve({ output, stderr: stderr.trim(), code }));
   });
+  void watchStart(result, { pid: child.pid ?? 0, idleMs: IDLE_MS, onSlow }).then(
+    (seconds) => seconds !== undefined && child.kill("SIGKILL"),
+  );
+  return result;
 }

@@ -9,6 +9,7 @@ import { OPTIONAL_DAEMONS } from "../../../shared/identity/keys/daemons.ts";
 import { type BackgroundOptions, startInBackground } from "../../../launcher/background.ts";
 import type { PlaneEvent, PlaneInfo, Report } from "../../../launcher/events.ts";
 import { isLocked } from "../../../launcher/lock.ts";
+import { MAX_START_MS } from "../../../launcher/start-limit.ts";
 import { predatesProjects, runningPlane } from "../../../launcher/plane-record.ts";
 import { alreadyRunningError } from "../../../launcher/plane.ts";
 import { spaceOfDirectory } from "../../../launcher/project-spaces.ts";
@@ -24,7 +25,7 @@ import { DEFAULT_SPACE, spaceOf, stateOf } from "../../core/connection/target.ts
 import { oneLine } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
 
-/** How long to wait for another `cotal up` that is still starting the services. */
+/** How long to wait for a process that holds the lock but is not starting the services, such as a restore. */
 const JOIN_TIMEOUT_MS = 60_000;
 
 type UpOptions = {
@@ -125,8 +126,9 @@ async function startUnlessRunning(launch: BackgroundOptions, report: Report): Pr
 async function joinRunning({ state, port, auth, space, personas }: BackgroundOptions, out: Output): Promise<PlaneInfo> {
   const startedAt = performance.now();
   let plane = runningPlane(state);
-  while (plane === undefined ? await isLocked(state) : plane.phase === "starting") {
-    if (performance.now() - startedAt > JOIN_TIMEOUT_MS) break;
+  for (let polls = 1; plane === undefined ? await isLocked(state) : plane.phase === "starting"; polls++) {
+    if (performance.now() - startedAt > (plane === undefined ? JOIN_TIMEOUT_MS : MAX_START_MS)) break;
+    if (polls === 100) out.note("Waiting for another cotal command that is starting the space.");
     await sleep(100);
     plane = runningPlane(state);
   }

@@ -9,7 +9,7 @@
 import { execFile, execFileSync } from "node:child_process";
 import { promisify } from "node:util";
 import { z } from "zod";
-import { tryReadFile } from "../../core/files.ts";
+import { tryListFolder, tryReadFile } from "../../core/files.ts";
 import { retry } from "../../core/async/retry.ts";
 import { CotalError, ErrorCode, systemCode } from "../../core/contract/errors.ts";
 
@@ -132,6 +132,16 @@ export function readStat(pid: number): ProcessStat | undefined {
   if (start === undefined || /[ZX]/.test(fields[FIELD.state] ?? "")) return undefined;
   const read = (name: keyof typeof FIELD): number => Number(fields[FIELD[name]]);
   return { start, parent: read("parent"), group: read("group"), session: read("session") };
+}
+
+/** Whether any of the processes is running, or waiting for a CPU or the disk. */
+export async function isWorking(pids: readonly number[]): Promise<boolean> {
+  if (!hasProcFiles()) return /^\s*[RDU]/m.test(await runPs(["-o", "stat=", "-p", pids.join()]).catch(() => ""));
+  return pids.some((pid) =>
+    tryListFolder(`/proc/${pid}/task`).some((thread) =>
+      /\) [RD] [^)]*$/.test(tryReadFile(`/proc/${pid}/task/${thread}/stat`) ?? ""),
+    ),
+  );
 }
 
 function exists(pid: number): boolean {
