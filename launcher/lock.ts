@@ -2,19 +2,28 @@
  * Allows only one launcher per state directory.
  *
  * On Linux the lock is an abstract socket named after the directory's device and inode. The kernel releases it when its
- * holder dies, so it is never stale. Other platforms only check whether the recorded launcher is alive.
+ * holder dies, so it is never stale. Other platforms have no such sockets, and lock a file instead.
  */
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { connect, createServer } from "node:net";
+import { retry } from "../shared/core/async/retry.ts";
+import { tryLock } from "../shared/core/keys/file-lock.ts";
 import { runningPlane } from "./plane-record.ts";
+import { planePaths } from "./state-folder.ts";
+
+/** Outlasts `isLocked`, which has to take a file lock for a moment. */
+const FILE_WAIT_MS = 250;
 
 export type Lock = { readonly release: () => Promise<void> };
 
-/** Locks an existing state directory. Returns `undefined` if another process holds the lock. */
-export async function takeLock(state: string): Promise<Lock | undefined> {
+/** Locks an existing directory, or `file` off Linux. Returns `undefined` if another process holds the lock. */
+export async function takeLock(state: string, file = planePaths(state).launcherLock): Promise<Lock | undefined> {
   if (process.platform !== "linux") {
-    return runningPlane(state) === undefined ? { release: () => Promise.resolve() } : undefined;
+    // The launcher of an earlier version holds no lock.
+    if (runningPlane(state) !== undefined) return undefined;
+    const release = await retry({ until: Boolean, delay: 25, timeoutMs: FILE_WAIT_MS }, () => tryLock(file));
+    return release && { release: () => Promise.resolve(release()) };
   }
   const server = createServer((socket) => socket.destroy());
   const acquired = await new Promise<boolean>((resolve, reject) => {
@@ -28,9 +37,13 @@ export async function takeLock(state: string): Promise<Lock | undefined> {
   return { release: () => new Promise((resolve) => server.close(() => resolve())) };
 }
 
-/** Tests the lock without taking it. */
+/** Tests the lock without keeping it. */
 export function isLocked(state: string): Promise<boolean> {
-  if (process.platform !== "linux") return Promise.resolve(runningPlane(state) !== undefined);
+  if (process.platform !== "linux") {
+    const release = tryLock(planePaths(state).launcherLock);
+    release?.();
+    return Promise.resolve(release === undefined || runningPlane(state) !== undefined);
+  }
   return new Promise((resolve) => {
     const socket = connect({ path: lockName(state) });
     socket.once("connect", () => resolve(true));

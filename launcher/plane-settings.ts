@@ -8,10 +8,15 @@ import { type DaemonName, daemonVariable } from "../shared/identity/keys/daemons
 import { ErrorCode, notExecuted } from "../shared/core/contract/errors.ts";
 import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 import { trustPaths } from "../shared/identity/keys/folder.ts";
+import { assertNoCaseVariant } from "../shared/identity/keys/space-case.ts";
 import { storedAuthMode } from "../shared/identity/keys/space-file.ts";
 import { DEFAULT_PORT, knownSpaces, planePaths, readSavedSettings } from "./state-folder.ts";
 
-export type RequestedPlaneSettings = { readonly port?: number | undefined; readonly auth?: AuthMode | undefined };
+export type RequestedPlaneSettings = {
+  readonly space?: string | undefined;
+  readonly port?: number | undefined;
+  readonly auth?: AuthMode | undefined;
+};
 export type ResolvedPlaneSettings = { readonly port: number; readonly auth: AuthMode; readonly spaces: string[] };
 
 const DEFAULT_AUTH: AuthMode = "user";
@@ -32,6 +37,8 @@ export function resolvePlaneSettings(
       `choose another directory with --state, or omit --auth ${auth}`,
     );
   }
+  // An open broker always gets `space`. Otherwise the project may have another default.
+  if (requested.space !== undefined || auth === "open") assertNoCaseVariant(state, space, saved?.spaces);
   const spaces = [...new Set([...(saved?.spaces ?? []), space])];
   return { port: requested.port ?? saved?.port ?? DEFAULT_PORT, auth, spaces };
 }

@@ -12,6 +12,7 @@ import { basename } from "node:path";
 import { type ProjectRecord, readProjectRecord } from "../shared/agents/files/project-record.ts";
 import { SPACE_TOKEN } from "../shared/core/contract/grammar.ts";
 import { createPrivate, trustPaths, writePrivate } from "../shared/identity/keys/folder.ts";
+import { caseVariant } from "../shared/identity/keys/space-case.ts";
 import { storedAgents } from "./managed-agents.ts";
 import { findProject, realPath, searchPath } from "./project.ts";
 import { DEFAULT_SPACE, knownSpaces, planePaths } from "./state-folder.ts";
@@ -55,6 +56,7 @@ export function claimSpace(state: string, project: string, fields: Partial<Proje
   );
   for (let attempt = 0; ; attempt++) {
     const space = existing?.space ?? [DEFAULT_SPACE, name][attempt] ?? `${name}-${attempt}`;
+    if (caseVariant(state, space) !== undefined) continue;
     // Check this before reading the record, which another command may be about to write.
     const isInUse = space === DEFAULT_SPACE ? knownSpaces(state).includes(space) : hasOtherFiles(state, space);
     if (!isInUse) recordProject(state, space, project, { isDefault: true, ...fields });

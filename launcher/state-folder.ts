@@ -41,6 +41,9 @@ export function planePaths(state: string) {
   return {
     run: join(state, "run"),
     record: join(state, "run", "plane.json"),
+    /** Used only off Linux (`lock.ts`). */
+    launcherLock: join(state, "run", "launcher.lock"),
+    restoreLock: join(state, "run", "restore.lock"),
     servingPort: join(state, "run", "serving.port"),
     servingStandby: join(state, "run", "serving.standby"),
     logs: join(state, "logs"),

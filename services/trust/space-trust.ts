@@ -29,6 +29,7 @@ import {
   trustPaths,
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
+import { assertNoCaseVariant } from "../../shared/identity/keys/space-case.ts";
 import { IssuedList } from "../../shared/identity/keys/issued.ts";
 import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
@@ -46,6 +47,7 @@ export type SpaceTrust = {
 
 /** Reads or creates the keys of the space and of its provisioner. */
 export function ensureSpaceTrust(state: string, space: string): SpaceTrust {
+  assertNoCaseVariant(state, space);
   const paths = trustPaths(state);
   const trustFolder = paths.spaceTrust(space);
   const provisionerFolder = paths.provisioner(space);

@@ -16,11 +16,12 @@ import { type RestoreReport, restoreSpace } from "../../../shared/backup/restore
 import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
 import { withBroker } from "../../../launcher/broker-only.ts";
 import { takeLock } from "../../../launcher/lock.ts";
 import { runningPlane } from "../../../launcher/plane-record.ts";
 import { recordRestoredSpace } from "../../../launcher/project-spaces.ts";
-import { DEFAULT_PORT, readSavedSettings, writeSavedSettings } from "../../../launcher/state-folder.ts";
+import { DEFAULT_PORT, planePaths, readSavedSettings, writeSavedSettings } from "../../../launcher/state-folder.ts";
 import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
 import { diagnose } from "../../spaces/doctor/diagnosis.ts";
 import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
@@ -64,8 +65,9 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   out.note("Verifying the backup.");
   await verifyFolder(folder);
   const target = { ...resolveTarget(options), space: manifest.space };
+  assertNoCaseVariant(state, manifest.space);
   mkdirSync(trustPaths(state).spaces, { recursive: true, mode: 0o700 });
-  const lock = await takeLock(trustPaths(state).spaces);
+  const lock = await takeLock(trustPaths(state).spaces, planePaths(state).restoreLock);
   if (lock === undefined) throw restoreInProgress(state);
   try {
     // The backup may have published services.

@@ -10,6 +10,7 @@ import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../../shared/core/contract/subjects.ts";
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
+import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
 import { runningPlane } from "../../../launcher/plane-record.ts";
 import { spaceOfDirectory } from "../../../launcher/project-spaces.ts";
 import {
@@ -72,6 +73,7 @@ function localSpace(state: string, options: CommonOptions): string {
 
 export function resolveTarget(options: CommonOptions): Target {
   const state = stateOf(options);
+  if (options.space !== undefined) assertNoCaseVariant(state, spaceOf(options));
   const address = options.server ?? serverOf(process.env);
   if (address === undefined) {
     const auth = readSavedSettings(state)?.auth;
@@ -105,6 +107,7 @@ function fromLink(state: string, options: CommonOptions, text: string): Target {
       next: "omit --space",
     });
   }
+  assertNoCaseVariant(state, link.space);
   const server = `${link.tls ? "tls" : "nats"}://${link.server}`;
   return {
     state,

@@ -8,6 +8,7 @@ import { childEnv } from "../../../launcher/child-env.ts";
 import { planeStatus, stopPlane } from "../../../launcher/control.ts";
 import { isLocked, takeLock } from "../../../launcher/lock.ts";
 import { lastLines, openLogFile } from "../../../launcher/log-file.ts";
+import { startPlane } from "../../../launcher/plane.ts";
 import { type PlaneRecord, runningPlane, readPlane, writePlane } from "../../../launcher/plane-record.ts";
 import { daemonEnv, userDaemonSettings } from "../../../launcher/plane-settings.ts";
 import {
@@ -18,6 +19,8 @@ import {
   signalProcess,
 } from "../../../shared/daemon/process/process-identity.ts";
 import { knownSpaces, planePaths, prepareState, readSavedSettings } from "../../../launcher/state-folder.ts";
+import { tryLock } from "../../../shared/core/keys/file-lock.ts";
+import { pretendPlatform } from "../../support/platform.ts";
 import { refusal } from "../../support/refusal.ts";
 
 let state: string;
@@ -82,8 +85,27 @@ describe("a process is identified by pid, start time and boot", () => {
   });
 });
 
-describe("the state directory lock", () => {
+describe.each([process.platform, "darwin"])("the state directory lock on %s", (platform) => {
+  beforeEach(() => {
+    // Load the addon for the real platform.
+    tryLock(planePaths(state).launcherLock)?.();
+    pretendPlatform(platform);
+  });
+
+  test("a second launcher is refused, also before the first has written its record", async () => {
+    const first = await takeLock(state);
+    onTestFinished(() => first?.release());
+    const { signal } = new AbortController();
+    const second = startPlane({ state, report: () => undefined, signal, killSignal: signal });
+    await expect(second).rejects.toMatchObject({
+      code: "already-exists",
+      message: expect.stringContaining(state) as string,
+    });
+    expect(await isLocked(state)).toBe(true);
+  });
+
   test("has one holder at a time and is free after release", async () => {
+    expect(await isLocked(state)).toBe(false);
     const first = await takeLock(state);
     expect(first).toBeDefined();
     expect(await takeLock(state)).toBeUndefined();

@@ -9,8 +9,12 @@ import {
   recordRestoredSpace,
   spaceOfDirectory,
 } from "../../../launcher/project-spaces.ts";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { resolveTarget } from "../../../cli/core/connection/target.ts";
+import { resolvePlaneSettings } from "../../../launcher/plane-settings.ts";
+import { ensureSpaceTrust } from "../../../services/trust/space-trust.ts";
+import { planePaths, writeSavedSettings } from "../../../launcher/state-folder.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { pretendPlatform } from "../../support/platform.ts";
 import { writeFiles } from "../../support/repository.ts";
 
 function machine() {
@@ -100,4 +104,22 @@ test("a damaged record is an error, not a reason to use another project", () => 
   up(project("app"));
   writeFileSync(planePaths(state).project("main"), "{");
   expect(() => spaceOf(project("app"))).toThrow(/cannot parse .*project\.json/);
+});
+
+test("only Linux allows space names that differ in case alone", () => {
+  const { state, addSpace, project } = machine();
+  addSpace("Main");
+  writeSavedSettings(state, { v: 1, port: 1, auth: "open", spaces: ["open"] });
+  const uses = [
+    () => resolveTarget({ state, space: "main" }),
+    () => resolveTarget({ state, server: "cotal://127.0.0.1:1/main" }),
+    () => resolvePlaneSettings(state, "OPEN", { space: "OPEN" }),
+    () => ensureSpaceTrust(state, "MAIN"),
+  ];
+  pretendPlatform("darwin");
+  for (const use of uses) expect(use).toThrow("differs only in case");
+  expect(resolveTarget({ state, space: "Main" }).space).toBe("Main");
+  expect(claimSpace(state, project("shop"))).toBe("shop");
+  pretendPlatform("linux");
+  for (const use of uses) expect(use).not.toThrow();
 });
