@@ -9,7 +9,7 @@
  *    references nor a large value can escape the `SchemaLimit` budget.
  * 5. No clock limits the work, so whatever Ajv does that can grow with its input must be counted here.
  */
-import { Ajv2020, type ErrorObject, type KeywordCxt, Name, _ } from "ajv/dist/2020.js";
+import { Ajv2020, type ErrorObject, type KeywordCxt, _ } from "ajv/dist/2020.js";
 import { type Json, MAX_DEPTH, isBounded } from "../../../core/contract/canonical.ts";
 import { CotalError } from "../../../core/contract/errors.ts";
 import { type SchemaClosure } from "./closure.ts";
@@ -135,7 +135,7 @@ function buildMeteredValidator(closure: SchemaClosure, meter: Meter) {
         meter.spend((merged + visitCost(parentSchema["properties"])) ** 2 / 8);
       if (!("$ref" in parentSchema)) return;
       meter.spend(functions++);
-      gen.code(_`${gen.scopeValue("func", { ref: spend })}(null, ${new Name("errors")} >>> 5)`);
+      gen.code(_`${gen.scopeValue("func", { ref: spend })}(null, errors >>> 5)`);
     },
   });
   for (const { keyword, type, message, compile: compileKeyword } of REPLACED_KEYWORDS) {

@@ -41,5 +41,5 @@ export function compileWork(program: Program, source: string, ignoreCase: boolea
   const properties = source.match(/\\p/gi)?.length ?? 0;
   // To ignore case, RE2 visits every character of a range. These ranges can span most of Unicode.
   const wideRanges = ignoreCase ? (source.match(/-(?:\\u|[^ -~])|\\S/g)?.length ?? 0) : 0;
-  return 500 + 4 * (source.length + program.numInst()) + (ranges >>> 4) + 400 * properties + 20_000 * wideRanges;
+  return 500 + 10 * (source.length + program.numInst()) + (ranges >>> 4) + 400 * properties + 20_000 * wideRanges;
 }
