@@ -16,7 +16,7 @@ export type Telemetry = {
   readonly crashed: () => void;
   readonly happened: (event: AgentEvent, times?: number) => void;
   readonly ended: (state: FinalState) => void;
-  /** `rejected` means that a command did not succeed, or that a change did not land. */
+  /** `rejected` means that a command did not succeed, or that a change failed its checks or did not land. */
   readonly stepEnded: (step: "exec" | "diff" | "land", result: "ok" | "rejected" | "error") => void;
 };
 
@@ -96,7 +96,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   });
   const steps = metrics.counter({
     name: `${prefix}workspace_steps_total`,
-    help: "Ended `exec`, `diff` and `land` steps. `rejected` is a command that did not succeed, or a change that did not land.",
+    help: "Ended `exec`, `diff` and `land` steps. `rejected` is a command that did not succeed, or a change whose tests or hooks failed or that did not land.",
     labels: ["space", "command", "result"],
   });
   return (space) => {

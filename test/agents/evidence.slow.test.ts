@@ -88,6 +88,17 @@ describe("the tests of a change", () => {
     expect((await change(FIX)).evidence?.tests?.after).toMatchObject({ status: "unconfirmed" });
   });
 
+  test("do not see the coder's edit to an installed package or a copied file, which would not land", async () => {
+    const files = { "package.json": '{"dependencies":{"sum":"1"}}', ".worktreeinclude": ".env\n" };
+    const { repository, change, check } = project("grep -h . node_modules/sum/index.js .env .python-version", files);
+    writeFiles(repository, { "node_modules/sum/index.js": "theirs\n", ".env": "own\n", ".python-version": "3\n" });
+    await change({ "node_modules/.cache/x": "", "b.txt": "" });
+    expect((await check()).evidence?.findings).not.toContainEqual({ kind: "left-out", path: "node_modules/" });
+    const { evidence } = await change({ "node_modules/sum/index.js": "patched\n", ".env": "edited\n" });
+    expect(evidence?.tests?.after?.output).toBe("theirs\nown\n3");
+    expect(evidence?.findings).toContainEqual({ kind: "left-out", path: "node_modules/" });
+  });
+
   test("of two tasks both pass although they use one port", async () => {
     const listen = `net.createServer().listen(${await freePort()}, "127.0.0.1", () => setTimeout(process.exit, 700))`;
     const { change } = project(`${process.execPath} -e '${listen}'`);

@@ -96,7 +96,8 @@ test(
       args: { worktree: "fix", message: "Fix it", rebase: true, squash: true, check: "test" },
     } as const;
     const commands = { test: shell("touch output; test ! -f tests/b || test -f b.txt") };
-    for (let nth = 1; ; nth += 1) {
+    let nth = 1;
+    for (; ; nth += 1) {
       const { root, repository, create, close } = newWorkspace(commands);
       const path = await create("fix");
       commitFiles(path, { "b.txt": "committed" });
@@ -112,8 +113,9 @@ test(
       const data = { base, files: ["a.txt", "b.txt", "tests/b"], evidence };
       const history = git(path, "log", "--format=%s", `${base}..HEAD`);
       expect({ nth, outcome, history }).toMatchObject({ nth, outcome: { data }, history: "Fix it" });
-      if (signal !== "SIGKILL") return expect(nth).toBeGreaterThan(10);
+      if (signal !== "SIGKILL") break;
     }
+    expect(nth).toBeGreaterThan(10);
   },
 );
 

@@ -48,6 +48,8 @@ export async function prepareTask(
       next,
     );
   }
+  if (!readsEarlier(workflow.source))
+    out.note(`${file} may be from an earlier release, and so lack evidence and squashing. Delete it to get them.`);
   const { options = given, earlier } = follows === undefined ? {} : await followUp(context, follows.run, given);
 
   const chosen = await chooseAgents(options, local !== undefined, out);

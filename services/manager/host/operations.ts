@@ -7,6 +7,7 @@ import { agentDownError, agentError } from "../errors.ts";
 import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import { type TranscriptRange, readTranscript } from "../runner/transcript.ts";
+import { rootProblems } from "../workspace/checkouts.ts";
 import { workspaceOperations } from "../workspace/operations.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
@@ -179,7 +180,7 @@ function summarise(
   for (const { state, ended } of infos) {
     if (ended === undefined || Date.now() - ended.at < HOUR_MS) states[state] = (states[state] ?? 0) + 1;
   }
-  const problems = worktrees.tools.commands.problems();
+  const problems = [...rootProblems(worktrees.tools), ...worktrees.tools.commands.problems()];
   return {
     instanceId: executor.instanceId,
     capacity,

@@ -15,7 +15,7 @@ import { isWithin } from "../sandbox/mounts.ts";
 import { missingProgram, plainText, ranNoTests } from "./check-output.ts";
 import { type Tools, commandDirectory } from "./checkouts.ts";
 import { endOf } from "./output.ts";
-import { refreshSetup, siteOf } from "./prepare.ts";
+import { markInstalled, refreshSetup, siteOf } from "./prepare.ts";
 import type { Copy } from "./sandboxed.ts";
 import { buildBeforeCheck, findLeaks } from "./setup/index.ts";
 import type { Preparation } from "./worktree-records.ts";
@@ -59,6 +59,7 @@ export async function runCheck(tools: Tools, given: Copy, request: CheckRequest)
   if (error !== undefined && given.dependencies !== undefined)
     return { status: "failed", reason: "the dependencies cannot be installed", output: error.message };
   const result = await runTests(tools, checkout, request);
+  await markInstalled(tools, checkout);
   const output = [result.stdout, result.stderr]
     .map((text) => endOf(plainText(text), STREAM_CHARACTERS))
     .join("\n")

@@ -3,6 +3,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import pLimit from "p-limit";
 import { CHECKOUT_FILE, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
+import { isWithin, realPath } from "../sandbox/mounts.ts";
 import { commonDirectory, ownGitDirectory } from "../sandbox/repository.ts";
 import type { Commands } from "./commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
@@ -24,6 +25,19 @@ export type Tools = {
   readonly copies: Set<Copy>;
 };
 
+const CHOOSE_ROOT = "set COTAL_MANAGER_WORKTREES to a writable directory outside the repository, and restart the space";
+
+/** Returns what `cotal doctor` reports about the directory for worktrees. */
+export function rootProblems({ workspace, root }: Tools): { message: string; next: string }[] {
+  if (!existsSync(join(workspace, ".git")) || !isWithin(realPath(workspace), root)) return [];
+  return [
+    {
+      message: `worktrees are created inside the repository, in ${root}, so their tests cannot be confirmed`,
+      next: CHOOSE_ROOT,
+    },
+  ];
+}
+
 /** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
 export const withWorktreeList = pLimit(1);
 
@@ -39,7 +53,12 @@ export async function addCheckout({ git }: Tools, { repository, path }: Checkout
   // Git's user writes the file, because agents could replace a directory of the path with a link.
   const create = `mkdir -p "$1" && echo "*" > "$1/.gitignore" && printf %s "$2" > "$1/${CHECKOUT_FILE}"`;
   if (!existsSync(join(folder, CHECKOUT_FILE)))
-    await git.program(repository, ["sh", "-c", create, "sh", folder, repository]);
+    await git.program(
+      repository,
+      ["sh", "-c", create, "sh", folder, repository],
+      { next: CHOOSE_ROOT },
+      "creating the directory for worktrees",
+    );
   await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
   await adaptGitDirectory(git, { repository, path });
   await discardChanges(git, path);

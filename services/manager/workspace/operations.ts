@@ -1,6 +1,12 @@
 /** Implements the operations of `../host-api.ts` that use this manager's workspace. */
 import { existsSync } from "node:fs";
-import type { ExecArgs, ExecResult, WorktreeInfo, WorktreeRef } from "../../../shared/agents/contract/workspace.ts";
+import {
+  Change,
+  type ExecArgs,
+  type ExecResult,
+  type WorktreeInfo,
+  type WorktreeRef,
+} from "../../../shared/agents/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
@@ -8,6 +14,7 @@ import { noWorktreeError } from "../errors.ts";
 import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
 import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
+import { hasPassed } from "./check.ts";
 import { commandDirectory } from "./checkouts.ts";
 import { diff, readPatch } from "./diff.ts";
 import type { Job } from "./jobs.ts";
@@ -82,6 +89,8 @@ export function workspaceOperations(
 
 function resultLabel(outcome: JobOutcome): "ok" | "rejected" | "error" {
   if (outcome.state !== "succeeded") return "error";
+  const { tests, refusal } = Change.safeParse(outcome.data).data?.evidence ?? {};
+  if (refusal !== undefined || (tests !== undefined && !hasPassed(tests.after ?? tests.before))) return "rejected";
   return isObject(outcome.data) && (outcome.data["ok"] ?? outcome.data["landed"]) === false ? "rejected" : "ok";
 }
 

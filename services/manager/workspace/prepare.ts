@@ -1,19 +1,22 @@
 /** Gives a new worktree what the user's checkout has besides its tracked files: submodules, hooks and dependencies. */
 import { existsSync } from "node:fs";
-import { isAbsolute, join, normalize } from "node:path";
+import { isAbsolute, join, normalize, relative, resolve } from "node:path";
 import { cacheOf, OLD_WORKTREE_FOLDER, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type Tools, addSubmodules, commandDirectory, discardChanges } from "./checkouts.ts";
 import { describeFailure } from "./commands.ts";
 import { workspaceEnvironment } from "./environment.ts";
-import { listExtraFiles } from "./extra-files.ts";
+import { entryFinder, listExtraFiles } from "./extra-files.ts";
 import type { Copy } from "./sandboxed.ts";
-import { cacheVariables, copyFromCheckout, dependencyDigest, installDependencies } from "./setup/index.ts";
+import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./setup/index.ts";
 import type { Site, Variables } from "./setup/site.ts";
 import { shellEnvironment } from "./worktree-environment.ts";
 import type { Preparation } from "./worktree-records.ts";
 
 const INCLUDE_FILE = ".worktreeinclude";
+/** These choose a tool's version, and are often ignored. */
+const VERSION_FILES = [".python-version", ".node-version", ".nvmrc", ".tool-versions"];
+const CACHES = [".cache", ".tmp", ".vite*", "__pycache__", "*.tsbuildinfo"];
 const QUOTED_CHARACTERS = 700;
 
 export type SiteOptions = { readonly signal?: AbortSignal | undefined; readonly isPristine?: boolean };
@@ -51,24 +54,69 @@ export async function siteOf(tools: Tools, checkout: Copy, options: SiteOptions,
 export async function prepareCheckout(tools: Tools, checkout: Copy, options: SiteOptions): Promise<Preparation> {
   await tools.git.program(checkout.repository, ["mkdir", "-p", scratchOf(checkout.path)]);
   await addSubmodules(tools.git, checkout.repository, checkout.path);
-  const files = [...(await includedFiles(tools, checkout)), ...(await untrackedHooks(tools, checkout))];
-  if (files.length > 0) {
-    const site = await siteOf(tools, checkout, options);
-    // A link may lead to a file that the sandbox cannot read. The sandbox is needed only if an agent made links.
-    const run: Site["run"] = (command, more) => site.run(command, { ...more, isUnconfined: site.isPristine });
-    await copyFromCheckout({ ...site, run }, files);
-  }
+  await copyFiles(tools, checkout, options);
   const { preparation, error } = await runSetup(tools, checkout, options, []);
   if (error !== undefined && tools.commands.find("setup") !== undefined) throw error;
   return preparation;
 }
 
-/** Runs the setup again if it has not succeeded yet, or if the manifests have changed. Nothing may be uncommitted. */
+async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Promise<void> {
+  const { repository, path } = checkout;
+  const versions = VERSION_FILES.filter((name) => existsSync(join(repository, name)) && !existsSync(join(path, name)));
+  const untracked =
+    versions.length === 0 ? [] : await tools.git.list(repository, ["ls-files", "-z", "--others", "--", ...versions]);
+  const files = [...untracked, ...(await includedFiles(tools, checkout)), ...(await untrackedHooks(tools, checkout))];
+  if (files.length === 0) return;
+  const site = await siteOf(tools, checkout, options);
+  // A link may lead to a file that the sandbox cannot read. The sandbox is needed only if an agent made links.
+  const run: Site["run"] = (command, more) => site.run(command, { ...more, isUnconfined: site.isPristine });
+  await copyFromCheckout({ ...site, run }, [...new Set(files)]);
+}
+
+/**
+ * Runs the setup again if it has not succeeded yet, if the manifests have changed, or if an agent has edited what it
+ * installed. Such an edit does not land, so the tests must not see it. Nothing may be uncommitted.
+ */
 export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOptions): Promise<SetupOutcome> {
-  const isCurrent = checkout.dependencies === digestOf(await siteOf(tools, checkout, options));
-  return isCurrent
-    ? { preparation: {} }
-    : runSetup(tools, checkout, options, await listExtraFiles(tools.git, checkout));
+  const edited = await editedSinceMark(tools, checkout);
+  if (edited.length === 0 && checkout.dependencies === digestOf(await siteOf(tools, checkout, options)))
+    return { preparation: {} };
+  const earlier = await listExtraFiles(tools.git, checkout);
+  if (edited.length > 0) {
+    await forgetSetup(await siteOf(tools, checkout, options));
+    await copyFiles(tools, checkout, options);
+  }
+  const outcome = await runSetup(tools, checkout, options, earlier);
+  return {
+    ...outcome,
+    preparation: { ...outcome.preparation, leftOut: [...new Set([...(checkout.leftOut ?? []), ...edited])] },
+  };
+}
+
+const installedPaths = ({ copied = [], variables = {} }: Preparation): string[] =>
+  [...copied, variables["VIRTUAL_ENV"] ?? ""].filter((entry) => entry !== "");
+
+/** Notes that what is installed now is the doing of the setup and the tests. */
+export async function markInstalled({ git }: Tools, checkout: Copy): Promise<void> {
+  if (installedPaths(checkout).length > 0)
+    await git.program(checkout.path, ["sh", "-c", 'echo > "$1"', "sh", markOf(checkout)]);
+}
+
+const markOf = ({ path }: Copy): string => join(scratchOf(path), "installed");
+
+/** Returns the entries of `copied` in which a file is newer than the mark. Tools' caches do not count. */
+async function editedSinceMark({ git }: Tools, checkout: Copy): Promise<string[]> {
+  const paths = installedPaths(checkout).map((entry) => resolve(checkout.path, entry));
+  if (paths.length === 0 || !existsSync(markOf(checkout))) return [];
+  const caches = CACHES.map((name) => `-name '${name}'`).join(" -o ");
+  // Some of the paths may be gone.
+  const find = `find "$@" \\( ${caches} \\) -prune -o ! -type d -newer "$0" -print 2>/dev/null | head -n 100`;
+  const found = await git.program(checkout.path, ["xargs", "-0", "sh", "-c", find, markOf(checkout)], {
+    input: paths.join("\0"),
+  });
+  const findEntry = entryFinder(checkout.copied);
+  const files = (found ?? "").split("\n").filter((file) => file !== "");
+  return [...new Set(files.map((file) => findEntry(relative(checkout.path, file)) ?? "the virtual environment"))];
 }
 
 const digestOf = (site: Site): string => `${site.isSandboxed ? "sandboxed " : ""}${dependencyDigest(site)}`;
@@ -106,6 +154,7 @@ async function runSetup(tools: Tools, checkout: Copy, options: SiteOptions, earl
   // What the setup does to tracked files, such as a lockfile, is not the agent's work.
   await discardChanges(tools.git, checkout.path);
   const copied = [...new Set([...(checkout.copied ?? []), ...added])];
+  await markInstalled(tools, { ...checkout, ...outcome.preparation, copied });
   return { ...outcome, preparation: { ...outcome.preparation, copied } };
 }
 

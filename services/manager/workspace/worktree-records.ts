@@ -27,6 +27,8 @@ const Preparation = z
     dependencies: z.string(),
     /** The untracked files and directories that the preparation created. They are never committed. */
     copied: z.array(z.string()),
+    /** The entries of `copied` and `outputs` that an agent edited, or that would otherwise have been committed. */
+    leftOut: z.array(z.string()),
   })
   .partial();
 export type Preparation = z.infer<typeof Preparation>;
@@ -53,8 +55,6 @@ const WorktreeRecord = Worktree.extend({
   prepared: z.array(z.string()).optional(),
   /** The untracked files and directories that its tests created on the base commit. They are never committed. */
   outputs: z.array(z.string()).optional(),
-  /** The entries of `copied` and `outputs` that would otherwise have been committed. */
-  leftOut: z.array(z.string()).optional(),
   /** The nested repositories whose files were committed as plain files. */
   nested: z.array(z.string()).optional(),
   /** The last commit that a hook refused, and that was therefore made without hooks. */

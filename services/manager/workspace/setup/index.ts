@@ -8,7 +8,7 @@ import { python } from "./python.ts";
 import { findReferences } from "./references.ts";
 import type { Setup, Site, Variables } from "./site.ts";
 
-export { copyFromCheckout } from "./run.ts";
+export { copyFromCheckout, forgetSetup } from "./run.ts";
 
 const ECOSYSTEMS = [node, python, go, cargo];
 const MAX_LEAKS = 10;

@@ -83,3 +83,6 @@ export async function copyIgnored(site: Site, name: string, paths: readonly stri
     return ignored.length === 0 ? [] : [`Copied ${ignored.join(", ").slice(0, 200)} from your checkout`];
   });
 }
+
+/** Makes each `once` run again. */
+export const forgetSetup = (site: Site): Promise<void> => runScript(site, 'rm -f "$1"/*.done', [site.scratch]);

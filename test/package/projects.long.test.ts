@@ -1,0 +1,4 @@
+/** Needs `go` and `cargo` on PATH. */
+import { testProjects } from "./projects.ts";
+
+testProjects("npm", "pnpm", "Go", "Cargo");

@@ -1,0 +1,3 @@
+import { testProjects } from "./projects.ts";
+
+testProjects("npm workspaces", "editable Python", "Husky");
