@@ -7,9 +7,9 @@ import { type FetchArtifact, documentClosure } from "../../endpoints/contract/sc
 import { contractDocument } from "../../endpoints/contract/schema/contract.ts";
 import { fetchCluster } from "../../endpoints/contract/schema/resolve.ts";
 import { createValidators } from "../../endpoints/contract/schema/validators.ts";
-import { DESCRIBE } from "../../endpoints/contract/wire/names.ts";
+import { DESCRIBE, EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { createArtifacts } from "../../endpoints/client/artifacts.ts";
-import { builtinDigests } from "../../endpoints/client/builtin-digests.ts";
+import { addBuiltinActions, builtinDigests } from "../../endpoints/client/builtin-digests.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
 import type { EndpointClientOptions } from "../../endpoints/client/endpoint-client.ts";
 import { checkArgs } from "../../endpoints/client/payloads.ts";
@@ -28,11 +28,14 @@ export function createSessionGoals(options: GoalsOptions & Caches, call: Call): 
   let resolver: ReturnType<typeof createActionResolver> | undefined;
   const goals = createGoals({
     ...options,
-    // A built-in action needs no lookup, so it can be submitted while its daemon is starting.
-    resolve: (endpoint, command, args, deadlineMs) =>
-      builtinDigests(endpoint, command, args) === undefined
+    // A built-in action needs no lookup, so it can be submitted while its daemon is starting. A lookup would also give
+    // the digest of the latest schema, with which a repeated id would conflict after an upgrade.
+    resolve: async (endpoint, command, args, deadlineMs) => {
+      if (endpoint === EndpointName.Manager) await addBuiltinActions();
+      return builtinDigests(endpoint, command, args) === undefined
         ? (resolver ??= createActionResolver(call, options)).resolve(endpoint, command, args, deadlineMs)
-        : builtinAction(endpoint, command, args),
+        : builtinAction(endpoint, command, args);
+    },
   });
   return {
     ...goals,

@@ -48,6 +48,13 @@ export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly
   CLUSTERS.set(endpoint, [...new Set([...(CLUSTERS.get(endpoint) ?? []), ...clusters])]);
 }
 
+/** Adds the clusters that have built-in actions, which only the manager serves. */
+export async function addBuiltinActions(): Promise<void> {
+  const { MANAGER_CLUSTER, CUSTOM_SPAWN_CLUSTER } = await import("../../agents/contract/manager.ts");
+  const { WORKSPACE_CLUSTER } = await import("../../agents/contract/workspace.ts");
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, CUSTOM_SPAWN_CLUSTER, WORKSPACE_CLUSTER);
+}
+
 const commands = new Map<string, CommandDeclaration & { readonly added: readonly AddedField[] }>();
 
 function findCommand(endpoint: string, command: string) {
