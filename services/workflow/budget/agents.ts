@@ -7,7 +7,7 @@ import type { LoadedRun } from "../driver/loaded-run.ts";
 import { adoptAgent, countAgent, newAgent } from "./accounting.ts";
 import { changeBudget } from "./store.ts";
 
-export const SUSPENDED = "its run is waiting for more budget";
+const SUSPENDED = "its run is waiting for more budget";
 
 /** Returns `undefined` if the manager does not know the agent, as happens some time after it has ended. */
 export async function inspectAgent(run: LoadedRun, name: string): Promise<AgentInfo | undefined> {
@@ -21,8 +21,13 @@ export async function inspectAgent(run: LoadedRun, name: string): Promise<AgentI
   }
 }
 
-export async function suspendAgent(run: LoadedRun, name: string, lift: boolean): Promise<void> {
-  await (await run.client()).call(EndpointName.Manager, "suspend", { agent: { name }, reason: SUSPENDED, lift });
+export async function suspendAgent(run: LoadedRun, name: string): Promise<void> {
+  await (await run.client()).call(EndpointName.Manager, "suspend", { agent: { name }, reason: SUSPENDED });
+}
+
+/** Undoes `suspendAgent`. An agent that is paused for another reason stays paused. */
+export async function liftSuspension(run: LoadedRun, name: string): Promise<void> {
+  await (await run.client()).call(EndpointName.Manager, "suspend", { agent: { name }, reason: SUSPENDED, lift: true });
 }
 
 /** Counts everything that an agent uses, from its spawn. */

@@ -9,7 +9,7 @@ import { settlementWatch } from "../effects/checkpoint.ts";
 import { type EffectContext, type Progress, succeeded, waiting } from "../effects/effect.ts";
 import { participantNamed } from "../effects/participant.ts";
 import { watchRows } from "../store/store.ts";
-import { suspendAgent, trackAdopted } from "./agents.ts";
+import { liftSuspension, trackAdopted } from "./agents.ts";
 import { reviewBudget } from "./question.ts";
 import { readBudget } from "./store.ts";
 
@@ -35,6 +35,6 @@ export async function admitStep(run: EffectContext, ref: BudgetRef, request: Eff
     if (checkpoint) return waiting({ watches: [watchRows(host.store.workflow, budgetKey(ref), revision)] });
   }
   // The monitor does this too and reports failures, but some seconds later, and not for the clean-ups of a cancelled run.
-  if (agent !== undefined && before?.asked !== 0) await suspendAgent(run, agent, true).catch(() => undefined);
+  if (agent !== undefined && before?.asked !== 0) await liftSuspension(run, agent).catch(() => undefined);
   return succeeded(null);
 }

@@ -11,7 +11,7 @@ import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { type LoadedRun, loadRun } from "../driver/loaded-run.ts";
 import { countAgent, limitsOf } from "./accounting.ts";
-import { SUSPENDED, inspectAgent, suspendAgent } from "./agents.ts";
+import { inspectAgent, liftSuspension, suspendAgent } from "./agents.ts";
 import { reviewBudget } from "./question.ts";
 import { changeBudget, readBudget } from "./store.ts";
 
@@ -99,8 +99,8 @@ async function checkBudget(
   await forEachAgent("suspend or continue an agent", async (run, name) => {
     const info = found.get(name);
     if (info === undefined || info.ended !== undefined) return;
-    if (checkpoint !== undefined) await suspendAgent(run, name, false);
-    else if (info.detail?.includes(SUSPENDED) === true) await suspendAgent(run, name, true);
+    if (checkpoint !== undefined) await suspendAgent(run, name);
+    else if (value.asked > 0 && info.state === "paused") await liftSuspension(run, name);
   });
 
   if (checkpoint !== undefined || Object.keys(value.agents).length > 0) return 0;
