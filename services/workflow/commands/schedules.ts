@@ -13,12 +13,17 @@ import { isConflict, retryOnConflict } from "../../../shared/core/broker/errors.
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { ScheduleRow, type Wake, workflowKey } from "../../../shared/workflows/rows/runs.ts";
-import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/workflows/contract/shapes.ts";
+import {
+  Schedule,
+  type ScheduleDeleteArgs,
+  type ScheduleSetRequest,
+} from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { accessOf } from "./access.ts";
-import { DEFAULT_NAME, checkInput, splitSource, startRun } from "./start.ts";
+import { markedSource, readMarks } from "./source-marks.ts";
+import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const MAX_PER_OWNER = 100;
@@ -41,11 +46,10 @@ export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">
 }
 
 /** `args.schedule` is the schedule's name, and `args.name` is the name of the program that it runs. */
-export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetArgs): Promise<Schedule> {
-  const { schedule, source, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
-  // The stored source keeps its marks, which `startRun` reads.
-  const unmarked = splitSource(source);
-  host.compile(unmarked.source, name, unmarked.language);
+export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetRequest): Promise<Schedule> {
+  const { schedule, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
+  const program = readMarks(args);
+  host.compile(program.source, name, program.language);
   checkInput(input);
   const nextAt = nextTick({ cron, timeZone }, host.now());
   if (nextAt === undefined) throw badRequest("the cron expression matches no future time", "check its day and month");
@@ -59,9 +63,9 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
     timeZone,
     overlap,
     nextAt,
-    budget: unmarked.budget,
+    budget: program.budget,
     starterUid: caller.uid,
-    program: { source, input },
+    program: { source: markedSource(program), input },
   };
   const owned = await host.store.workflow.list(workflowKey.schedulesOf(caller.principal.owner), Schedule);
   await replaceSchedule(host, caller, schedule, (current) => {

@@ -20,8 +20,7 @@ import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/core/contract
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, encodeToken, type Caller } from "../../../shared/core/contract/principals.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
-import { type Budget, splitBudget } from "../../../shared/workflows/contract/budget.ts";
-import { splitLanguage } from "../../../shared/workflows/contract/language.ts";
+import type { Budget } from "../../../shared/workflows/contract/budget.ts";
 import type { RunSpec } from "../../../shared/workflows/rows/records.ts";
 import {
   type PostsRow,
@@ -31,7 +30,7 @@ import {
   summariseRun,
   workflowKey,
 } from "../../../shared/workflows/rows/runs.ts";
-import type { ForkArgs, StartArgs, Started } from "../../../shared/workflows/contract/shapes.ts";
+import type { ForkArgs, StartRequest, Started } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { RUN_ID_LENGTH, assertCapacity, createRun } from "../driver/create.ts";
 import { inheritedPosts } from "../effects/post-cursors.ts";
@@ -39,10 +38,11 @@ import { chainOf, latestRun, summariseChain } from "../store/chains.ts";
 import { readRunState } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
+import { readMarks } from "./source-marks.ts";
 
 export const DEFAULT_NAME = "workflow";
 
-export type NewRun = StartArgs & {
+export type NewRun = StartRequest & {
   readonly starter: LifecycleRef;
   readonly schedule?: string;
   readonly traceparent?: string | undefined;
@@ -56,17 +56,11 @@ export type NewRun = StartArgs & {
   };
 };
 
-/** Separates a program from the options that the SDK sends in its first lines. */
-export function splitSource(text: string): { source: string; language: string; budget: Budget | undefined } {
-  const { source, budget } = splitBudget(text);
-  return { ...splitLanguage(source), budget };
-}
-
 export async function startRun(host: HostContext, request: NewRun): Promise<Started> {
   const { name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
   const { source, language, budget } = fork
     ? { source: request.source, language: fork.pins.languageVersion, budget: fork.budget }
-    : splitSource(request.source);
+    : readMarks(request);
   const programHash = host.compile(source, name, language).hash;
   checkInput(input);
   const startedBy = dotForm(starter);

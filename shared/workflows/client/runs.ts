@@ -1,14 +1,14 @@
 /** The SDK for workflow runs and their schedules. */
 import type { z } from "zod";
 import { retry } from "../../core/async/retry.ts";
-import { CotalError, ErrorCode, malformedReply, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, badRequest, malformedReply } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { type BudgetOption, withBudget } from "../contract/budget.ts";
+import { type BudgetOption, checkBudget, parseBudget } from "../contract/budget.ts";
 import { budgetWarnings } from "../contract/budget-text.ts";
 import { WORKFLOW_CLUSTER } from "../contract/commands.ts";
-import { type LanguageOption, withLanguage } from "../contract/language.ts";
+import type { LanguageOption } from "../contract/language.ts";
 import * as shape from "../contract/shapes.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
@@ -39,19 +39,18 @@ export function runsOf(session: { readonly call: Call }): Runs {
   };
   const sendProgram = async <S extends z.ZodType>(
     command: "run-start" | "schedule-set",
-    args: { source: string } & LanguageOption & BudgetOption,
+    { language = "1", budget, ...args }: LanguageOption & BudgetOption,
     reply: S,
-  ): Promise<z.output<S>> =>
-    call(command, withBudget(withLanguage(args)), reply).catch((thrown: unknown) => {
-      // A host of an earlier release reports the line with the budget as a syntax error.
-      const isOldHost = /:1:1: error L1029: unexpected character '@'/.test(toCotalError(thrown).message);
-      if (!isOldHost || args.budget === undefined || args.source.startsWith("@")) throw thrown;
-      throw notExecuted(
-        ErrorCode.Unimplemented,
-        "the workflow host is too old for budgets",
-        "upgrade the workflow host",
-      );
-    });
+  ): Promise<z.output<S>> => {
+    if (language !== "1" && language !== "2")
+      throw badRequest(`the language ${JSON.stringify(language)} is unknown`, 'use "1" or "2"');
+    const options = {
+      // Hosts of earlier releases would refuse even the default.
+      ...(language !== "1" && { language }),
+      ...(budget !== undefined && { budget: typeof budget === "string" ? parseBudget(budget) : checkBudget(budget) }),
+    };
+    return call(command, { ...args, ...options }, reply);
+  };
   const runs: Runs = {
     start: (args) => sendProgram("run-start", args, shape.Started),
     list: (filter = {}) => call("run-list", filter, shape.RunPage),

@@ -1,8 +1,7 @@
-/** A run's budget: its schemas, its text form, and how it travels in the arguments of released commands. */
+/** A run's budget: its schemas and its text form. */
 import { z } from "zod";
 import { durationMs } from "../../core/contract/duration.ts";
 import { badRequest } from "../../core/contract/errors.ts";
-import { parseJson } from "../../core/contract/json.ts";
 
 const MAX_AMOUNT = 1e12;
 const amount = z.number().positive().max(MAX_AMOUNT);
@@ -86,29 +85,11 @@ export function parseBudget(text: string): Budget {
   return budget;
 }
 
-function checkBudget(value: unknown): Budget {
+export function checkBudget(value: unknown): Budget {
   const { data, error } = Budget.safeParse(value);
   if (data !== undefined) return data;
   throw badRequest(
     `the budget is invalid: ${z.prettifyError(error)}`,
     "give positive limits, such as { tokens: 50000 }",
   );
-}
-
-/**
- * The arguments of released commands cannot gain a field, so the budget is the first line of the source. That line is
- * not valid JavaScript, so a host of an earlier release refuses the program instead of running it without a limit.
- */
-const MARK = /^@budget \(upgrade the workflow host\) (.*)\n/;
-
-export function withBudget<T extends { source: string }>({ budget, ...args }: T & BudgetOption): object {
-  if (budget === undefined) return args;
-  const limits = typeof budget === "string" ? parseBudget(budget) : checkBudget(budget);
-  return { ...args, source: `@budget (upgrade the workflow host) ${JSON.stringify(limits)}\n${args.source}` };
-}
-
-export function splitBudget(text: string): { readonly source: string; readonly budget?: Budget } {
-  const [line, json = ""] = MARK.exec(text) ?? [];
-  if (line === undefined) return { source: text };
-  return { source: text.slice(line.length), budget: checkBudget(parseJson(new TextEncoder().encode(json))) };
 }

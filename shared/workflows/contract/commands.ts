@@ -10,9 +10,9 @@ import * as shape from "./shapes.ts";
 export const WORKFLOW_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Workflow,
   urn: "ai.cotal.workflow.v1",
-  revision: 1,
+  revision: 2,
   commands: [
-    write("run-start", shape.StartArgs, shape.Started, { callers: ["cap:run"] }),
+    write("run-start", shape.StartRequest, shape.Started, { callers: ["cap:run"] }),
     write("run-fork", shape.ForkArgs, shape.Started, { callers: ["cap:run"] }),
     read("run-list", shape.ListArgs, shape.RunPage, { callers: ["cap:run", "operator"] }),
     read("run-show", shape.ShowArgs, shape.Run, { callers: ["cap:run"] }),
@@ -22,7 +22,7 @@ export const WORKFLOW_CLUSTER = defineBuiltinCluster({
     write("run-resume", shape.RunArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),
     write("run-migrate", shape.MigrateArgs, shape.Migrated, { callers: ["cap:run"] }),
     write("run-prune", shape.PruneArgs, shape.Pruned, { callers: ["operator"] }),
-    write("schedule-set", shape.ScheduleSetArgs, shape.Schedule, { callers: ["cap:run"] }),
+    write("schedule-set", shape.ScheduleSetRequest, shape.Schedule, { callers: ["cap:run"] }),
     read("schedule-list", z.strictObject({}), shape.ScheduleList, { callers: ["cap:run", "operator"] }),
     write("schedule-delete", shape.ScheduleDeleteArgs, shape.Schedule, { callers: ["cap:run"] }),
   ],

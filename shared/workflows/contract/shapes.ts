@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { Usage } from "../../agents/contract/usage.ts";
 import { ID_TOKEN, OWNER_TOKEN } from "../../core/contract/grammar.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Budget, BudgetStatus } from "./budget.ts";
 
@@ -141,6 +142,12 @@ export const StartArgs = z.strictObject({
 });
 export type StartArgs = z.infer<typeof StartArgs>;
 
+/** `LanguageOption` and `BudgetOption` as the SDK sends them. */
+const runOptions = { language: added(2, z.enum(["1", "2"])), budget: added(2, Budget) };
+
+export const StartRequest = StartArgs.extend(runOptions);
+export type StartRequest = z.infer<typeof StartRequest>;
+
 /** `created` is false if the key already belonged to a run. */
 export const Started = RunSummary.extend({ created: z.boolean() });
 export type Started = z.infer<typeof Started>;
@@ -247,6 +254,9 @@ export const ScheduleSetArgs = ScheduleArgs.extend({
   overlap: z.boolean().optional(),
 });
 export type ScheduleSetArgs = z.infer<typeof ScheduleSetArgs>;
+
+export const ScheduleSetRequest = ScheduleSetArgs.extend(runOptions);
+export type ScheduleSetRequest = z.infer<typeof ScheduleSetRequest>;
 
 /** A cron schedule that starts runs. */
 export const Schedule = z.object({

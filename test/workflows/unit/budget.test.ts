@@ -11,7 +11,7 @@ import {
   updateClock,
 } from "../../../services/workflow/budget/accounting.ts";
 import { workOf } from "../../../services/workflow/budget/work.ts";
-import { parseBudget, withBudget } from "../../../shared/workflows/contract/budget.ts";
+import { checkBudget, parseBudget } from "../../../shared/workflows/contract/budget.ts";
 import { compile, execute, resolvePins } from "../../../shared/workflows/language/index.ts";
 
 const usd = (amount: number) => ({ amount, currency: "USD" });
@@ -47,7 +47,7 @@ test.each([
 test.each([{}, { tokens: 0 }, { tokens: undefined }, { dollars: 5 }, { timeMs: Number.NaN }, { cost: 5 }, null])(
   "the SDK refuses the budget %j",
   (budget) => {
-    expect(() => withBudget({ source: "", budget })).toThrow("the budget is invalid");
+    expect(() => checkBudget(budget)).toThrow("the budget is invalid");
   },
 );
 
