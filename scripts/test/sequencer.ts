@@ -7,7 +7,7 @@ const START_FIRST = [
   "test/{cli,docs,mcp,package,messaging}/*",
   "test/container/image.*",
   "test/browser/console.*",
-  "test/compat/{stored-data,unfinished-work}.*",
+  "test/compat/{projects,stored-data,unfinished-work}.*",
   "test/agent-programs/{agents,claude,codex,deciding,gemini}.*",
   "test/conformance/stock-client*",
   "test/{actions,agents,pools,workflows}/{crash,workspace-crash}.*",

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa, execaSync } from "execa";
-import { onTestFinished } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import type { Item } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { printed } from "../support/printed.ts";
@@ -12,7 +12,9 @@ import { programFile } from "../support/programs.ts";
 export const FIRST_RELEASE = "fa777b2";
 /** Adds managed agents, workflow runs, actions and Serving. */
 export const SECOND_RELEASE = "3b646858";
-const RELEASES = [FIRST_RELEASE, SECOND_RELEASE];
+/** Adds projects, changes, budgets, triggers and retention. */
+export const THIRD_RELEASE = "c66fca15";
+export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE];
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */
 export type Version = { readonly root: string; readonly program: string };
@@ -82,3 +84,15 @@ export function cliAt(version: Version, home: string, project = join(home, "proj
 }
 
 export type Cli = ReturnType<typeof cliAt>;
+
+export const POLL = { timeout: 60_000, interval: 200 };
+
+export const last = async (cli: Cli, ...args: string[]) => (await cli.json(...args)).at(-1);
+
+/** Waits until exactly one approval has this source, so that a stale copy of it is a failure. */
+export async function approvalFrom(cli: Cli, source: string) {
+  let found: Item[] = [];
+  const find = async () => (found = (await cli.json("approvals")).filter((item) => item["source"] === source));
+  await expect.poll(find, POLL).toHaveLength(1);
+  return found[0] as Item;
+}

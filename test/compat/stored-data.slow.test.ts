@@ -8,6 +8,7 @@ import {
   type Cli,
   FIRST_RELEASE,
   SECOND_RELEASE,
+  THIRD_RELEASE,
   cliAt,
   hasRelease,
   installRelease,
@@ -51,12 +52,15 @@ async function expectActionRuns(cli: Cli, server: string, principal: string) {
   expect(await cli.node("action.mjs", server)).toMatchObject({ exitCode: 0, stdout: matching(/built/) });
 }
 
-// unfinished-work.slow.test.ts covers the second release with user auth.
-test.runIf(hasRelease).each([
-  { release: FIRST_RELEASE, auth: "user" },
-  { release: FIRST_RELEASE, auth: "static" },
-  { release: SECOND_RELEASE, auth: "static" },
-])(
+// unfinished-work.slow.test.ts covers the second release with user auth, and projects.slow.test.ts the third.
+test
+  .runIf(hasRelease)
+  .each([
+    { release: FIRST_RELEASE, auth: "user" },
+    { release: FIRST_RELEASE, auth: "static" },
+    { release: SECOND_RELEASE, auth: "static" },
+    ...(process.env["COTAL_TEST_THOROUGH"] ? [{ release: THIRD_RELEASE, auth: "static" }] : []),
+  ])(
   "a state directory, a backup and a client of $release work with this version ($auth auth)",
   async ({ release, auth }) => {
     const home = scratchDirectory();

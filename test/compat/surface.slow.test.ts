@@ -6,7 +6,15 @@ import { cpSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { readTeamFile } from "../../shared/agents/files/team-file.ts";
-import { CHECKOUT, SECOND_RELEASE, cliAt, extractRelease, hasRelease, scratchDirectory } from "./release.ts";
+import {
+  CHECKOUT,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  cliAt,
+  extractRelease,
+  hasRelease,
+  scratchDirectory,
+} from "./release.ts";
 import { currentSurface } from "./surface.ts";
 
 /** A field that a user or a caller must supply. It may become optional. */
@@ -38,7 +46,7 @@ test("every released name still exists, and endpoint commands and personas keep 
   // Starts the gateway, which is on standby until it is used.
   await cli.json("serving", "list");
   const current = new Set(await currentSurface(cli.state));
-  for (const file of ["surface.txt", `surface-${SECOND_RELEASE}.txt`]) {
+  for (const file of ["surface.txt", `surface-${SECOND_RELEASE}.txt`, `surface-${THIRD_RELEASE}.txt`]) {
     const released = readFileSync(join(import.meta.dirname, file), "utf8").trimEnd();
     expect.soft(breakingChanges(new Set(released.split("\n")), current), file).toEqual([]);
   }
@@ -93,11 +101,12 @@ test("a team file and a persona with every released field keep their meaning", (
   ]);
 });
 
-test.runIf(hasRelease)(`the example workflows of ${SECOND_RELEASE} still compile`, async () => {
-  const examples = join(await extractRelease(SECOND_RELEASE, "examples/workflows"), "examples", "workflows");
+test.runIf(hasRelease).each([
+  { release: SECOND_RELEASE, expected: ["audit.js", "release.js", "review.js"] },
+  { release: THIRD_RELEASE, expected: ["audit.js", "do.js", "release.js", "review.js"] },
+])("the example workflows of $release still compile", async ({ release, expected }) => {
+  const examples = join(await extractRelease(release, "examples/workflows"), "examples", "workflows");
   const files = globSync("*.js", { cwd: examples }).sort();
   const items = await cliAt(CHECKOUT, scratchDirectory(), examples).json("run", "check", ...files);
-  expect(items.filter(({ kind }) => kind === "checked")).toMatchObject(
-    ["audit.js", "release.js", "review.js"].map((file) => ({ file, valid: true })),
-  );
+  expect(items.filter(({ kind }) => kind === "checked")).toMatchObject(expected.map((file) => ({ file, valid: true })));
 });

@@ -5,7 +5,18 @@ import { copyFileSync, cpSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Item, including, matching, textsOf } from "../support/cli.ts";
-import { CHECKOUT, type Cli, SECOND_RELEASE, cliAt, hasRelease, installRelease, scratchDirectory } from "./release.ts";
+import {
+  CHECKOUT,
+  type Cli,
+  POLL,
+  SECOND_RELEASE,
+  approvalFrom,
+  cliAt,
+  hasRelease,
+  installRelease,
+  last,
+  scratchDirectory,
+} from "./release.ts";
 
 const FILES = {
   "ci.pem": generateKeyPairSync("ed25519").privateKey.export({ format: "pem", type: "pkcs8" }),
@@ -25,9 +36,7 @@ const CALLER = ["--profile", "ci.json", "--key", "ci.pem"];
 /** An operation that only the new application answers. Its deadline outlasts the test. */
 const PENDING = ["2", "later", "--timeout", "9m", ...CALLER];
 const AS_CI = ["--as", "ci"];
-const POLL = { timeout: 60_000, interval: 200 };
 
-const last = async (cli: Cli, ...args: string[]) => (await cli.json(...args)).at(-1);
 const fieldOf = (items: readonly Item[], field: string) => items.map((item) => String(item[field])).sort();
 const omit = (items: readonly Item[], ...fields: string[]) =>
   items.map((item) => Object.fromEntries(Object.entries(item).filter(([field]) => !fields.includes(field))));
@@ -36,14 +45,6 @@ const nextDm = async (cli: Cli) => textsOf(await cli.json("tail", "--dm", "--cou
 function deploy(cli: Cli, id: string, ask: boolean, ...flags: string[]) {
   const args = JSON.stringify({ version: id, ask });
   return cli.json("submit", "com.example.deploy", "deploy", "--id", id, "--args", args, ...AS_CI, ...flags);
-}
-
-/** Waits until exactly one approval has this source, so that a stale copy of it is a failure. */
-async function approvalFrom(cli: Cli, source: string) {
-  let found: Item[] = [];
-  const find = async () => (found = (await cli.json("approvals")).filter((item) => item["source"] === source));
-  await expect.poll(find, POLL).toHaveLength(1);
-  return found[0] as Item;
 }
 
 async function expectAgentState(cli: Cli, name: string, state: string) {
@@ -182,7 +183,7 @@ test.runIf(hasRelease)(
     const released = cliAt(release, home);
     const stored = await populate(released, await released.up());
     const budgeted = await cliAt(CHECKOUT, home).run("run", "start", "report.js", "--budget", "1h");
-    expect(budgeted).toMatchObject({ exitCode: 1, stderr: matching(/upgrade the workflow host/) });
+    expect(budgeted).toMatchObject({ exitCode: 1, stderr: matching(/too old for workflow run-start with budget/) });
     await released.json("backup", "main", join(saved, "backup"));
     await released.json("down");
     // The manual tells operators to save the manager's data with a backup.
