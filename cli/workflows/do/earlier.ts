@@ -162,7 +162,9 @@ async function unlandedChange(
   const lastWork = steps.findLast(({ kind, state }) => kind === "turn" || (kind === "diff" && state === "ok"));
   const own = worktrees.find(({ run }) => run === (changes.at(-1)?.run ?? runId));
   if (lastWork?.kind === "turn" && own !== undefined)
-    changes.push(await agents.diff({ worktree: own.worktree, run: own.run, message: "Save unfinished work" }));
+    changes.push(
+      await agents.diff({ worktree: own.worktree, run: own.run, message: "Save unfinished work", squash: true }),
+    );
   // A follow-up can fail before it has taken over the earlier work.
   const change = changes.findLast(({ files }) => files.length > 0) ?? input.earlier?.change;
   if (change !== undefined && isKept(change)) return ChangeRef.parse(change);

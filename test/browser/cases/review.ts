@@ -19,7 +19,8 @@ const inRoot = (name: string): string => join(space.root, name);
 /** Signs in through a command whose PATH has no agent program, so that tasks get the scripted agent. */
 async function openWithoutAgents(): Promise<Page> {
   mkdirSync(inRoot("bin"));
-  symlinkSync(execaSync("which", ["git"]).stdout, inRoot("bin/git"));
+  for (const name of ["git", "sh", "rm", "mkdir", "touch", "sleep"])
+    symlinkSync(execaSync("which", [name]).stdout, inRoot(`bin/${name}`));
   const args = ["console", "--json", "--state", space.state, "--url", space.url];
   const command = startCli(args, { cwd: space.workspace, env: { PATH: inRoot("bin") } });
   const own = await space.visit(await linkOf(command));
@@ -78,7 +79,7 @@ export function reviewCases(): void {
     await own.getByRole("link", { name: "Review change" }).click();
     const line = `The scripted agent noted this, but did not do it: Greet ${MARKUP}`;
     await expectText(own, "[data-line=added]", line);
-    await expectText(own, ".result.good", "Passed");
+    await expectText(own, ".result.good", /Passed.*Before the change.*: passed/);
     await expectText(own, ".result.warn", "Not reviewed");
     await expectText(own, ".result.warn", "Unknown");
 
@@ -116,7 +117,7 @@ export function reviewCases(): void {
       (await collect(space.agents.logs(coder)))
         .filter(({ kind }) => kind === "prompt")
         .map(({ text }) => text.replaceAll("\\n", "\n").includes(`SCRIPTED.md:1\n> ${line}\n${comment}`));
-    await expect.poll(prompts, PATIENT).toEqual([false, true]);
+    await expect.poll(prompts, PATIENT).toEqual([false, false, true, false]);
     expect(git(space.workspace, "rev-parse", "HEAD")).toBe(before);
     const shown = await own.locator("[data-line=added] .text").allTextContents();
     await click(own, "Approve");
@@ -125,11 +126,10 @@ export function reviewCases(): void {
     await expectText(own, "h2", `Greet ${MARKUP}`);
 
     expect((await space.runs.get(runId)).output).toMatchObject({ landed: true, rounds: 2 });
-    const round = ["code", "change", "test", "review", "accept"];
+    const round = ["code", "message", "change", "test", "review", "restore", "accept"];
     const { steps } = await space.runs.steps(runId);
-    expect(steps.map(({ name }) => name)).toEqual(["coder", "reviewer", ...round, ...round, "land"]);
+    expect(steps.map(({ name }) => name)).toEqual(["base", "coder", "reviewer", ...round, ...round, "land"]);
     expect(git(space.workspace, "log", "--format=%s", `${before}..main`).split("\n")).toEqual([
-      `Revise: [scripted] Greet ${MARKUP}`,
       `[scripted] Greet ${MARKUP}`,
     ]);
     expect(shown).toHaveLength(2);
