@@ -133,12 +133,19 @@ test("the digest follows the manifests, and does not read a FIFO, a huge file or
 
 test("a build replaces earlier output, skips hook installers and returns its failure", async () => {
   const scripts = { prepare: "husky && touch prepared", build: "test ! -e broken && mkdir dist && touch dist/new.js" };
-  const files = { ".gitignore": "dist/\n", "package.json": json({ main: "dist/new.js", scripts }) };
+  const files = {
+    ".gitignore": "dist/\nnode_modules/\n*.tsbuildinfo\n",
+    "package.json": json({ main: "dist/new.js", scripts }),
+  };
   const site = newSite(files, { "dist/new.js": "" });
-  writeFiles(site.path, { "dist/deleted.js": "" });
+  writeFiles(site.path, { "dist/deleted.js": "", "a.tsbuildinfo": "", "node_modules/kept": "" });
   expect(await buildBeforeCheck(site)).toBeUndefined();
   expect(readdirSync(join(site.path, "dist"))).toEqual(["new.js"]);
-  expect(existsSync(join(site.path, "prepared"))).toBe(true);
+  expect(["prepared", "node_modules/kept", "a.tsbuildinfo"].map((name) => existsSync(join(site.path, name)))).toEqual([
+    true,
+    true,
+    false,
+  ]);
   writeFiles(site.path, { broken: "" });
   expect(await buildBeforeCheck(site)).toMatchObject({ ok: false });
 });

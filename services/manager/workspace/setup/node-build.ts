@@ -11,6 +11,8 @@ import type { Site } from "./site.ts";
 
 const HOOK_INSTALLER = /husky|lefthook|git-?hooks|hooksPath|pre-commit|install[-_:]?hooks|hooks[-_:]?install|is-ci/i;
 
+const USUAL_OUTPUTS = ["dist", "build", "lib", "out"];
+
 const namesUsedBy = ({ manifest }: Package): string[] =>
   Object.keys({ ...manifest.peerDependencies, ...dependenciesOf(manifest) });
 
@@ -96,7 +98,12 @@ async function buildProject(site: Site, project: NodeProject): Promise<ExecResul
   const candidates = packages.map((each) => {
     const outputs = outputsOf(each, tracked);
     const isBuilt = outputs.some((path) => [site.repository, site.path].some((root) => existsSync(join(root, path))));
-    return isBuilt || imported.has(each.manifest.name) ? outputs : [];
+    // An agent may have built what the tests import by its path, and then have changed the source.
+    const earlier = USUAL_OUTPUTS.map((name) => join(each.directory, name, "/")).filter(
+      (path) =>
+        "build" in each.manifest.scripts && !tracked.has(path.slice(0, -1)) && existsSync(join(site.path, path)),
+    );
+    return [...(isBuilt || imported.has(each.manifest.name) ? outputs : []), ...earlier];
   });
   const ignored = await ignoredAmong(site, candidates.flat());
   const stale: string[] = [];
@@ -116,15 +123,22 @@ async function buildProject(site: Site, project: NodeProject): Promise<ExecResul
       commands.push({ cwd: join(site.path, directory), command });
     // A compiler leaves the output of a deleted file, and skips its work if its own record is still there.
     if (outputs.length > 0 && (hasBuild || isBuiltByRoot || "prepare" in manifest.scripts))
-      stale.push(...outputs.map((path) => `:(literal)${path}`), `:(glob)${join(directory, "*.tsbuildinfo")}`);
+      stale.push(
+        ...outputs,
+        ...tryListFolder(join(site.path, directory)).flatMap((name) =>
+          name.endsWith(".tsbuildinfo") ? join(directory, name) : [],
+        ),
+      );
   }
   if (stale.length > 0) {
-    const result = await site.run(["git", "clean", "-fdXq", "--", ...stale], { cwd: site.path });
+    const result = await site.run(["git", "--literal-pathspecs", "clean", "-fdXq", "--", ...stale], { cwd: site.path });
     if (!result.ok) return result;
   }
   for (const { cwd, command } of commands) {
     await refreshCopies(site, project);
-    const result = await site.run(command, { cwd, variables: withoutHookInstallers(site) });
+    // A build may read Git's settings.
+    const variables = { ...withoutHookInstallers(site), ...(command.at(-1) === "build" && { GIT_CONFIG: "" }) };
+    const result = await site.run(command, { cwd, variables });
     if (!result.ok) return result;
   }
   await refreshCopies(site, project);

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { tryListFolder } from "../../../../shared/core/files.ts";
-import { enclosing, findProgram, projectDirectories, readText } from "./files.ts";
+import { enclosing, findProgram, projectDirectories, readText, upwards } from "./files.ts";
 import type { Site } from "./site.ts";
 
 export const PYTHON_FILES =
@@ -29,16 +29,16 @@ export function pythonProjects(site: Site): string[] {
   return [...new Set([...around, ...projectDirectories(site, PACKAGE_FILES), ...nested])];
 }
 
+const settingsOf = (site: Site, project: string): string =>
+  ["pyproject.toml", "setup.cfg", "setup.py"].map((name) => readText(site.path, join(project, name))).join("\n");
+
 /** Lists the projects' top-level modules and packages, and the packages in their namespace packages. */
 export function modulesOf(site: Site, projects: readonly string[]): Module[] {
   const sources = new Set(site.tracked.filter((path) => path.endsWith(".py")));
   const isPackage = (directory: string): boolean => sources.has(join(directory, "__init__.py"));
   const roots = projects.flatMap((project) => {
-    const settings = ["pyproject.toml", "setup.cfg", "setup.py"].map((name) =>
-      readText(site.path, join(project, name)),
-    );
     const declared = /(?:\bwhere|\bfrom|""|''|^ {1,8})\s{0,4}[=:] {0,4}\[?["']?([\w/-]{1,80})/gm;
-    const names = [...settings.join("\n").matchAll(declared)].slice(0, 20).map((match) => match[1] ?? "");
+    const names = [...settingsOf(site, project).matchAll(declared)].slice(0, 20).map((match) => match[1] ?? "");
     return [...new Set(["src", "lib", "python", ...names, "."].map((name) => join(project, name)))];
   });
   const candidates = new Set(roots.filter((root) => !isPackage(root) && !/^tests?$/.test(basename(root))));
@@ -46,13 +46,30 @@ export function modulesOf(site: Site, projects: readonly string[]): Module[] {
   for (const file of sources) {
     const path = basename(file) === "__init__.py" ? dirname(file) : file.slice(0, -".py".length);
     const parent = dirname(path);
-    const isInNamespace = isPackage(path) && !candidates.has(parent) && !isPackage(parent);
+    const isImportable = isPackage(path) || basename(dirname(parent)) === "src";
+    const isInNamespace = isImportable && !candidates.has(parent) && !isPackage(parent);
     const root = isInNamespace ? dirname(parent) : parent;
     const parts = relative(root, path).split("/");
     if (!candidates.has(root) || parts.some((part) => NOT_SHIPPED.test(part) || !/^\w+$/.test(part))) continue;
     modules.set(file, { name: parts.join("."), root, file });
   }
   return [...modules.values()];
+}
+
+/**
+ * Lists the modules that are meant when code in `directory` imports their names: those of the projects around it, and
+ * those after which another project is named. Any other may share its name with an unrelated package.
+ */
+export function ownModules(site: Site, projects: readonly string[], directory: string): Module[] {
+  const around = upwards(directory).filter((each) => projects.includes(each));
+  const others = projects.filter((each) => !around.includes(each) && !/(?:^|\/)tests?\//.test(each));
+  const normal = (name: string): string => name.toLowerCase().replaceAll(/[-.]/g, "_");
+  const names = new Set(
+    others.map((each) => normal(/\bname ?= ?["']?([\w.-]+)/.exec(settingsOf(site, each))?.[1] ?? "")),
+  );
+  const own = around.flatMap((project) => modulesOf(site, [project]));
+  const isNamed = ({ name }: Module): boolean => names.has(normal(name)) && !own.some((each) => each.name === name);
+  return [...own, ...modulesOf(site, others).filter(isNamed)];
 }
 
 const isVirtualEnvironment = (path: string): boolean =>

@@ -21,6 +21,7 @@ import {
   PYTHON_FILES,
   activeEnvironment,
   modulesOf,
+  ownModules,
   pythonProjects,
   usesUv,
   virtualEnvironmentIn,
@@ -31,6 +32,7 @@ import type { Ecosystem, RunOptions, Setup, Site } from "./site.ts";
 
 const NEXT = `activate a working virtual environment, or ${DECLARE_SETUP}`;
 const RELOCATED = String.raw`/pyvenv\.cfg$|/bin/[^/]+$|/site-packages/(?:[^/]+\.(?:pth|egg-link)|_[^/]+\.py|[^/]+/direct_url\.json)$`;
+const MAX_MODULES = 500;
 const Located = z.object({ origins: z.record(z.string(), z.string()), path: z.array(z.string()) });
 
 const runPython = (
@@ -160,9 +162,10 @@ async function install(site: Site): Promise<Partial<Setup>> {
     }
   }
 
-  const roots = [...new Set(modules.map(({ root }) => join(site.path, root)))];
   for (const environment of new Set([...environments, ...(main === undefined ? [] : [main])])) {
     const python = join(environment, "bin/python");
+    const user = relative(site.path, environment === main ? site.directory : dirname(environment)) || ".";
+    const roots = [...new Set(ownModules(site, projects, user).map(({ root }) => join(site.path, root)))];
     const settings = { roots, environment: tryRealPath(environment) ?? environment };
     await ignoreDirectories(site, [environment]);
     const result = await runPython(site, python, PUT_SOURCE_FIRST, settings);
@@ -201,23 +204,28 @@ sed -n '1s/^#! *\(\/[^ ]*python[0-9.]*\).*/\1/p' "$p" | grep . || ls "$(dirname 
 async function leaks(site: Site, commandLine: readonly string[]): Promise<string[]> {
   const projects = pythonProjects(site);
   if (projects.length === 0) return [];
-  const modules = modulesOf(site, projects).slice(0, 300);
+  const own = ownModules(site, projects, relative(site.path, site.directory) || ".").map(({ name }) => name);
+  const names = [...new Set([...own, ...modulesOf(site, projects).map(({ name }) => name)])].slice(0, MAX_MODULES);
   const words = commandLine.flatMap((argument) => argument.split(/[\s;&|()"']+/));
   const named = words.filter((word) => /^(?:python[\d.]*|pytest(?:-3)?|py\.test)$/.test(basename(word)));
   const [local] = enclosing(site).flatMap((directory) => {
     const name = virtualEnvironmentIn(join(site.path, directory));
-    return name === undefined ? [] : join(site.path, directory, name, "bin/python");
+    return name === undefined ? [] : join(site.path, directory, name, "bin");
   });
   // These commands choose the environment themselves.
   const isIndirect = named.length === 0 || words.some((word) => /(?:^|\/)(?:uv|poetry|pdm|activate)$/.test(word));
-  const programs = isIndirect ? [local ?? "python3"] : [...new Set(named)];
+  const programs = isIndirect
+    ? local
+      ? [join(local, "python"), join(local, "pytest")]
+      : ["python3"]
+    : [...new Set(named)];
   // Otherwise the command may not run Python at all, and an installed release of a subproject is harmless.
   const mayRunPython = named.length > 0 || nearestOf(site, projects) !== undefined;
   const found: string[] = [];
   for (const program of programs) {
     const { ok, stdout } = await site.run(["sh", "-c", INTERPRETER_OF, "sh", program]);
     if (!ok) continue;
-    const settings = { names: modules.map(({ name }) => name), searchesDirectory: words.includes("-m") };
+    const settings = { names, searchesDirectory: words.includes("-m") };
     const result = await runPython(site, stdout.trim(), LOCATE_MODULES, settings);
     const located = Located.safeParse(resultOf(result)).data;
     if (located === undefined) {
@@ -227,7 +235,8 @@ async function leaks(site: Site, commandLine: readonly string[]): Promise<string
     for (const [name, origin] of Object.entries(located.origins)) {
       const isInstalled = /\/(?:site|dist)-packages\//.test(origin);
       if (isWithin(site.path, origin) && !isInstalled) continue;
-      if (mayRunPython || isInCheckout(site, origin)) found.push(`Python imports ${name} from ${origin}.`);
+      if ((mayRunPython && own.includes(name)) || isInCheckout(site, origin))
+        found.push(`Python imports ${name} from ${origin}.`);
     }
     const searched = located.path.filter(
       (path) => isInCheckout(site, path) && !/\/lib(?:64)?\/py(?:thon|py)\d/.test(path),
