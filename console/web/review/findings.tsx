@@ -26,7 +26,7 @@ export function FindingTile({ name, finding: { tone, title, entries } }: { name:
           </details>
         ) : (
           <p>
-            {tone === "good" && own !== "good" && <b class="caveat warn">! </b>}
+            {tone === "good" && own !== "good" && <span class="caveat warn">! </span>}
             <Revealed text={text} />
           </p>
         ),
