@@ -91,7 +91,9 @@ function objectionTo(change) {
   if (tests === undefined || !hasFailed(tests.after)) {
     return undefined;
   }
-  const { status, reason, output } = tests.after;
+  const { status, reason } = tests.after;
+  const ignored = endOf((change.ignored ?? []).join(", "), 500);
+  const output = `${tests.after.output}${ignored && `\n\nThe tests ran without these files, which Git ignores: ${ignored}`}`;
   if (status === "cannot-run") {
     return setback(`the tests cannot run (${checkLabel})`, `${output}\n${reason}`, change, true);
   }
@@ -211,7 +213,8 @@ async function settle(agents, work, style, progress) {
     if (answer.note !== undefined) {
       outcome = { ...outcome, note: answer.note };
     } else if (answer === "land anyway") {
-      outcome = await land(change, false);
+      const { tests } = change.evidence;
+      outcome = await land(change, tests !== undefined && !hasFailed(tests.after));
     } else {
       progress.state = null;
       progress.roundsLeft = MAX_ROUNDS;

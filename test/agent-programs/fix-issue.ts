@@ -42,16 +42,15 @@ export async function fixIssue(machine: OfflineMachine, cotal: readonly string[]
   const verdict = { value: JSON.stringify({ approved: true, feedback: "It adds." }) };
   const isClaude = (request: string): boolean => JSON.parse(request).messages !== undefined;
   const script = machine.model.script(
-    ({ request, results }) => {
-      const message = messageStep({ request, results }, "Fix add");
-      if (message !== undefined) return message;
+    ({ request }) => {
       if (request.includes("Review a change for this task")) return { tool: "cotal_answer", args: verdict };
       if (isClaude(request)) return { read: file() };
       // Codex has taken over, and its turn ends while the run has no host.
       if (killedHost === undefined) sigkill((killedHost = hostPid()));
       return { edit: file(), from: BROKEN, to: BROKEN.replace("-", "+") };
     },
-    ({ request }) => (isClaude(request) ? QUOTA : { say: "Done." }),
+    // The request for a commit message lacks the script's word, so the script goes on.
+    ({ request }) => messageStep({ request, results: [] }, "Fix add") ?? (isClaude(request) ? QUOTA : { say: "Done." }),
   );
 
   const services = start([process.execPath, join(import.meta.dirname, "outside-services.ts")], {

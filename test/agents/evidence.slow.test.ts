@@ -99,6 +99,18 @@ describe("the tests of a change", () => {
     expect(evidence?.findings).toContainEqual({ kind: "left-out", path: "node_modules/" });
   });
 
+  test("run without the coder's ignored files, which would not land, and which it gets back", async () => {
+    const { change, folder } = project(RUN_TESTS, { ...BUG, ".gitignore": "lib/\n*.gen\n" });
+    const files = { "add.sh": "sh lib/add.sh", "lib/add.sh": "echo 4", "tests/-a b.gen": "", ...NEW_TEST };
+    const { evidence, ignored } = await change(files);
+    expect([evidence?.tests?.after?.status, ignored]).toEqual(["failed", ["lib/", "tests/-a b.gen"]]);
+    expect(readFileSync(join(folder, "fix/lib/add.sh"), "utf8")).toBe("echo 4");
+    expect((await change({ ".gitignore": "*.gen\n" })).evidence?.tests).toMatchObject({
+      after: { status: "passed" },
+      changedTests: "fail",
+    });
+  });
+
   test("of two tasks both pass although they use one port", async () => {
     const listen = `net.createServer().listen(${await freePort()}, "127.0.0.1", () => setTimeout(process.exit, 700))`;
     const { change } = project(`${process.execPath} -e '${listen}'`);

@@ -56,7 +56,7 @@ describe.runIf(TESTS_SANDBOX)("the sandbox", async () => {
       sandbox,
     };
     writeFiles(project, { [`.cotal/agents/${name}.md`]: `---\n${JSON.stringify(fields)}\n---\n` });
-    const results = join(worktree ? join(worktreesOf(project, home), name) : project, "probed.json");
+    const results = join(worktree ? join(worktreesOf(project), name) : project, "probed.json");
     rmSync(results, { force: true });
     const { code, err } = await cotal("spawn", name, ...(worktree ? ["--worktree", name] : []));
     if (code !== 0) throw new Error(`spawn failed: ${err}`);

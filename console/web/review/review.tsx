@@ -127,7 +127,8 @@ function Overview({ question, change, usage, tests, verdict, warnings, message, 
       )}
       {ignored.length > 0 && (
         <p class="notice warn">
-          Left out because Git ignores them, although the tests can use them: <Revealed text={ignored.join(", ")} />
+          Left out because Git ignores them{change.evidence?.tests ? "" : ", although the tests can use them"}:{" "}
+          <Revealed text={ignored.join(", ")} />
         </p>
       )}
       <div class="card texts">

@@ -1,4 +1,6 @@
 /** Tells an agent's work from the untracked files that a worktree's preparation or its tests created. */
+import { join } from "node:path";
+import { scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
 import type { Git } from "./git.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 
@@ -32,4 +34,29 @@ export function entryFinder(entries: readonly string[] = []): (path: string) => 
 export function extraFinder(record: Pick<WorktreeRecord, "copied" | "outputs">): (path: string) => string | undefined {
   const find = entryFinder([...(record.copied ?? []), ...(record.outputs ?? [])]);
   return (path) => find(path) ?? CACHE_DIRECTORY.exec(path)?.[0];
+}
+
+/** Lists the ignored files and directories that an agent created, other than those that tools fill. */
+export async function listUnlanded(git: Git, record: WorktreeRecord): Promise<string[]> {
+  const findPrepared = entryFinder([...(record.prepared ?? []), ...(record.copied ?? [])]);
+  const isOwn = (entry: string): boolean => findPrepared(entry) === undefined && toolDirectoryOf(entry) === undefined;
+  return (await listExtraFiles(git, record)).filter(isOwn);
+}
+
+/** Moves files to the worktree's scratch directory, or back unless the worktree has them again. Safe to repeat. */
+export async function moveFiles(
+  git: Git,
+  path: string,
+  entries: readonly string[],
+  way: "aside" | "back",
+): Promise<void> {
+  const aside = join(scratchOf(path), "aside");
+  const script = `to=$1; shift; for p; do
+    [ -e "$0/$p" ] || [ -L "$0/$p" ] || continue
+    if [ "$to" = . ] && [ -e "./$p" ]; then rm -rf "$0/$p"; continue; fi
+    mkdir -p "$(dirname "$to/$p")" && mv "$0/$p" "$to/$p" || exit
+  done`;
+  const input = entries.map((entry) => entry.replace(/\/$/, "")).join("\0");
+  const ends = way === "aside" ? [".", aside] : [aside, "."];
+  if (input !== "") await git.program(path, ["xargs", "-0", "sh", "-c", script, ...ends], { input }, "mv");
 }

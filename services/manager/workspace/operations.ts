@@ -149,7 +149,13 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
       return inWorktree(ref, (record) => execIn(commandDirectory(worktrees.tools, record)));
     }
     case "diff":
-      return inWorktree(step.args, (record) => diff(worktrees, record, { ...step.args, signal, isolatesAgents }));
+      return inWorktree(step.args, async (record) => {
+        const change = await diff(worktrees, record, { ...step.args, signal, isolatesAgents });
+        // No agent will come whose end would remove the directory.
+        if (change.files.length === 0 && change.evidence?.tests?.before.status === "cannot-run")
+          await worktrees.tryRelease(record);
+        return change;
+      });
     case "land": {
       const host = { signal, manager: executor.instanceId, isolatesAgents };
       return land(worktrees, requireRecord(context, owner, step.args.change), { ...step.args, ...host });

@@ -8,6 +8,7 @@ import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts"
 import { type BaseResult, readBaseResult, saveBaseResult } from "./base-results.ts";
 import { commandLine, hasPassed, runCheck } from "./check.ts";
 import { restoreCheckout } from "./checkouts.ts";
+import { listUnlanded, moveFiles } from "./extra-files.ts";
 import { isTestFile } from "./findings.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";
@@ -89,7 +90,12 @@ function testFiles(context: Context, only?: readonly string[]): Promise<Pick<Bas
   const current = (): WorktreeRecord => worktrees.recordAt(path);
   return worktrees.temporarily(current(), commit, async () => {
     const start = only === undefined ? commit : base;
-    await restoreCheckout(git, current(), start);
+    await restoreCheckout(git, current(), commit);
+    // They will not land, so the tests must pass without them.
+    const aside = await listUnlanded(git, current());
+    if (aside.length > 0) records.save(current(), { aside });
+    await moveFiles(git, path, aside, "aside");
+    if (start !== commit) await restoreCheckout(git, current(), start);
     if (only !== undefined && only.length > 0) {
       const input = only.map((file) => `:(literal)${file}`).join("\0");
       await git.run(path, ["checkout", "--quiet", commit, "--pathspec-from-file=-", "--pathspec-file-nul"], { input });

@@ -61,6 +61,8 @@ const WorktreeRecord = Worktree.extend({
   refused: z.object({ commit: z.string(), refusal: HookRefusal }).optional(),
   /** Set while the directory holds something other than this commit, such as test output. It has no other work then. */
   restoreTo: z.string().optional(),
+  /** The ignored files that were moved to its scratch directory meanwhile. */
+  aside: z.array(z.string()).optional(),
   shell: Shell.optional(),
   /** Set once a sandboxed agent has had the worktree. Git and commands there are then confined too. */
   sandbox: z.object({ hosts: z.array(z.string()).readonly().optional() }).optional(),

@@ -24,6 +24,7 @@ import {
   restoreCheckout,
   withWorktreeList,
 } from "./checkouts.ts";
+import { moveFiles } from "./extra-files.ts";
 import { prepareCheckout } from "./prepare.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./worktree-records.ts";
@@ -159,9 +160,11 @@ export class Worktrees {
     const record = this.records.get(path);
     if (record?.restoreTo === undefined) return;
     const { git } = this.tools;
-    if (isCheckedOut(record)) await restoreCheckout(git, record, record.restoreTo);
-    else await git.run(record.repository, ["update-ref", `refs/heads/${record.branch}`, record.restoreTo]);
-    this.records.save(record, { restoreTo: undefined });
+    if (isCheckedOut(record)) {
+      await restoreCheckout(git, record, record.restoreTo);
+      await moveFiles(git, path, record.aside ?? [], "back");
+    } else await git.run(record.repository, ["update-ref", `refs/heads/${record.branch}`, record.restoreTo]);
+    this.records.save(record, { restoreTo: undefined, aside: undefined });
   }
 
   /**

@@ -40,7 +40,8 @@ function makeDirectory(path: string, permissions = 0o777): boolean {
   const existing = lstat(path);
   if (existing?.isDirectory() === true) return false;
   if (existing !== undefined) fs.unlinkSync(path);
-  fs.mkdirSync(path, permissions | 0o700);
+  // Where agents have their own users, the umask lets each of them change and delete what is in a directory.
+  fs.mkdirSync(path, (permissions & 0o077) === 0 ? 0o700 : 0o777);
   return true;
 }
 
