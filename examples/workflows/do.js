@@ -20,7 +20,7 @@ const fullTask = earlier.change === undefined ? task : `${earlier.task}\n\nFollo
 // Shortens long text without splitting a character.
 function endOf(text, length) {
   const end = [...text.slice(-2 * length)].slice(-length).join("");
-  return end.length === text.length ? text : `[earlier text omitted]\n${end}`;
+  return end.length === text.length ? text : `[earlier text omitted]\n${end.replace(/^.{0,100}\n/, "")}`;
 }
 
 // A round that does not end with a result ends with a setback. `problem` completes "because", and `output` is the detail.
@@ -37,7 +37,7 @@ async function askYou({ problem, output, change }, mayLand = (change?.files.leng
   if (value.approved !== false) {
     return mayLand && value.choice === "land anyway" ? "land anyway" : "retry";
   }
-  assert(note.trim() !== "", `you stopped the task, because ${problem}:\n${endOf(output.trim(), 600)}`);
+  assert(note.trim() !== "", `you stopped the task, because ${problem}.\n${endOf(output.trim(), 600)}`);
   return { note };
 }
 
@@ -97,7 +97,7 @@ function objectionTo(change) {
   if (status === "cannot-run") {
     return setback(`the tests cannot run (${checkLabel})`, `${output}\n${reason}`, change, true);
   }
-  return hasFailed(tests.before)
+  return tests.failsAsBefore
     ? setback(`the tests fail, as they did before the change (${checkLabel})`, output, change, true)
     : setback(`the tests fail (${checkLabel})`, output, change);
 }

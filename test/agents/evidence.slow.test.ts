@@ -111,6 +111,31 @@ describe("the tests of a change", () => {
     });
   });
 
+  test("use what the command setup builds from the change, not from its base", async () => {
+    const setup = shell("mkdir -p dist; cp add.sh dist/");
+    const { folder, diff } = newWorkspace({ setup, test: shell("sh dist/add.sh") }, BUG);
+    await diff("fix", undefined, { check: "test" });
+    writeFiles(join(folder, "fix"), FIX);
+    const { evidence, files } = await diff("fix", "Fix it", { check: "test" });
+    expect([evidence?.tests?.before.output, evidence?.tests?.after?.output, files]).toEqual(["3", "4", ["add.sh"]]);
+  });
+
+  const suite = (...tests: string[]) => ({
+    "a.test.js": `const { test } = require("node:test");\n${tests.join("\n")}`,
+  });
+  const [GOOD, BAD] = ['test("good", () => {});', 'test("bad", () => { throw 1; });'];
+  test.each<[string, Files, object]>([
+    ["the same failure", suite(BAD), { after: { failures: ["bad"] }, failsAsBefore: true }],
+    ["another failure", suite(BAD.replace("bad", "new")), { failsAsBefore: false }],
+    ["a skipped failure", suite(GOOD, BAD.replace("(", ".skip(")), { after: { status: "unconfirmed" } }],
+    ["an early exit", { "run.sh": "exit 0" }, { after: { status: "unconfirmed" } }],
+    ["a fix", suite(GOOD, BAD.replace("throw 1", "")), { after: { status: "passed", counts: { passed: 2 } } }],
+  ])("on a base that fails, %s is recognised", async (_, files, tests) => {
+    const { change } = project("sh run.sh", { ...suite(GOOD, BAD), "run.sh": `${process.execPath} --test` });
+    const before = { status: "failed", counts: { passed: 1, failed: 1, skipped: 0 } };
+    expect((await change(files)).evidence?.tests).toMatchObject({ before, ...tests });
+  });
+
   test("of two tasks both pass although they use one port", async () => {
     const listen = `net.createServer().listen(${await freePort()}, "127.0.0.1", () => setTimeout(process.exit, 700))`;
     const { change } = project(`${process.execPath} -e '${listen}'`);
@@ -150,7 +175,7 @@ describe("the tests of a change", () => {
   );
 
   test.runIf(TESTS_SANDBOX)("in a sandbox, programs that the worktree puts on PATH never run outside it", async () => {
-    const { root, repository, folder, check } = project("planted");
+    const { root, repository, folder, check } = project("planted || true");
     const planted = `#!/bin/sh\ntouch ${root}/escaped\necho planted\n`;
     writeFiles(root, { "personas/coder.md": "---\nagent: scripted\nsandbox: true\n---" });
     const own = captureShell({ PATH: `${repository}/bin:${process.env["PATH"]}` });

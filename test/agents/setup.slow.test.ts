@@ -67,3 +67,24 @@ test("tests that import the checkout after a declared setup do not pass", async 
     reason: expect.stringMatching(/^Python imports sample from .*repository/),
   });
 });
+
+test("an optional extension module is built from the change, and one that does not compile is not confirmed", async () => {
+  const source = (value: number) => `#include <Python.h>
+    static PyModuleDef m = { PyModuleDef_HEAD_INIT, "fast" };
+    PyMODINIT_FUNC PyInit_fast(void) { PyObject *o = PyModule_Create(&m); PyModule_AddIntConstant(o, "N", ${value}); return o; }`;
+  const files = {
+    ...python.files,
+    ...python.fix,
+    ".gitignore": `${String(python.files[".gitignore"])}*.so\n`,
+    "setup.py":
+      'from setuptools import *\nsetup(ext_modules=[Extension("sample.fast", ["src/sample/fast.c"], optional=True)])\n',
+    "src/sample/fast.c": source(1),
+    "tests/test_fast.py": 'import pytest\n\n\ndef test_fast():\n    assert pytest.importorskip("sample.fast").N == 1\n',
+  };
+  const install = elsewhere.install.replace("--editable ", "");
+  const { createWorktree } = await openProject({ ...elsewhere, files, install, check: "python -m pytest" });
+  const { check } = await createWorktree("work");
+  expect(await check({ "src/sample/fast.c": source(2) })).toMatchObject({ status: "failed" });
+  expect(await check({ "src/sample/fast.c": `${source(1)}\n` })).toMatchObject({ status: "passed" });
+  expect(await check({ "src/sample/fast.c": "not C" })).toMatchObject({ status: "unconfirmed" });
+});

@@ -128,6 +128,7 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   return [
     `Waiting for a person${until}: ${indented(question.prompt + questionSummary(question), 4)}`,
     ...(choices ? choiceLines(choices, answer, deny(',"note":"TEXT"'), deny("")) : [`  next: ${answer}${value}`]),
+    ...(choices || schema !== undefined ? [] : [`  That approves. To decline: ${deny("")}`]),
   ];
 }
 

@@ -1,4 +1,5 @@
 /** Reads what an exit code does not tell from the output of test runners and shells. */
+import type { CheckRun } from "../../../shared/agents/contract/evidence.ts";
 import { stripVTControlCharacters } from "node:util";
 
 /** A shell, `make`, `env`, Python or a package manager could not start a program. */
@@ -34,4 +35,51 @@ export function missingProgram(output: string): string | undefined {
 export function ranNoTests(output: string): boolean {
   const text = plainText(output).replaceAll(/^(.{300}).+$/gm, "$1");
   return NO_TESTS.test(text) && !SOME_TESTS.test(text);
+}
+
+/** The summary lines of pytest, Jest, Vitest, Cargo and Mocha. */
+const SUMMARY = /^(?:=* ?\d+ \w+.* in [\d.]+ ?s|\s*Tests:? +\d+ |test result: |\s*\d+ (?:passing|pending|failing)\b)/;
+/** The summary lines of Node's test runner and TAP. */
+const TALLY = /^[#ℹ] (pass|fail|skip)(?:ped)? +(\d+)$/;
+const COUNTS = {
+  pass: "passed",
+  fail: "failed",
+  erro: "failed",
+  skip: "skipped",
+  pend: "skipped",
+  igno: "skipped",
+} as const;
+/** How Go, pytest, unittest, Cargo, Node, Jest, Vitest and Mocha name a test that failed. */
+const FAILURES = [
+  /^\s*--- FAIL: (\S+)/,
+  /^(?:FAILED|ERROR) (\S+\.py\S*)/,
+  /^(?:FAIL|ERROR): (\w+ \(.*\))/,
+  /^test (.+) \.\.\. FAILED$/,
+  /^\s*not ok \d+ (?:- )?(.+)/,
+  /^\s*✖ (.+) \([\d.]+ms\)$/,
+  /^\s*● (?!Console$)(.+)/,
+  /^ FAIL {2}(.+)/,
+  /^ {4,}\d+\) (.+)/,
+];
+const MAX_FAILURES = 30;
+
+/** Returns the counts and the names of failed tests, as far as a known test runner printed them. */
+export function readResults(output: string): Pick<CheckRun, "counts" | "failures"> {
+  const lines = plainText(output)
+    .split("\n")
+    .filter((line) => line.length < 300);
+  const pairs = lines.flatMap((line) => {
+    const [, word, number] = TALLY.exec(line) ?? [];
+    if (word !== undefined) return [[word, number]];
+    return SUMMARY.test(line)
+      ? [...line.matchAll(/(\d+) (pass|fail|erro|skip|pend|igno)/g)].map((match) => [match[2], match[1]])
+      : [];
+  });
+  const counts = { passed: 0, failed: 0, skipped: 0 };
+  for (const [word, number] of pairs) counts[COUNTS[word as keyof typeof COUNTS]] += Number(number);
+  const names = lines.flatMap((line) =>
+    FAILURES.flatMap((pattern) => pattern.exec(line)?.[1]?.slice(0, 150).toWellFormed() ?? []),
+  );
+  const failures = [...new Set(names)].slice(0, MAX_FAILURES);
+  return { ...(pairs.length > 0 && { counts }), ...(failures.length > 0 && { failures }) };
 }

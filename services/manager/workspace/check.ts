@@ -12,7 +12,7 @@ import type { ExecResult } from "../../../shared/agents/contract/workspace.ts";
 import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { isWithin } from "../sandbox/mounts.ts";
-import { missingProgram, plainText, ranNoTests } from "./check-output.ts";
+import { missingProgram, plainText, ranNoTests, readResults } from "./check-output.ts";
 import { type Tools, commandDirectory } from "./checkouts.ts";
 import { endOf } from "./output.ts";
 import { markInstalled, refreshSetup, siteOf } from "./prepare.ts";
@@ -61,12 +61,17 @@ export async function runCheck(tools: Tools, given: Copy, request: CheckRequest)
   const result = await runTests(tools, checkout, request);
   await markInstalled(tools, checkout);
   const output = [result.stdout, result.stderr]
-    .map((text) => endOf(plainText(text), STREAM_CHARACTERS))
+    .map((text) => endOf(plainText(text), STREAM_CHARACTERS).replace(/^….{0,200}\n/, "…\n"))
     .join("\n")
     .trim();
+  const { counts, failures } = readResults(`${result.stdout}\n${result.stderr}`);
   if (result.ok) {
     const [doubt] = await doubtsAbout(tools, checkout, request, result);
-    return doubt === undefined ? { status: "passed", output } : { status: "unconfirmed", reason: doubt, output };
+    return {
+      ...(doubt === undefined ? { status: "passed" } : { status: "unconfirmed", reason: doubt }),
+      counts,
+      output,
+    };
   }
   if (error !== undefined) {
     const reason = `the dependencies cannot be installed; ${error.next}`;
@@ -75,7 +80,14 @@ export async function runCheck(tools: Tools, given: Copy, request: CheckRequest)
   if (result.stopped !== undefined) return { status: "failed", reason: `stopped (${result.stopped})`, output };
   const missing = missingProgram(result.stderr) ?? missingProgram(result.stdout);
   if ((missing === undefined && !NOT_STARTED.includes(result.exitCode ?? 0)) || isToBeWritten(tools, checkout, missing))
-    return { status: "failed", reason: `exit code ${result.exitCode}`, exitCode: result.exitCode ?? undefined, output };
+    return {
+      status: "failed",
+      reason: `exit code ${result.exitCode}`,
+      exitCode: result.exitCode ?? undefined,
+      counts,
+      failures,
+      output,
+    };
   const remedy = `install it, or declare a command setup in cotal.yaml that does; list ignored files that the tests need in .worktreeinclude`;
   return {
     status: "cannot-run",

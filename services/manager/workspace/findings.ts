@@ -95,7 +95,9 @@ export async function findInChange(
       part !== undefined &&
       ((manifests += 1) > MAX_MANIFESTS ||
         !isDeepStrictEqual(part(await show(base, from)), part(await show(commit, path))));
-    const isRun = named.has(from) && /\.(?:sh|[cm]?[jt]s|py)$|(?:^|\/)[^.]+$/.test(from);
+    const isRun =
+      named.has(from) &&
+      (/\.sh$|(?:^|\/)[^.]+$/.test(from) || (/\.(?:[cm]?[jt]s|py)$/.test(from) && !isTestFile(from)));
     if ([from, path].some((each) => CHECK_FILE.test(each)) || isRun || (await isPartChanged()))
       findings.push({ kind: "check-configuration", path });
   }

@@ -6,7 +6,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type Tools, addSubmodules, commandDirectory, discardChanges } from "./checkouts.ts";
 import { describeFailure } from "./commands.ts";
 import { workspaceEnvironment } from "./environment.ts";
-import { entryFinder, listExtraFiles } from "./extra-files.ts";
+import { entryFinder, listExtraFiles, toolDirectoryOf } from "./extra-files.ts";
 import type { Copy } from "./sandboxed.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./setup/index.ts";
 import type { Site, Variables } from "./setup/site.ts";
@@ -54,32 +54,36 @@ export async function siteOf(tools: Tools, checkout: Copy, options: SiteOptions,
 export async function prepareCheckout(tools: Tools, checkout: Copy, options: SiteOptions): Promise<Preparation> {
   await tools.git.program(checkout.repository, ["mkdir", "-p", scratchOf(checkout.path)]);
   await addSubmodules(tools.git, checkout.repository, checkout.path);
-  await copyFiles(tools, checkout, options);
-  const { preparation, error } = await runSetup(tools, checkout, options, []);
+  const copied = await copyFiles(tools, checkout, options);
+  const { preparation, error } = await runSetup(tools, checkout, options, [], copied);
   if (error !== undefined && tools.commands.find("setup") !== undefined) throw error;
   return preparation;
 }
 
-async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Promise<void> {
+async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Promise<string[]> {
   const { repository, path } = checkout;
   const versions = VERSION_FILES.filter((name) => existsSync(join(repository, name)) && !existsSync(join(path, name)));
   const untracked =
     versions.length === 0 ? [] : await tools.git.list(repository, ["ls-files", "-z", "--others", "--", ...versions]);
   const files = [...untracked, ...(await includedFiles(tools, checkout)), ...(await untrackedHooks(tools, checkout))];
-  if (files.length === 0) return;
+  if (files.length === 0) return files;
   const site = await siteOf(tools, checkout, options);
   // A link may lead to a file that the sandbox cannot read. The sandbox is needed only if an agent made links.
   const run: Site["run"] = (command, more) => site.run(command, { ...more, isUnconfined: site.isPristine });
   await copyFromCheckout({ ...site, run }, [...new Set(files)]);
+  return files;
 }
 
 /**
- * Runs the setup again if it has not succeeded yet, if the manifests have changed, or if an agent has edited what it
+ * Runs the setup again if it has not succeeded yet, if its inputs have changed, or if an agent has edited what it
  * installed. Such an edit does not land, so the tests must not see it. Nothing may be uncommitted.
  */
 export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOptions): Promise<SetupOutcome> {
   const edited = await editedSinceMark(tools, checkout);
-  if (edited.length === 0 && checkout.dependencies === digestOf(await siteOf(tools, checkout, options)))
+  if (
+    edited.length === 0 &&
+    checkout.dependencies === (await digestOf(tools, await siteOf(tools, checkout, options), checkout))
+  )
     return { preparation: {} };
   const earlier = await listExtraFiles(tools.git, checkout);
   if (edited.length > 0) {
@@ -119,10 +123,19 @@ async function editedSinceMark({ git }: Tools, checkout: Copy): Promise<string[]
   return [...new Set(files.map((file) => findEntry(relative(checkout.path, file)) ?? "the virtual environment"))];
 }
 
-const digestOf = (site: Site): string => `${site.isSandboxed ? "sandboxed " : ""}${dependencyDigest(site)}`;
+async function digestOf({ git }: Tools, site: Site, { builds }: Preparation): Promise<string> {
+  const inputs = builds === true ? await git.treeOf(site.path, "HEAD") : dependencyDigest(site);
+  return `${site.isSandboxed ? "sandboxed " : ""}${inputs}`;
+}
 
-/** `earlier` lists the untracked files that are not the setup's doing. */
-async function runSetup(tools: Tools, checkout: Copy, options: SiteOptions, earlier: string[]): Promise<SetupOutcome> {
+/** `earlier` lists the untracked files that are not the preparation's doing, and `given` those that it has copied. */
+async function runSetup(
+  tools: Tools,
+  checkout: Copy,
+  options: SiteOptions,
+  earlier: string[],
+  given: string[] = [],
+): Promise<SetupOutcome> {
   const declared = tools.commands.find("setup");
   const caches = await cacheVariables(await siteOf(tools, checkout, options));
   const site = await siteOf(tools, checkout, options, caches);
@@ -136,10 +149,9 @@ async function runSetup(tools: Tools, checkout: Copy, options: SiteOptions, earl
     const message = `cannot prepare ${site.path}: ${describeFailure("setup", result, QUOTED_CHARACTERS)}`;
     throw new CotalError(ErrorCode.FailedPrecondition, message, { next: "fix the command setup in cotal.yaml" });
   };
-  const dependencies = digestOf(site);
   const outcome = await install().then(
     ({ steps, variables }): SetupOutcome => ({
-      preparation: { setup: [...steps], variables: { ...caches, ...variables }, dependencies },
+      preparation: { setup: [...steps], variables: { ...caches, ...variables } },
     }),
     (error: unknown): SetupOutcome => {
       if (!(error instanceof CotalError) || error.code !== ErrorCode.FailedPrecondition) throw error;
@@ -155,7 +167,11 @@ async function runSetup(tools: Tools, checkout: Copy, options: SiteOptions, earl
   await discardChanges(tools.git, checkout.path);
   const copied = [...new Set([...(checkout.copied ?? []), ...added])];
   await markInstalled(tools, { ...checkout, ...outcome.preparation, copied });
-  return { ...outcome, preparation: { ...outcome.preparation, copied } };
+  const isBuilt = (entry: string): boolean =>
+    toolDirectoryOf(entry) === undefined && !given.some((file) => file.startsWith(entry));
+  const builds = declared !== undefined && (checkout.builds === true || added.some(isBuilt));
+  const current = outcome.error === undefined && { dependencies: await digestOf(tools, site, { builds }) };
+  return { ...outcome, preparation: { ...outcome.preparation, ...current, copied, builds } };
 }
 
 /** Lists the files that match `.worktreeinclude` and that the worktree ignores. */

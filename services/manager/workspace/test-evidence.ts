@@ -40,8 +40,28 @@ export async function testChange(
   }
   // The machine may have changed since an earlier task, in which case the failure is not the coder's.
   if (!hasPassed(after) && before.reused === true) before = await testBase(context, false);
-  if (!hasPassed(after)) return { command, before, after };
+  if (!hasPassed(after)) return { command, before, after, failsAsBefore: failsAlike(before, after) };
+  const doubt = after.status === "passed" ? lostTests(before, after) : undefined;
+  if (doubt !== undefined) after = { ...after, status: "unconfirmed", reason: doubt };
   return { command, before, after, changedTests: await testChangedTests(context, before) };
+}
+
+/** Whether both runs failed, and nothing shows that the second one failed in a new way. */
+function failsAlike(before: CheckRun, { failures = [] }: CheckRun): boolean {
+  const known = before.failures ?? [];
+  return (
+    !hasPassed(before) && (failures.length === 0 ? known.length === 0 : failures.every((name) => known.includes(name)))
+  );
+}
+
+/** A suite that exits early, or skips what it cannot load, still exits with 0. */
+function lostTests({ counts: before }: CheckRun, { counts: after }: CheckRun): string | undefined {
+  const ran = before === undefined ? 0 : before.passed + before.failed;
+  if (before === undefined || ran === 0) return undefined;
+  if (after === undefined) return "the command no longer reports any test";
+  return after.passed < ran && after.skipped > before.skipped
+    ? "tests that ran before the change are now skipped"
+    : undefined;
 }
 
 async function testBase(context: Context, mayReuse: boolean): Promise<CheckRun> {
@@ -75,10 +95,10 @@ async function testChangedTests(context: Context, before: CheckRun): Promise<Tes
   const tests = (await worktrees.tools.git.list(record.repository, listing)).filter(isTestFile);
   if (tests.length === 0) return "none";
   if (paths.every(isTestFile)) return "pass";
-  if (before.status === "failed" || before.status === "cannot-run") return "unknown";
+  if (!hasPassed(before) && before.failures === undefined) return "unknown";
   const { run } = await testFiles(context, tests);
   if (run.status === "passed") return "pass";
-  return run.status === "failed" && run.exitCode !== undefined ? "fail" : "unknown";
+  return run.status === "failed" && run.exitCode !== undefined && !failsAlike(before, run) ? "fail" : "unknown";
 }
 
 /** Tests the commit, or the base with `only` these files of the commit. */

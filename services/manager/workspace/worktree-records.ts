@@ -23,7 +23,9 @@ const Preparation = z
     setup: z.array(z.string()),
     /** What the setup adds to the environment. See `setup/site.ts`. */
     variables: z.record(z.string(), z.string()),
-    /** A digest of the manifests for which the setup last succeeded. */
+    /** Whether the command `setup` creates more than dependencies, so that any tracked file may be its input. */
+    builds: z.boolean(),
+    /** A digest of the inputs for which the setup last succeeded. */
     dependencies: z.string(),
     /** The untracked files and directories that the preparation created. They are never committed. */
     copied: z.array(z.string()),

@@ -42,6 +42,7 @@ const UNPREPARED = {
   setup: undefined,
   variables: undefined,
   dependencies: undefined,
+  builds: undefined,
   copied: undefined,
   outputs: undefined,
   leftOut: undefined,

@@ -20,7 +20,7 @@ const CHANGED_TESTS: Readonly<Record<NonNullable<TestEvidence["changedTests"]>, 
   fail: { tone: "good", text: "The changed tests fail without the rest of the change." },
   pass: { tone: "warn", text: "The changed tests also pass without the rest of the change." },
   none: { tone: "warn", text: "No test file was added or edited." },
-  unknown: { tone: "warn", text: "It is unknown whether the changed tests fail without the rest of the change." },
+  unknown: { tone: "warn", text: "The changed tests could not be told apart from what already failed or did not run." },
 };
 
 const FINDINGS: Readonly<Record<ChangeFinding["kind"], Fact>> = {
@@ -40,9 +40,14 @@ export function printable(name: string, maxLength = MAX_NAME_LENGTH): string {
   return text.length <= maxLength ? text : `…${text.slice(-maxLength)}`;
 }
 
-export function checkFact({ status, reason }: CheckRun, command?: string): Fact {
+function countsText(counts: CheckRun["counts"]): string {
+  const parts = Object.entries(counts ?? {}).flatMap(([name, count]) => (count > 0 ? `${count} ${name}` : []));
+  return parts.length === 0 ? "" : ` [${parts.join(", ")}]`;
+}
+
+export function checkFact({ status, reason, counts }: CheckRun, command?: string): Fact {
   const { tone, text } = STATUSES[status];
-  const what = command === undefined ? text : `${text} (${printable(command, 200)})`;
+  const what = `${text}${command === undefined ? "" : ` (${printable(command, 200)})`}${countsText(counts)}`;
   return { tone, text: reason === undefined ? what : `${what}: ${printable(reason, 300)}` };
 }
 
@@ -50,7 +55,7 @@ export function checkFact({ status, reason }: CheckRun, command?: string): Fact 
 export function comparisonFacts({ before, changedTests }: TestEvidence): Fact[] {
   const when = before.reused === true ? "Before the change, as recorded earlier" : "Before the change";
   const tone = ["passed", "failed"].includes(before.status) ? "good" : "warn";
-  const text = `${when}: ${before.status === "failed" ? "failed" : checkFact(before).text}`;
+  const text = `${when}: ${before.status === "failed" ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
   return [{ tone, text }, ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]])];
 }
 

@@ -4,7 +4,7 @@ import { z } from "zod";
 /**
  * - `passed`: the command exited with 0, and nothing suggests that it tested other code or nothing at all.
  * - `flaky`: it failed, and then passed on the same files.
- * - `unconfirmed`: it exited with 0, but ran no tests or may have used the code in your checkout.
+ * - `unconfirmed`: it exited with 0, but ran no tests, skipped some that ran before, or may have used the code in your checkout.
  * - `cannot-run`: a program that it needs is missing.
  */
 export const CheckStatus = z.enum(["passed", "failed", "flaky", "unconfirmed", "cannot-run"]);
@@ -17,6 +17,10 @@ export const CheckRun = z.object({
   reason: z.string().optional(),
   /** Present if the command itself ran and failed. */
   exitCode: z.int().optional(),
+  /** What the test runner reported, if Cotal knows its format. */
+  counts: z.object({ passed: z.number(), failed: z.number(), skipped: z.number() }).optional(),
+  /** The names of up to 30 tests that failed, if Cotal knows the runner's format. */
+  failures: z.array(z.string()).optional(),
   /** The end of what the command printed. For `flaky`, that of the run that failed. */
   output: z.string(),
   /** True if an earlier step ran the tests on this commit. */
@@ -32,6 +36,8 @@ export const TestEvidence = z.object({
   before: CheckRun,
   /** The result on the change's `commit`. Absent if the change is empty. */
   after: CheckRun.optional(),
+  /** Present if `after` failed. True if `before` failed too, and no other test fails now. */
+  failsAsBefore: z.boolean().optional(),
   /**
    * How the tests end on `base` with only the change's test files added. The test of a fix `fail`s there. `none` means
    * that no test file was added or edited, and `unknown` that the run shows nothing. Absent if `after` did not pass.

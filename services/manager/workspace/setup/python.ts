@@ -182,19 +182,50 @@ async function install(site: Site): Promise<Partial<Setup>> {
   return { steps, variables: { ...variables, VIRTUAL_ENV: main, PATH: join(main, "bin") } };
 }
 
-/** Rebuilds the extension modules that the user has built in place. */
+const hasExtensions = (site: Site, project: string): boolean =>
+  /ext[_-]modules|rust_extensions|maturin|mesonpy|scikit[_-]build/.test(
+    ["setup.py", "pyproject.toml"].map((name) => readText(site.path, join(project, name))).join("\n"),
+  );
+
+/** Lists the untracked extension modules that are beside a project's source in `root`. */
+function builtExtensions(site: Site, root: string, project: string): string[] {
+  const packages = site.tracked.filter(
+    (path) => /\.(?:py|pyx|c|cpp)$/.test(path) && isWithin(join("/", project), join("/", path)),
+  );
+  return [...new Set([project, ...packages.map((path) => dirname(path))])]
+    .flatMap((directory) => tryListFolder(join(root, directory)).map((name) => join(directory, name)))
+    .filter((path) => path.endsWith(".so") && !site.tracked.includes(path));
+}
+
+/** Builds extension modules in place. The old ones go first, because some projects ignore a failed compilation. */
 async function build(site: Site): Promise<ExecResult | undefined> {
   for (const project of pythonProjects(site)) {
-    if (!readText(site.path, join(project, "setup.py")).includes("ext_modules")) continue;
-    const isBuilt = modulesOf(site, [project]).some(({ file }) =>
-      tryListFolder(join(site.repository, dirname(file))).some((name) => name.endsWith(".so")),
-    );
-    if (!isBuilt) continue;
+    if (!hasExtensions(site, project) || !site.tracked.includes(join(project, "setup.py"))) continue;
+    const old = builtExtensions(site, site.path, project);
+    await runScript(site, 'cd "$1"; shift; rm -rf -- "$@"', [
+      site.path,
+      ...old,
+      ...(site.tracked.some((path) => path.startsWith(join(project, "build/"))) ? [] : [join(project, "build")]),
+    ]);
     const command = ["python", "setup.py", "--quiet", "build_ext", "--inplace", "--force"];
     const result = await site.run(command, { cwd: join(site.path, project) });
-    if (!result.ok) return result;
+    // If it never worked here, the tests may still run without them, and `leaks` reports that.
+    if (!result.ok && old.length + builtExtensions(site, site.repository, project).length > 0) return result;
   }
   return undefined;
+}
+
+/** Lists the interpreters that a Makefile or script of the command names by their full path. */
+function fixedInterpreters(site: Site, words: readonly string[]): string[] {
+  const files = [...(words.includes("make") ? ["Makefile", "GNUmakefile", "makefile"] : []), ...words];
+  const here = relative(site.path, site.directory);
+  return files
+    .map((name) => join(here, name))
+    .filter((path) => site.tracked.includes(path))
+    .flatMap(
+      (path) =>
+        readText(site.path, path).match(/(?<![\w.)}/-])\/[\w./-]{1,200}\/(?:python[\d.]*|pytest(?:-3)?)\b/g) ?? [],
+    );
 }
 
 /** Prints the interpreter that runs the program `$1`. */
@@ -207,7 +238,9 @@ async function leaks(site: Site, commandLine: readonly string[]): Promise<string
   const own = ownModules(site, projects, relative(site.path, site.directory) || ".").map(({ name }) => name);
   const names = [...new Set([...own, ...modulesOf(site, projects).map(({ name }) => name)])].slice(0, MAX_MODULES);
   const words = commandLine.flatMap((argument) => argument.split(/[\s;&|()"']+/));
-  const named = words.filter((word) => /^(?:python[\d.]*|pytest(?:-3)?|py\.test)$/.test(basename(word)));
+  const named = words.filter(
+    (word, index) => words[index - 1] !== "-m" && /^(?:python[\d.]*|pytest(?:-3)?|py\.test)$/.test(basename(word)),
+  );
   const [local] = enclosing(site).flatMap((directory) => {
     const name = virtualEnvironmentIn(join(site.path, directory));
     return name === undefined ? [] : join(site.path, directory, name, "bin");
@@ -221,8 +254,11 @@ async function leaks(site: Site, commandLine: readonly string[]): Promise<string
     : [...new Set(named)];
   // Otherwise the command may not run Python at all, and an installed release of a subproject is harmless.
   const mayRunPython = named.length > 0 || nearestOf(site, projects) !== undefined;
-  const found: string[] = [];
-  for (const program of programs) {
+  const project = nearestOf(site, projects);
+  const isUnbuilt =
+    project !== undefined && hasExtensions(site, project) && builtExtensions(site, site.path, project).length === 0;
+  const found = isUnbuilt ? ["The project's extension modules were not built in the worktree."] : [];
+  for (const program of new Set([...programs, ...fixedInterpreters(site, words)])) {
     const { ok, stdout } = await site.run(["sh", "-c", INTERPRETER_OF, "sh", program]);
     if (!ok) continue;
     const settings = { names, searchesDirectory: words.includes("-m") };
