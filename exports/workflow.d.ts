@@ -207,10 +207,23 @@ declare const cotal: {
     command: string,
     options: Cotal.Named & { worktree?: string; args?: readonly string[]; input?: unknown; timeout?: Cotal.Duration },
   ): Promise<Cotal.ExecResult>;
-  /** Commits what is uncommitted in a worktree, and returns its work that has not landed. */
-  diff(worktree: string, options: Cotal.Named & { message?: string }): Promise<Cotal.Change>;
+  /** Commits what is uncommitted in a worktree, and returns its work that has not landed. `check` also tests it. */
+  diff(
+    worktree: string,
+    options: Cotal.Named & {
+      persona?: string;
+      reset?: Pick<Cotal.Change, "worktree" | "run" | "base" | "commit">;
+      message?: string;
+      rebase?: boolean;
+      squash?: boolean;
+      check?: string;
+    },
+  ): Promise<Cotal.Change>;
   /** Lands a change on the branch that its worktree started from. After a rebase, the command `check` must pass. */
-  land(change: Cotal.Change, options: Cotal.Named & { check?: string; via?: "pr" }): Promise<Cotal.LandResult>;
+  land(
+    change: Cotal.Change,
+    options: Cotal.Named & { check?: string; squash?: boolean | string; sign?: false; via?: "pr" },
+  ): Promise<Cotal.LandResult>;
   /** Runs this program, or `source`, as a child run with the given input, and returns its output. */
   child(input: unknown, options: Cotal.Named & { source?: string }): Promise<Cotal.Data>;
   /** Ends this run and starts the program again as a new run with the given input. */
