@@ -120,6 +120,10 @@ declare namespace Cotal {
   type CheckRun = {
     readonly status: CheckStatus;
     readonly reason?: string;
+    readonly exitCode?: number;
+    readonly counts?: { readonly passed: number; readonly failed: number; readonly skipped: number };
+    /** The names of up to 30 tests that failed. */
+    readonly failures?: readonly string[];
     readonly output: string;
     /** True if an earlier step ran the tests on this commit. */
     readonly reused?: boolean;
@@ -130,6 +134,8 @@ declare namespace Cotal {
     readonly before: CheckRun;
     /** Absent if the change is empty. */
     readonly after?: CheckRun;
+    /** True if both failed, and no other test fails now. */
+    readonly failsAsBefore?: boolean;
     /** How the tests end on `base` with only the change's test files added. */
     readonly changedTests?: "fail" | "pass" | "none" | "unknown";
   };
@@ -142,7 +148,8 @@ declare namespace Cotal {
       | "skipped-test"
       | "check-configuration"
       | "nested-repository"
-      | "left-out";
+      | "left-out"
+      | "not-searched";
     readonly path: string;
     readonly line?: number;
     readonly detail?: string;
@@ -161,6 +168,8 @@ declare namespace Cotal {
     readonly setup: readonly string[];
     readonly tests?: TestEvidence;
     readonly refusal?: HookRefusal;
+    /** The paths that conflicted in this step's `rebase`. */
+    readonly conflicts?: readonly string[];
     readonly findings: readonly ChangeFinding[];
     readonly moreFindings: number;
   };
