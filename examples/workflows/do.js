@@ -29,13 +29,13 @@ const setback = (problem, output, change, needsYou = false) => ({ problem, outpu
 
 const hasFailed = (run) => run.status === "failed" || run.status === "cannot-run";
 
-// Returns "retry", "land anyway", or `{ note }`. Fails the run if you stop it.
+// Returns `{ landsAnyway }`, which is false for a retry, or `{ note }`. Fails the run if you stop it.
 async function askYou({ problem, output, change }, mayLand = (change?.files.length ?? 0) > 0) {
   const options = mayLand ? { change, choices: ["retry", "land anyway"] } : { choices: ["retry"] };
   const question = `The task needs you, because ${problem}:\n${endOf(output.trim(), 1500)}`;
   const { value, note = "" } = await checkpoint("decide", question, options);
   if (value.approved !== false) {
-    return mayLand && value.choice === "land anyway" ? "land anyway" : "retry";
+    return { landsAnyway: mayLand && value.choice === "land anyway" };
   }
   assert(note.trim() !== "", `you stopped the task, because ${problem}.\n${endOf(output.trim(), 600)}`);
   return { note };
@@ -52,8 +52,13 @@ async function writeMessage(agents, request) {
   const prompt = `${request}\n\nDo not edit files. If you cannot write a better message, answer with this:\n${commitMessage}`;
   let text = "";
   try {
-    const schema = { commitMessage: "string" };
-    text = (await ask(agents.coder, { name: "message", prompt, schema, attempts: 2 })).commitMessage.trim();
+    const answer = await ask(agents.coder, {
+      name: "message",
+      prompt,
+      schema: { commitMessage: "string" },
+      attempts: 2,
+    });
+    text = answer.commitMessage.trim();
   } catch (error) {
     log(`The coder wrote no commit message, so the task is used: ${error.message}`);
   }
@@ -122,11 +127,16 @@ async function reviewChange(agents, change, summary) {
 
 // You are asked about any obstacle that the coder cannot remove, such as uncommitted work or a locked signing key.
 async function land(change, isChecked) {
-  let options = { squash: true, ...(pr ? { via: "pr" } : isChecked ? checking : {}) };
+  let isSigned = true;
   while (true) {
     let result = null;
     try {
-      result = await cotal.land(change, { name: "land", ...options });
+      result = await cotal.land(change, {
+        name: "land",
+        squash: true,
+        ...(pr ? { via: "pr" } : isChecked ? checking : {}),
+        ...(isSigned ? {} : { sign: false }),
+      });
     } catch (error) {
       result = { reason: error.kind === "unauthenticated" ? "unsigned" : "error", detail: error.message };
     }
@@ -144,7 +154,7 @@ async function land(change, isChecked) {
     if (answer.note !== undefined) {
       return { ...setback("landing failed", detail), note: answer.note };
     }
-    options = answer === "land anyway" ? { ...options, sign: false } : options;
+    isSigned = isSigned && !answer.landsAnyway;
   }
 }
 
@@ -200,19 +210,12 @@ async function settle(agents, work, style, progress) {
       log(`Back to the coder, because ${problem}.`);
       return { prompt };
     }
-    const why = isStuck ? "the last round changed nothing, and " : `after ${progress.rounds} rounds, `;
-    const answer = await askYou(
-      needsYou
-        ? outcome
-        : {
-            ...outcome,
-            problem: `${why}${problem}`,
-            output: isStuck ? `${output}\n\nThe coder says: ${endOf(work.note ?? "", 500)}` : output,
-          },
-    );
+    const why = needsYou ? "" : isStuck ? "the last round changed nothing, and " : `after ${progress.rounds} rounds, `;
+    const reply = isStuck && !needsYou ? `\n\nThe coder says: ${endOf(work.note ?? "", 500)}` : "";
+    const answer = await askYou(setback(`${why}${problem}`, `${output}${reply}`, change));
     if (answer.note !== undefined) {
       outcome = { ...outcome, note: answer.note };
-    } else if (answer === "land anyway") {
+    } else if (answer.landsAnyway) {
       const { tests } = change.evidence;
       outcome = await land(change, tests !== undefined && !hasFailed(tests.after));
     } else {
@@ -226,7 +229,7 @@ async function settle(agents, work, style, progress) {
       outcome = await finishRound(agents, work, style, change?.evidence.message);
     }
   }
-  return outcome;
+  return { result: outcome.result };
 }
 
 function firstPrompt(before, conflicts) {
@@ -262,12 +265,14 @@ try {
   agents.coder = await spawn(coder, { name: "coder", worktree: WORKTREE, onFork: "adopt" });
   agents.reviewer = await spawn(reviewer, { name: "reviewer", worktree: WORKTREE, onFork: "adopt" });
   const progress = { rounds: 0, roundsLeft: MAX_ROUNDS, state: null };
-  let next = { prompt: firstPrompt(baseTests?.before, earlierConflicts) };
-  while (next.result === undefined) {
+  let next = null;
+  let prompt = firstPrompt(baseTests?.before, earlierConflicts);
+  while (next?.result === undefined) {
     progress.rounds += 1;
     progress.roundsLeft -= 1;
-    const work = await turn(agents.coder, { name: "code", prompt: next.prompt });
+    const work = await turn(agents.coder, { name: "code", prompt });
     next = await settle(agents, work, style, progress);
+    prompt = next.prompt;
   }
   cotal.output({ ...next.result, rounds: progress.rounds });
   hasSucceeded = true;

@@ -38,11 +38,11 @@ describe.runIf(TESTS_SANDBOX)("a sandboxed worktree", () => {
 
       // What an agent could write. The nested repository's filter runs when Git looks for changes in it.
       createRepository(join(path, "nested"), { ".gitattributes": "* filter=x\n", file: "one\n" });
-      writeFiles(path, { ".gitattributes": "*.txt filter=own\n", "b.txt": "two\n" });
       git(repository, "config", "core.hooksPath", "hooks");
       writeFiles(path, { ".gitmodules": '[submodule "nested"]\npath = nested\nurl = ./nested\n' });
       git(join(path, "nested"), "update-ref", "refs/remotes/origin/main", "HEAD");
       git(path, "add", "nested");
+      writeFiles(path, { ".gitattributes": "*.txt filter=own\n", "b.txt": "two\n" });
       await workspace.diff("work");
       git(join(path, "nested"), "config", "filter.x.clean", `${path}/escape nested; cat`);
       writeFiles(path, { "nested/file": "two\n" });
