@@ -10,7 +10,7 @@ import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support
 import { personaText } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
 import { sourceFile } from "../support/programs.ts";
-import { createRepository, writeFiles } from "../support/repository.ts";
+import { createRepository, worktreesOf, writeFiles } from "../support/repository.ts";
 import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 });
@@ -84,7 +84,7 @@ test("a project without a space is warned that it reaches another's, and its fir
 });
 
 test("a worktree belongs to its project, and spawn and ps name it", async () => {
-  const worktree = join(second, ".cotal", "worktrees", "fix");
+  const worktree = join(worktreesOf(second), "fix");
   expect((await run(second, "spawn", "coder", "--name", "fixer", "--worktree", "fix")).out).toContain(
     ` in ${worktree}.`,
   );
