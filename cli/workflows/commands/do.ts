@@ -27,6 +27,8 @@ const RUN_ID = /^[a-z2-7]{16}$/;
 export function registerDo(program: Command): void {
   const command = program
     .command("do [task]")
+    // The task is required, but `--continue` may take it as its value.
+    .usage("[options] <task>")
     .description("Have agents code, test and review a task on a branch, and land the change if you accept it.")
     .option(
       "--continue [run]",
