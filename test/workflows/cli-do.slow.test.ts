@@ -213,6 +213,7 @@ test("a suite that fails on main is asked about after one round, and retry uses 
 test("a round that changes nothing is asked about, and what lands anyway is not called passed", async () => {
   const terminal = inTerminal(...plannedTask({ turns: [{ "sum.txt": "5" }] }), "--check", "grep 4 sum.txt");
   expect(await terminal.answer("n")).toContain("the last round changed nothing, and the tests fail");
+  await terminal.next("Enter to go back");
   terminal.type("Try harder\r");
   await terminal.answer("a");
   expect([await terminal.exitCode(), git(cwd, "show", "HEAD:sum.txt")]).toEqual([0, "5"]);
