@@ -1,6 +1,6 @@
 /**
  * With one of these cursors, `run-list` returns the runs that have changed since, in the order of their latest changes,
- * and always a further cursor. It is a cursor because the arguments of released commands cannot gain a field.
+ * and always a further cursor.
  */
 
 const PREFIX = "changed.";
