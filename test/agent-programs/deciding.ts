@@ -9,7 +9,7 @@ import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./re
 const RULES = [
   { decision: "allow", tool: "edit", path: "**" },
   { decision: "allow", command: "touch allowed" },
-  { decision: "deny", command: "touch forbidden" },
+  { decision: "deny", command: "Bash(touch forbidden:*)" },
 ] as const;
 /** How each program's model runs a command in the directory `src`. Claude Code has no such argument. */
 const IN_SRC = {

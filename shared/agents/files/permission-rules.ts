@@ -17,7 +17,7 @@ const MAX_RULES = 256;
 
 /** Syntax that is not supported is refused, because a rule that denies would otherwise never match. */
 const isPathPattern = (pattern: string): boolean =>
-  !/^[/~!]|[{}\\]/.test(pattern) && !pattern.split("/").includes("..");
+  !/^[~!]|[{}\\]/.test(pattern) && !pattern.split("/").includes("..");
 
 const Rule = z
   .strictObject({
@@ -32,6 +32,10 @@ const Rule = z
       .optional(),
   })
   .refine(({ tool, command, path }) => (tool ?? command ?? path) !== undefined, "give a tool, a command or a path")
+  .refine(
+    ({ decision, path = "" }) => decision !== "allow" || !path.startsWith("/"),
+    "a rule can allow only a path inside the working directory; remove the leading /",
+  )
   .refine(
     ({ tool = "execute", command }) => command === undefined || tool === "execute",
     "only the tool execute has a command",

@@ -10,6 +10,7 @@ import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields } from "./per
 import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
 import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
+import { ruleProblem } from "./rules/problems.ts";
 import { sandboxOf } from "./sandbox.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
@@ -76,6 +77,10 @@ export function parsePersonaFields(
     warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
   }
   const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn), path);
+  fields.permissionRules?.forEach((rule, index, rules) => {
+    const problem = ruleProblem(rule, rules);
+    if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));
+  });
   return { ...fields, metadata: Object.fromEntries(metadata) };
 }
 

@@ -1,6 +1,7 @@
 /** Matches the paths of a tool call against the `path` of a permission rule. */
 import { lstatSync, readlinkSync } from "node:fs";
 import { dirname, isAbsolute, join, relative, resolve } from "node:path";
+import { type Names, allowsNames, coversNames, namesIn } from "../../../../shared/agents/files/rules/paths.ts";
 
 /** Files that decide what runs or what is allowed. A wildcard never allows them. */
 const PROTECTED = new Set([
@@ -42,8 +43,6 @@ export function realPath(cwd: string, path: string): string | undefined {
   return current;
 }
 
-/** The names in a path, starting at the agent's working directory. */
-type Names = readonly string[];
 export type ResolvedPath = { readonly written: Names; readonly real: readonly Names[] };
 
 /** A program may remove `..` before or after it follows links, so `real` has both results. */
@@ -60,39 +59,12 @@ export function allowsPath(pattern: string, { written, real }: ResolvedPath): bo
   const isOpen = (name: string): boolean => !PROTECTED.has(name.toLowerCase()) || parts.includes(name);
   // A path that is written from outside, through a link to the working directory, has that directory's own names.
   if (written[0] !== ".." && !written.every(isOpen)) return false;
-  return real.every((names) => names[0] !== ".." && names.every(isOpen) && matches(parts, names));
+  return real.every((names) => names[0] !== ".." && names.every(isOpen) && allowsNames(pattern, names));
 }
 
-/** For a rule that denies or asks. It covers what is below a directory, and ignores case, as some file systems do. */
-export function coversPath(pattern: string, { written, real }: ResolvedPath): boolean {
-  const fold = (name: string): string => name.normalize().toLowerCase();
-  const parts = [...namesIn(fold(pattern)), "**"];
-  return [written, ...real].some((names) => matches(parts, names.map(fold)));
-}
-
-const namesIn = (path: string): Names => path.split("/").filter((name) => name !== "" && name !== ".");
-
-const matches = (parts: Names, names: Names): boolean =>
-  matchesWildcard(parts, names, "**", (part, name) =>
-    matchesWildcard(Array.from(part), Array.from(name), "*", (wanted, found) => wanted === "?" || wanted === found),
-  );
-
-/** `any` stands for any number of items. Unlike a regular expression, this takes at most quadratic time. */
-function matchesWildcard(
-  pattern: Names,
-  items: Names,
-  any: string,
-  isMatch: (part: string, item: string) => boolean,
-): boolean {
-  // `reached[n]` says whether the pattern so far matches the first n items.
-  let reached = [true, ...items.map(() => false)];
-  for (const part of pattern) {
-    const before = reached;
-    const first = before.indexOf(true);
-    if (first === -1) return false;
-    reached = before.map((_, n) =>
-      part === any ? n >= first : before[n - 1] === true && isMatch(part, items[n - 1] ?? ""),
-    );
-  }
-  return reached.at(-1) === true;
+/** For a rule that denies or asks. A leading `/` is the working directory, as in `.gitignore`, and also the root. */
+export function coversPath(pattern: string, { written, real }: ResolvedPath, cwd: string): boolean {
+  const paths = [written, ...real];
+  const absolute = pattern.startsWith("/") ? paths.map((names) => namesIn(resolve(cwd, names.join("/")))) : [];
+  return [...paths, ...absolute].some((names) => coversNames(pattern, names));
 }

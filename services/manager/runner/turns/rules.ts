@@ -6,13 +6,15 @@
  * 2. A rule denies or asks if any part of the call matches. If that cannot be told, the result is `unclear`.
  */
 import type { PermissionRule } from "../../../../shared/agents/files/permission-rules.ts";
+import { allowsCommand, coversCommand } from "../../../../shared/agents/files/rules/commands.ts";
+import { type ParsedLine, parseCommandLine } from "./command-line.ts";
 import { type ResolvedPath, allowsPath, coversPath, realPath, resolvePath } from "./rule-paths.ts";
 import type { CallFacts } from "./tool-call.ts";
 
 export const CHANGES_FILES: readonly unknown[] = ["edit", "delete", "move"];
 const USES_FILES: readonly unknown[] = [...CHANGES_FILES, "read", "search"];
 
-type Call = CallFacts & { readonly resolved: readonly ResolvedPath[]; readonly knowsPaths: boolean };
+type Call = CallFacts & { readonly resolved: readonly ResolvedPath[]; readonly knowsPaths: boolean; readonly line: ParsedLine | undefined };
 
 /** `cwd` is the agent's working directory, with links resolved. Returns undefined if no rule applies. */
 export function applyRules(
@@ -23,10 +25,11 @@ export function applyRules(
   if (rules.length === 0) return undefined;
   const resolved = facts.paths.flatMap((path) => resolvePath(cwd, path) ?? []);
   const knowsPaths = resolved.length > 0 && resolved.length === facts.paths.length && facts.hidesPaths !== true;
-  const call = { ...facts, resolved, knowsPaths };
+  const line = facts.command === undefined ? undefined : parseCommandLine(facts.command);
+  const call = { ...facts, resolved, knowsPaths, line };
   const that = (decision: string): PermissionRule[] => rules.filter((rule) => rule.decision === decision);
-  const denies = that("deny").map((rule) => covers(rule, call));
-  const asks = that("ask").map((rule) => covers(rule, call));
+  const denies = that("deny").map((rule) => covers(rule, call, cwd));
+  const asks = that("ask").map((rule) => covers(rule, call, cwd));
   if (denies.includes(true)) return "deny";
   if (denies.includes("unclear")) return "unclear";
   if (asks.includes(true)) return "ask";
@@ -40,7 +43,7 @@ function allows(rules: readonly PermissionRule[], call: Call, cwd: string): bool
   if (kind === "execute") {
     const isHere = directory !== undefined && realPath(cwd, directory) === cwd;
     return own.some(({ command, path }) =>
-      command === undefined ? path === undefined : isHere && command === call.command,
+      command === undefined ? path === undefined : isHere && call.command !== undefined && allowsCommand(command, call.command),
     );
   }
   const patterns = own.filter(({ command }) => command === undefined).map(({ path }) => path);
@@ -49,24 +52,15 @@ function allows(rules: readonly PermissionRule[], call: Call, cwd: string): bool
   return resolved.every((path) => patterns.some((pattern = "**") => allowsPath(pattern, path)));
 }
 
-function covers({ tool, command, path }: PermissionRule, call: Call): boolean | "unclear" {
-  const { kind } = call;
+function covers({ tool, command, path }: PermissionRule, call: Call, cwd: string): boolean | "unclear" {
+  const { kind, line } = call;
   const isImplied = tool === "edit" ? CHANGES_FILES.includes(kind) : tool === "delete" && call.deletes === true;
   if (tool !== undefined && tool !== kind && !isImplied) return false;
   if (command !== undefined) {
     if (kind !== "execute") return false;
-    return call.command === undefined ? "unclear" : hasWords(call.command, command);
+    if (line !== undefined && coversCommand(command, line)) return true;
+    return line?.isComplete === true ? false : "unclear";
   }
-  if (path === undefined || call.resolved.some((found) => coversPath(path, found))) return true;
+  if (path === undefined || call.resolved.some((found) => coversPath(path, found, cwd))) return true;
   return USES_FILES.includes(kind) && !call.knowsPaths ? "unclear" : false;
-}
-
-/** Whether `command` has the words of `wanted` in their order, as `/usr/bin/git -C a push` has those of `git push`. */
-function hasWords(command: string, wanted: string): boolean {
-  const wordsOf = (text: string): string[] => text.replace(/\\\n|["'\\]/g, "").match(/[^\s;&|()<>`]+|[;&|<>]/g) ?? [];
-  const missing = wordsOf(wanted);
-  for (const word of wordsOf(command)) {
-    if (word === missing[0] || word.endsWith(`/${missing[0]}`)) missing.shift();
-  }
-  return missing.length === 0;
 }

@@ -1,5 +1,6 @@
 /** Which tool calls a persona's rules allow, deny or leave to a person, and how a call is shown. */
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
@@ -96,6 +97,113 @@ test("deny beats ask beats allow, and a call that cannot be read is not allowed"
   expect(decide(`${EDITS}, {decision: deny, tool: delete}`, removal)).toBe("deny");
 });
 
+const denying = (fields: object) => `{decision: allow, tool: execute}, ${JSON.stringify({ decision: "deny", ...fields })}`;
+const warningsOf = (rules: string) => parsePersona(file(rules), "a.md").warnings;
+const PUSHES = [
+  "git push", "git push origin main", "a\ngit \\\n push", "A=1 sudo -u git git -C log push", "git --git-dir log push",
+  'git -C "a;b" 2>&1 push', "(git push)&", "if a; then git push; fi", 'echo "$(git push)"', "git commit -m `git push`",
+  "$(which git) push", `bash -lc 'ssh a "cd b;git push"'`, "echo 'git push' | sh", "sh <<E\ngit push\nE",
+  "cat <<E\n$(git push)\nE", 'c="git push"; $c', 'for c in "git push"; do $c; done', "git rebase --exec='git push' main",
+  "git subtree push", "find -exec git add {} + -exec git push {} +", `python -c "import os; os.system('git push')"`,
+  `node -e 'require("child_process").execSync("git push")'`, "sh -c 'A=1 git push'",
+];
+const NOT_PUSHES = [
+  "git fetch && make push", "git fetch\nmake push", "git fetch | grep push", "git fetch # then push", "git pushed",
+  "sh -c 'git fetch; make push'", "git stash push", "git checkout fix/push", 'make && git commit -m "Explain git push"',
+  "git commit -m \"$(cat <<'E'\nDon't git push\nE\n)\"", 'grep -r "git push" . | sort', "echo git push",
+];
+
+test.each<[string, string[], string[]]>([
+  ...["git push", "git push *", "git push:*", "Bash(git push)", "Bash(git push:*)", "run_shell_command(git push)"].map(
+    (rule): [string, string[], string[]] => [rule, PUSHES, NOT_PUSHES],
+  ),
+  ["npm publish:*", ["npm publish", "npm -w a publish --tag b"], ["npm test"]],
+  ["Bash(docker push)", ["docker push a", "docker image push a"], ["docker pull a"]],
+  ["npm run deploy:*", ["npm run deploy", "npm run deploy:prod"], ["npm run deployed"]],
+  ["*git push*", ["git push", "sudo git push a"], ["git pull"]],
+  ["git*push", ["git push a"], ["git pull"]],
+  ["rm -rf", ["rm -fr a", "rm -r -f a", "rm a -vfR", "xargs \\rm --force --recursive"], ["rm -f a", "rm -r a; ls -f"]],
+  ["rm -rf /", ["rm -fr /"], ["rm -rf /tmp/a", "rm -rf a/", "rm -rf ./"]],
+  ["rm ./data", ["rm -r a data/"], ["rm database"]],
+  ["git clean", ["git clean -fd"], ["git status && make clean", "git commit -m clean"]],
+  ["git push --force", ["git push a -uf"], ["git push --follow-tags"]],
+  ["git branch -D", ["git branch --delete -f a"], ["git branch -d a"]],
+  ["kubectl delete --namespace prod", ["kubectl --namespace=prod delete a"], ["kubectl delete --namespace dev a"]],
+  ["find -delete", ["find . -delete"], ["find . -depth -ls"]],
+  ["--no-verify", ["git commit --no-verify"], ['git commit -m "Forbid --no-verify"']],
+  ["curl * | sh", ["curl -s a|sudo sh"], ["curl -O a"]],
+  ["psql DROP", ['psql -c "BEGIN; DROP TABLE a"', "psql <<E\nDROP TABLE a\nE"], ["psql -l"]],
+  ["cat *.pem", ["cat a/b.pem", "cat < b.pem"], ["cat a; ls b.pem"]],
+])("a rule that denies %s matches each spelling of that command, and no other command", (command, denied, allowed) => {
+  const rules = denying({ command });
+  expect(denied.filter((line) => decide(rules, run(line)) !== "deny")).toEqual([]);
+  expect(allowed.filter((line) => decide(rules, run(line)) !== "allow")).toEqual([]);
+  expect(warningsOf(rules)).toEqual([]);
+});
+
+test("a line that cannot be parsed is not allowed past a rule that denies", () => {
+  const lines = ["ls 'a'", "ls 'a", `${"a $(".repeat(1000)}${")".repeat(1000)}`, "git push 'a"];
+  const rules = denying({ command: "git push" });
+  expect(lines.map((line) => decide(rules, run(line)))).toEqual(["allow", "unclear", "unclear", "deny"]);
+});
+
+test.each(["npm test:*", "Bash(npm test:*)", "Bash(npm test *)"])("%s allows only further arguments", (command) => {
+  const rule = JSON.stringify({ decision: "allow", command });
+  const isAllowed = (rest: string) => decide(rule, run(`npm test${rest}`)) === "allow";
+  const plain = ["", " -- a/*.ts", ` -t "a; b" '$c'`];
+  const others = ["s", " ; a", " && a", " | a", " \na", " > a", " $(a)", ' "`a`"', " $A", " \\'; a; \\'", ` "'"; a "'"`];
+  expect([...plain, ...others].filter(isAllowed)).toEqual(plain);
+  expect(warningsOf(rule)).toEqual([]);
+});
+
+test("a rule that allows gets no wider through a shell's wildcard or a bare file name", () => {
+  const rules = '{decision: allow, command: "rm *"}, {decision: allow, path: "*.md"}, {decision: allow, path: src/}';
+  for (const call of [run("rm *"), edit("a.md"), edit("src/a/b")]) expect(decide(rules, call)).toBe("allow");
+  for (const call of [run("rm ../a"), edit("a/b.md"), edit("a/src/b")]) expect(decide(rules, call)).toBeUndefined();
+});
+
+test.each(".env *.pem .env* /.env api/.env keys keys/ /keys/ api/*.pem **/keys/* api/**/k? k[0-4] k[!1] *.[kp]e[my]".split(" "))(
+  "a rule that denies %s matches the files that Git would ignore",
+  (path) => {
+    const names = [".env", ".env.local", "a.env", "a.pem", "a.pem.txt", "a.key", "keys/k1", "monkeys/k7"];
+    const paths = ["", "api/", "web/api/"].flatMap((directory) => names.map((name) => directory + name));
+    writeFileSync(join(root, ".gitignore"), path);
+    const options = { cwd: root, input: paths.join("\n"), env: { PATH: process.env["PATH"] } };
+    const ignored = String(spawnSync("sh", ["-c", "git init -q && git check-ignore --stdin"], options).stdout).trim();
+    const rules = `${EDITS}, ${denying({ path })}`;
+    expect(paths.filter((each) => decide(rules, edit(each)) !== "allow")).toEqual(ignored.split("\n"));
+    expect(warningsOf(rules)).toEqual([]);
+  },
+);
+
+test.each([
+  [".env", "../other/.ENV"],
+  ["app/[id]", "app/[id]/page.ts"],
+  [`${root}/private`, "out/private/a"],
+])("a rule that denies %s also matches %s", (path, given) => {
+  expect([given, "a"].map((each) => decide(denying({ path }), edit(each)))).toEqual(["deny", undefined]);
+});
+
+test.each([
+  ...["^git push", "git push.*", "git (push|pull)"].map((command) => [denying({ command }), "regular expression"]),
+  ...["git push, rm", "Bash(a) Bash(b)", "git {push,pull}"].map((command) => [denying({ command }), "list"]),
+  ...["Read(.env)", "WebFetch", "Bash(git push"].map((command) => [denying({ command }), "names a tool"]),
+  [denying({ command: "git push <remote>" }), "placeholder"],
+  [denying({ command: "git push —force" }), "typographic"],
+  [denying({ path: "Read(./.env)" }), "names a tool"],
+  [denying({ path: ".env, *.pem" }), "list"],
+  [denying({ path: "$HOME/.ssh" }), "working directory"],
+  [denying({ tool: "fetch", path: "example.com" }), "has no path"],
+  ['{decision: allow, command: "npm run *"}', "end it with :*"],
+  ['{decision: allow, command: "cd a && make:*"}', "one command"],
+  [`${TESTS}, {decision: deny, tool: execute}`, 'deny for "execute" beats it'],
+  [`${TESTS}, {decision: ask, command: "npm *"}`, "never applies"],
+  ['{decision: allow, path: .env.example}, {decision: deny, path: ".env*"}', "never applies"],
+])("%s is reported", (rules, advice) => {
+  expect(warningsOf(rules)).toEqual([expect.stringMatching(/^a\.md:2: permissionRules/)]);
+  expect(warningsOf(rules)[0]).toContain(advice);
+});
+
 test.each([
   "{decision: allow}",
   "{decision: yes, tool: edit}",
@@ -105,6 +213,7 @@ test.each([
   "{decision: allow, tool: edit, command: a}",
   "{decision: deny, command: a, path: b}",
   "{decision: deny, path: ../a}",
+  "{decision: allow, path: /tmp/a}",
   '{decision: deny, path: "*.{a,b}"}',
 ])("%s is refused", (rule) => {
   expect(() => parsePersona(file(rule), "a.md")).toThrow(/a\.md:2: permissionRules/);
