@@ -1,4 +1,5 @@
 /** Formats managed agents for output. */
+import { personaLabel } from "../../shared/agents/contract/persona-label.ts";
 import type { AgentInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import type { Usage } from "../../shared/agents/contract/usage.ts";
 import type { RunUsage } from "../../shared/workflows/contract/shapes.ts";
@@ -33,7 +34,7 @@ export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): s
   const rows = agents.map((agent) => [
     showOwners ? `${agent.owner}.${agent.name}` : agent.name,
     agent.state,
-    agent.persona,
+    personaLabel(agent.persona),
     oneLine(agent.agent),
     agent.sandbox === undefined ? "no" : "yes",
     ...[agent.pid, agent.restarts, agent.turns, agent.tokens].map((value) => String(value ?? "-")),

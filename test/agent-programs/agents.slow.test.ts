@@ -102,7 +102,7 @@ test("an issue that is delivered twice lands one commit, through a fallback, a k
   expect(run.usage.tokens).toBeGreaterThan(0);
   expect(run.budget).toMatchObject({
     limits: [{ spent: run.usage.tokens }, { measure: "cost" }],
-    uncounted: expect.arrayContaining([{ persona: "codex", measure: "cost" }]),
+    uncounted: expect.arrayContaining([{ persona: "codex", agent: "codex", measure: "cost" }]),
   });
 }, 600_000);
 

@@ -70,6 +70,9 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
   await terminal.next("[l] later: ");
   expect(head()).toBe(before);
   const runId = runIdOf(terminal);
+  const listed = (await cotal("ps")).out;
+  expect(listed).toMatch(/^reviewer_\w+ +\w+ +reviewer /m);
+  expect(listed + terminal.screen() + (await cotal("run", "show", runId)).out).not.toMatch(/do.(coder|reviewer|check)/);
   const prompts = (await cotal("run", "show", runId, "--json")).items().filter(({ type }) => type === "turn");
   expect(JSON.stringify(prompts.at(-1)?.["input"])).toContain("Make it shorter");
   terminal.type("y");

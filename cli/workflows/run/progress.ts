@@ -1,4 +1,5 @@
 /** Prints a run's steps and state, once or as they happen. */
+import { personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
@@ -115,7 +116,8 @@ export function waitingLines(runId: string, step: RunStep): string[] {
     ];
   }
   if (step.kind !== "checkpoint") {
-    const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? input["persona"] ?? input["command"];
+    const persona = typeof input["persona"] === "string" ? personaLabel(input["persona"]) : input["persona"];
+    const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? persona ?? input["command"];
     return [
       `Waiting for ${stepLabel(step).trim()}${subject === undefined ? "" : ` ${oneLine(JSON.stringify(subject))}`}${until}.`,
     ];

@@ -1,5 +1,6 @@
 /** One agent: its state, its controls, and its transcript or terminal. */
 import type { VNode } from "preact";
+import { personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import type { AgentInfo, ControlAction } from "../../../shared/agents/client/index.ts";
 import { Composer } from "../conversations/composer.tsx";
 import { type Me, call } from "../data/api.ts";
@@ -48,7 +49,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
     [step?.state === "pending" ? "Step" : "Last step"]: run && step && (
       <a href={stepPath(run, step.key)}>{step.name ?? step.kind}</a>
     ),
-    Persona: agent.persona,
+    Persona: personaLabel(agent.persona),
     Program: agent.agent,
     Sandbox: agent.sandbox === undefined ? "no" : "yes",
     Model: agent.model,

@@ -4,6 +4,7 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { DO_COPY } from "../../../shared/agents/contract/persona-label.ts";
 import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { toPersonaName } from "../../../shared/agents/files/subagent-fields.ts";
@@ -36,8 +37,6 @@ type Checker = CatalogHost & { readonly find: FindPersona };
 
 /** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
 export const CANDIDATE_PREFIX = "_candidate_";
-/** The copies that `cotal do` stores for its runs. Listings leave these out too. */
-const DO_COPY = /^do-(?:coder|reviewer|fallback)-[0-9a-f]{8}$/;
 const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */

@@ -2,6 +2,7 @@
  * The actions `spawn`, `turn` and `ask`. Any manager may get a goal, and another one gets it again after a crash, so
  * these handlers keep no state: they repeat an idempotent request to the agent's manager until it has a result.
  */
+import { personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { pause, unlessAborted, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
@@ -87,7 +88,7 @@ export async function spawn(context: RoutingContext, args: CustomSpawnArgs, acti
   });
   if (info !== undefined) return info;
   const status = isStarting ? "is still starting" : "has not been confirmed by its manager";
-  throw new UncertainOutcome(`${args.name ?? args.persona} ${status} after ${SPAWN_READINESS_MS / 1000} s`, {
+  throw new UncertainOutcome(`${args.name ?? personaLabel(args.persona)} ${status} after ${SPAWN_READINESS_MS / 1000} s`, {
     details: isStarting ? [{ kind: "ai.cotal.goal.entity-running" }] : [],
     next: "check cotal ps and cotal logs before spawning it again",
   });
@@ -170,7 +171,7 @@ async function chooseManager(
   // A manager that did not answer may have the persona, so this is not a definite `not-found`.
   const silent = errors.find(isTransient);
   if (silent === undefined) throw toCotalError(errors[0]);
-  const message = `no reachable manager can start ${goal.args.persona}, and ${silent.message}`;
+  const message = `no reachable manager can start ${personaLabel(goal.args.persona)}, and ${silent.message}`;
   throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal persona list and cotal doctor" });
 }
 
@@ -187,7 +188,7 @@ async function keepingSandbox<Offer extends { readonly result: HostResult<"offer
     ({ name }) => name === args.persona,
   );
   if (![args.definition, stored].some((each) => asksForSandbox(each?.text ?? ""))) return offers;
-  const message = `${args.persona} needs a sandbox, which managers of earlier releases ignore`;
+  const message = `${personaLabel(args.persona)} needs a sandbox, which managers of earlier releases ignore`;
   throw notExecuted(ErrorCode.FailedPrecondition, message, "upgrade the manager that should run it");
 }
 

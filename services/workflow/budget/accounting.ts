@@ -12,7 +12,7 @@ import {
   amountOf,
   measuresOf,
 } from "../../../shared/workflows/contract/budget.ts";
-import { describeSpent, describeUncounted, formatAmount } from "../../../shared/workflows/contract/budget-text.ts";
+import { describeSpent, describeUncounted, formatAmount, suggestLimit } from "../../../shared/workflows/contract/budget-text.ts";
 import type { BudgetRow, TrackedAgent } from "../../../shared/workflows/rows/budget.ts";
 
 /** An interrupted prompt may report nothing. After this many in a row, the agent's use counts as unknown. */
@@ -70,7 +70,7 @@ export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasA
     const isSilent = reported.silentPrompts >= (hasAnswered ? 1 : MAX_SILENT_PROMPTS);
     const isKnown = measure === "cost" && PRESETS_WITHOUT_COST.has(info.agent);
     // The preset `scripted` uses no model.
-    if ((isSilent || isKnown) && info.agent !== "scripted") markUncounted(row, info.fallback ?? info.persona, measure);
+    if ((isSilent || isKnown) && info.agent !== "scripted") markUncounted(row, info, measure);
   }
   Object.assign(agent, { prompts: agent.prompts + prompts, awaitsApproval: info.state === "waiting" });
   if (info.uid !== undefined) agent.uid = info.uid;
@@ -80,8 +80,9 @@ export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasA
 const isUncounted = ({ uncounted }: Pick<BudgetRow, "uncounted">, persona: string, measure: Measure): boolean =>
   uncounted.some((each) => each.persona === persona && each.measure === measure);
 
-function markUncounted(row: BudgetRow, persona: string, measure: Measure): void {
-  if (!isUncounted(row, persona, measure)) row.uncounted.push({ persona, measure, isAccepted: false });
+function markUncounted(row: BudgetRow, info: AgentInfo, measure: Measure): void {
+  const persona = info.fallback ?? info.persona;
+  if (!isUncounted(row, persona, measure)) row.uncounted.push({ persona, agent: info.agent, measure, isAccepted: false });
 }
 
 const spentOf = ({ spent, countedTo }: BudgetRow, measure: Measure, now: number): number =>
@@ -112,7 +113,7 @@ export function questionFor(row: BudgetRow, budget: Budget, now: number): Questi
   const reached = limitsOf(row, budget, now).filter(({ spent, limit }) => spent >= limit - TOLERANCE);
   const uncounted = row.uncounted
     .filter(({ persona, isAccepted }) => !isAccepted && measuresOf(budget).every((m) => isUncounted(row, persona, m)))
-    .map(({ persona, measure }) => ({ persona, measure }));
+    .map(({ isAccepted: _isAccepted, ...each }) => each);
   if (reached.length + uncounted.length === 0) return undefined;
   const unit = budget.cost?.currency;
   const more = reached.map(({ measure }) => formatAmount(measure, amountOf(budget, measure) ?? 0, unit));
@@ -123,6 +124,7 @@ export function questionFor(row: BudgetRow, budget: Budget, now: number): Questi
   const lines = [
     ...(reached.length > 0 ? [`The run has reached its budget: ${reached.map(describeSpent).join(", ")}.`] : []),
     ...uncounted.map((each) => describeUncounted(each, unit)),
+    ...(uncounted.length > 0 ? [suggestLimit(uncounted)] : []),
     `Go on? Approve to ${effects.join(", and to ")}. Deny to cancel the run.`,
   ];
   return { prompt: lines.join("\n"), reached: reached.map(({ measure }) => measure), uncounted };

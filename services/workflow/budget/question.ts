@@ -115,7 +115,7 @@ export async function budgetStatus(host: HostContext, { budget: ref, end }: RunR
   const id = approvalId({ endpoint: EndpointName.Workflow, token: tokenOf(ref, value) });
   return {
     limits: limitsOf(value, ref.amounts, host.now()),
-    uncounted: value.uncounted.map(({ persona, measure }) => ({ persona, measure })),
+    uncounted: value.uncounted.map(({ persona, agent, measure }) => ({ persona, agent, measure })),
     question: end === undefined ? value.question && { id, prompt: value.question.approval.prompt } : undefined,
   };
 }

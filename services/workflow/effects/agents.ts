@@ -3,6 +3,7 @@
  * several agents to one channel. The manager performs them.
  */
 import { z } from "zod";
+import { personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { formatPersona } from "../../../shared/agents/files/persona-file.ts";
 import { PersonaFields } from "../../../shared/agents/files/persona.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
@@ -72,7 +73,7 @@ const spawnsOf = ({ entries }: EffectContext): z.infer<typeof Spawned>[] =>
 
 export const spawn: Effect<"spawn"> = {
   prepare: async ({ row }, { input: { persona, inline, join = [] }, requestId }) => {
-    const name = `${persona.replace(/\W/g, "_").slice(0, 40)}_${shortId(requestId)}`;
+    const name = `${personaLabel(persona).replace(/\W/g, "_").slice(0, 40)}_${shortId(requestId)}`;
     return { name, run: row.runId, join, ...(inline && { inline: { ...inline, digest: canonicalDigest(inline) } }) };
   },
   advance: async (run, request) => {

@@ -1,4 +1,5 @@
-/** Describes the state of a budget to people. The web console uses it too, so it imports only types. */
+/** Describes the state of a budget to people. The web console uses it too, so it imports no schema. */
+import { personaLabel } from "../../agents/contract/persona-label.ts";
 import type { BudgetStatus, Measure, Uncounted } from "./budget.ts";
 
 export function formatAmount(measure: Measure, value: number, unit = ""): string {
@@ -13,8 +14,25 @@ export function formatAmount(measure: Measure, value: number, unit = ""): string
 export const describeSpent = ({ measure, spent, limit, currency: unit }: BudgetStatus["limits"][number]): string =>
   `${formatAmount(measure, spent, unit)} of ${formatAmount(measure, limit, unit)}`;
 
-export const describeUncounted = ({ persona, measure }: Uncounted, unit = ""): string =>
-  `The persona ${persona} does not report its ${measure === "cost" ? `cost in ${unit}` : "tokens"}, so that limit cannot stop it.`;
+const PROGRAM_NAMES: Readonly<Record<string, string>> = {
+  claude: "Claude Code",
+  codex: "Codex",
+  gemini: "Gemini CLI",
+  opencode: "OpenCode",
+  qwen: "Qwen Code",
+};
+
+export function describeUncounted({ persona, agent = "", measure }: Uncounted, unit = ""): string {
+  const [program, label] = [PROGRAM_NAMES[agent], personaLabel(persona)];
+  const who = program === undefined ? `The persona ${label}` : label === agent ? program : `${program} (${label})`;
+  return `${who} does not report its ${measure === "cost" ? `cost in ${unit}` : "tokens"}, so that limit cannot stop it.`;
+}
+
+/** Suggests a limit for personas that none of a budget's limits can stop. */
+export const suggestLimit = (uncounted: readonly Uncounted[]): string =>
+  uncounted.some(({ measure, agent }) => measure === "tokens" || agent === "terminal")
+    ? "To limit it, start the run with a time limit too, such as --budget 30m."
+    : 'To limit it, start the run with a token limit too, such as --budget "2M tokens".';
 
 export const budgetWarnings = ({ limits, uncounted }: BudgetStatus): string[] =>
   uncounted.map((each) => describeUncounted(each, limits.find(({ measure }) => measure === "cost")?.currency));

@@ -23,8 +23,8 @@ export type Budget = z.infer<typeof Budget>;
 export const Measure = z.enum(["tokens", "cost", "timeMs"]);
 export type Measure = z.infer<typeof Measure>;
 
-/** A persona whose agents do not report what a limit measures. */
-export const Uncounted = z.object({ persona: z.string(), measure: Measure });
+/** A persona whose agents do not report what a limit measures. `agent` is its preset. */
+export const Uncounted = z.object({ persona: z.string(), agent: z.string().optional(), measure: Measure });
 export type Uncounted = z.infer<typeof Uncounted>;
 
 /** The state of a budget. A run shares it with its child runs and continuations. */

@@ -89,7 +89,6 @@ test.each([
   ["no tokens", "9 tokens", [{ ...answered, cost: usd(1) }], "its tokens"],
   ["another currency", "5eur", [{ ...answered, cost: usd(9) }], "its cost in EUR"],
   ["nothing for two limits", "5usd,9 tokens", [answered], "its tokens"],
-  ["the preset codex, before any turn", "5usd", [{ agent: "codex" }], "its cost in USD"],
   [
     "a cost at first only",
     "5usd",
@@ -111,6 +110,17 @@ test.each([
   ["nothing and uses no model", "5usd", [{ ...answered, agent: "scripted" }]],
 ])("an agent that reports %s is not listed as uncounted", (_, text, readings) => {
   expect(afterReading(text, ...readings).row.uncounted).toEqual([]);
+});
+
+test("the question names the program and its job, before any turn, and suggests a limit that works", () => {
+  const codex = { agent: "codex", persona: "do-reviewer-d63963e4" };
+  expect(afterReading("5usd", codex).prompt.split("\n", 2)).toEqual([
+    "Codex (reviewer) does not report its cost in USD, so that limit cannot stop it.",
+    'To limit it, start the run with a token limit too, such as --budget "2M tokens".',
+  ]);
+  expect(afterReading("5usd, 2M tokens", codex).prompt).toBeUndefined();
+  expect(afterReading("2M tokens", answered).prompt).toContain("--budget 30m");
+  expect(afterReading("2M tokens, 30m", answered).prompt).toBeUndefined();
 });
 
 test("an agent without a cost is listed, but causes no question if another limit covers it", () => {
