@@ -1,8 +1,11 @@
-/** `cotal hook` in Gemini CLI, and in Claude Code on a terminal. Needs Linux. */
+/** `cotal hook` in Gemini CLI and GitHub Copilot CLI, and in Claude Code on a terminal. Needs Linux. */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { startTerminal } from "../support/terminal.ts";
 import { type HookMachine, answerAfter, expectAnswerInOneRun, noticesIn, startHookMachine } from "./hook-clients.ts";
-import { writeFiles } from "./offline-machine.ts";
+import { installAgents } from "./install.ts";
+import { MODEL_URL, writeFiles } from "./offline-machine.ts";
 import { PATIENCE } from "./real-agents.ts";
 
 let machine: HookMachine;
@@ -18,6 +21,21 @@ test("Gemini CLI answers a direct message through its hook", async () => {
     ".gemini/settings.json": { privacy, security: { auth: { selectedType: "gemini-api-key" } } },
   });
   await expectAnswerInOneRun(machine, "gemini", ["gemini", "--yolo", "--prompt"]);
+}, 300_000);
+
+test("GitHub Copilot CLI runs Claude Code's hooks without waiting, and only Claude Code gets the notice", async () => {
+  const copilot = join(await installAgents(join(import.meta.dirname, "copilot")), ".bin", "copilot");
+  const agent = await machine.setUp("claude", "shared");
+  const file = ".claude/settings.local.json";
+  const settings = readFileSync(join(agent.cwd, file), "utf8");
+  writeFiles(agent.cwd, { [file]: settings.replaceAll(" --wait", " --wait && touch returned") });
+  await agent.send();
+  const prompt = machine.model.script(({ request }) => ({ say: `Notices: ${noticesIn(request)}` }));
+  const provider = { COPILOT_OFFLINE: "true", COPILOT_PROVIDER_BASE_URL: `${MODEL_URL}/v1`, COPILOT_MODEL: "scripted" };
+  const env = { ...machine.env, ...provider, COPILOT_ALLOW_ALL: "true" };
+  expect((await agent.start([copilot, "--prompt", prompt], { env })).stdout).toContain("Notices: 0");
+  expect(existsSync(join(agent.cwd, "returned"))).toBe(true);
+  expect((await agent.start(["claude", "--print", prompt])).stdout).toMatch(/Notices: [1-9]/);
 }, 300_000);
 
 test("Claude Code on a terminal is woken before its first prompt and after it, and leaves no process", async () => {

@@ -135,6 +135,21 @@ test("it is silent in a managed agent", async () => {
   });
 });
 
+test("it returns at once for other programs that read Claude Code's settings, whichever started the other", async () => {
+  await space.json("whoami", "--as", "imitated");
+  await carol.dm(idOf("imitated"), "secret");
+  const call = (event: object, env: Record<string, string>, ...flags: string[]) =>
+    cli(["hook", "claude", "--as", "imitated", "--state", space.state, ...flags], {
+      input: JSON.stringify(event),
+      env,
+    });
+  const both = { CLAUDE_PROJECT_DIR: "/", COPILOT_CLI: "1", CLAUDECODE: "1", CLAUDE_CODE_SESSION_ID: "one" };
+  const ofCopilot = { ...STOP, session_id: "two", timestamp: "2026-01-01T00:00:00Z" };
+  expect(await call(ofCopilot, both, "--wait")).toMatchObject(SILENT);
+  expect(await call(STOP, { CLAUDE_PROJECT_DIR: "/" })).toMatchObject(SILENT);
+  expect((await call(STOP, both)).out).toContain(notice("1 direct message"));
+});
+
 test.each([
   [["--unknown"], STOP, "unknown option"],
   [["--accept-from", "a b"], STOP, "OWNER.ACTOR"],

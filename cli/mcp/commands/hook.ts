@@ -17,7 +17,7 @@ import { examples } from "../../core/output/help.ts";
 import { plural } from "../../core/output/text.ts";
 import { ago, isoTimestamp } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { HOOK_CLIENTS, type HookClient } from "../hook/clients.ts";
+import { HOOK_CLIENTS, type HookClient, isClaudeImitator } from "../hook/clients.ts";
 import { hookDirectory } from "../hook/files.ts";
 import { type HookOptions, type InboxSummary, hookInbox, isOutage, isStopped } from "../hook/inbox.ts";
 import { countsText, isNotice, noticeText } from "../hook/notice.ts";
@@ -64,7 +64,9 @@ async function hook(invocation: Invocation<HookOptions>, name = ""): Promise<Exi
     throw new UsageError(`a hook cannot wake ${name}`, { next: "remove --wait" });
   }
   if (options.check === true || isatty(0)) return check(invocation, name, client);
-  const event = HookEvent.safeParse(parseJson(await text(process.stdin))).data;
+  const input = parseJson(await text(process.stdin));
+  if (name === "claude" && isClaudeImitator(input, process.env)) return undefined;
+  const event = HookEvent.safeParse(input).data;
   // A managed agent may load its user's hooks, but has another identity, and its runner delivers its messages.
   if (process.env["COTAL_AGENT_NAME"] !== undefined) return undefined;
   if (options.wait !== true && isStopped(target)) return undefined;

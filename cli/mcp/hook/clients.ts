@@ -1,4 +1,5 @@
 /** The hook events, replies and settings of each supported client. */
+import { isObject } from "../../../shared/core/contract/json.ts";
 import { shellQuote } from "../../core/own-command.ts";
 
 export type HookClient = {
@@ -49,6 +50,18 @@ export const HOOK_CLIENTS: ReadonlyMap<string, HookClient> = new Map<string, Hoo
     },
   ],
 ]);
+
+/**
+ * Whether the caller is another program that reads Claude Code's settings, such as GitHub Copilot CLI. It would wait
+ * for the waiting hook. Either program can start the other and pass on its variables, so the event is checked first.
+ */
+export function isClaudeImitator(event: unknown, env: NodeJS.ProcessEnv): boolean {
+  const fields = isObject(event) ? event : {};
+  const session = env["CLAUDE_CODE_SESSION_ID"];
+  if (session !== undefined && session === fields["session_id"]) return false;
+  if ("timestamp" in fields || "cursor_version" in fields) return true;
+  return env["CLAUDE_PROJECT_DIR"] !== undefined && (env["CLAUDECODE"] ?? env["CLAUDE_CODE_ENTRYPOINT"]) === undefined;
+}
 
 /** `words` are the program and arguments of `cotal hook`. */
 export function renderHooks(client: HookClient, words: readonly string[]): string {
