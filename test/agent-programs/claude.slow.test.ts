@@ -1,8 +1,11 @@
 /** Claude Code with a scripted model. Needs Linux. */
+import { readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { describeBehaviours, made, recall } from "./behaviours.ts";
 import { writeFiles } from "./offline-machine.ts";
+import { PATIENCE } from "./real-agents.ts";
 
 describeBehaviours("claude", (agents) => {
   test("its user's rules, a subagent, a skill and plan mode do not widen deny, and the repository's deny rules hold", async () => {
@@ -39,6 +42,84 @@ describeBehaviours("claude", (agents) => {
     });
     await agent.runner.stop();
     writeFiles(home, { ".claude/settings.json": {} });
+  });
+
+  test("its subagents' tokens and cost count once, also in the background, after a stop and after a kill", async () => {
+    const agent = await agents().start("counted", { permissions: "allow" });
+    const UNIT = 100_000;
+    const delegate = (units: number, inBackground = false) => {
+      const wait = inBackground ? [{ shell: "sleep 1" }] : [];
+      const prompt = agents().machine.model.script(...wait, { say: "Done", tokens: units * UNIT });
+      const args = { subagent_type: "general-purpose", description: "Work", prompt, run_in_background: inBackground };
+      return agent.work({ tool: "Agent", args }, { say: "Delegated" });
+    };
+    const { usage } = await delegate(1);
+    expect(usage.tokens / UNIT).toBeCloseTo(1, 1);
+    const used = () => [agent.runner.status().tokens / UNIT, agent.runner.status().cost.amount / usage.cost.amount];
+    const expectUsed = (units: number) =>
+      expect.poll(used, PATIENCE).toEqual([expect.closeTo(units, 1), expect.closeTo(units, 1)]);
+
+    await agent.runner.stop({ retire: false });
+    await agent.restart();
+    await delegate(1);
+    await expectUsed(2);
+    process.kill(-agent.runner.status().program.pid, "SIGKILL");
+    await agent.restart();
+    await delegate(1.5);
+    await expectUsed(3.5);
+    await delegate(1, true);
+    await expectUsed(4.5);
+    await agent.send({ shell: "until [ -e go ]; do sleep 0.1; done", background: true }, ({ request }) =>
+      request.includes("Background command") ? { say: "Finished", tokens: UNIT } : { say: "Started" },
+    );
+    await expect.poll(agent.nextMessage, PATIENCE).toBe("Started");
+    writeFiles(agent.cwd, { go: "" });
+    await expectUsed(5.5);
+    await agent.runner.stop();
+  });
+
+  test.runIf(TESTS_SANDBOX)("in a sandbox, it shares renewals of its login with the user", async () => {
+    const { home, model } = agents().machine;
+    const file = join(home, ".claude/.credentials.json");
+    const login = (accessToken: string) =>
+      JSON.stringify({ claudeAiOauth: { accessToken, expiresAt: 4e12, scopes: ["user:inference"] } });
+    const read = (path: string) => readFileSync(path, "utf8").trim();
+    const renew = (token: string) => {
+      writeFiles(home, { ".claude/renewed": login(token) });
+      renameSync(join(home, ".claude/renewed"), file);
+    };
+    renew("first");
+    const agent = await agents().start("confined", { agent: "scripted", command: undefined });
+    await agent.runner.stop({ retire: false });
+    // The list of hosts gives the sandbox a network of its own, in which only the model can be reached.
+    const host = await model.listenOnLoopback();
+    const command = ["env", "-u", "ANTHROPIC_API_KEY", `ANTHROPIC_BASE_URL=http://${host}`, "claude-agent-acp"];
+    const launch = {
+      persona: { ...agent.persona, agent: "claude", permissions: "allow", sandbox: { hosts: [host] }, command },
+      place: { data: agent.dir, workspace: agent.cwd, personas: ".cotal/agents" },
+    } as const;
+    await agent.restart(launch);
+    const tokenUsed = async () => {
+      await agent.work({ say: "Done" });
+      return model.requests.at(-1).authorization;
+    };
+    expect(await tokenUsed()).toBe("Bearer first");
+    for (const token of ["second and longer", "third"]) {
+      renew(token);
+      await expect.poll(tokenUsed, PATIENCE).toBe(`Bearer ${token}`);
+    }
+    await agent.work({ shell: `printf %s '${login("its own")}' > ${file}` });
+    await expect.poll(() => read(file), PATIENCE).toBe(login("its own"));
+
+    // The user changes accounts, and keeps the earlier login.
+    await agent.runner.stop({ retire: false });
+    await agent.restart(launch);
+    renameSync(file, `${file}.kept`);
+    renew("other");
+    await agent.restart(launch);
+    expect([await tokenUsed(), read(`${file}.kept`)]).toEqual(["Bearer other", login("its own")]);
+    await agent.runner.stop();
+    rmSync(file);
   });
 
   test("it has only the persona's tools and Cotal's, and its answer after background work reaches the sender", async () => {

@@ -7,10 +7,12 @@
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
 export type Step =
-  | { say: string; stop?: "refusal" | "length" }
+  /** `tokens` replaces the 10 input tokens of a reply, in the Anthropic API. */
+  | { say: string; stop?: "refusal" | "length"; tokens?: number }
   | { shell: string; background?: boolean }
   | { write: string; text: string }
   | { edit: string; from: string; to: string }
@@ -27,6 +29,8 @@ export type CodingModel = {
   readonly script: (...steps: Script) => string;
   /** The body and `Authorization` header of every request so far. */
   readonly requests: readonly { body: string; authorization: string | undefined }[];
+  /** Also listens on a port of this machine, for a sandbox's proxy. Returns `HOST:PORT`. */
+  readonly listenOnLoopback: () => Promise<string>;
   readonly close: () => void;
 };
 
@@ -96,8 +100,8 @@ const APIS = {
         ? { name: "ToolSearch", args: { query: `select:mcp__${server}__${step.tool}` } }
         : namedCall(step, tools);
     },
-    reply: ({ say, stop, name, args }, id, { model }) => {
-      const usage = { input_tokens: 10, output_tokens: 5 };
+    reply: ({ say, stop, name, args, tokens = 10 }, id, { model }) => {
+      const usage = { input_tokens: tokens, output_tokens: 5 };
       const block = name ? { type: "tool_use", id: `toolu_${id}`, name, input: {} } : { type: "text", text: "" };
       const delta = name
         ? { type: "input_json_delta", partial_json: JSON.stringify(args) }
@@ -232,7 +236,7 @@ export async function startCodingModel(socket: string): Promise<CodingModel> {
     response.writeHead(200, { "content-type": streams ? "text/event-stream" : "application/json" });
     response.end(api.reply(step, randomUUID().replaceAll("-", ""), parsed, streams));
   };
-  const server = createServer((request, response) => void respond(request, response));
+  const [server, onPort] = [1, 2].map(() => createServer((request, response) => void respond(request, response)));
   await once(server.listen(socket), "listening");
   return {
     script: (...steps) => {
@@ -241,7 +245,11 @@ export async function startCodingModel(socket: string): Promise<CodingModel> {
       return word;
     },
     requests,
-    close: () => server.close().closeAllConnections(),
+    listenOnLoopback: async () => {
+      await once(onPort.listen(0, "127.0.0.1"), "listening");
+      return `127.0.0.1:${(onPort.address() as AddressInfo).port}`;
+    },
+    close: () => [server, onPort].forEach((each) => each.close().closeAllConnections()),
   };
 }
 

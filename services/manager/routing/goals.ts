@@ -88,10 +88,13 @@ export async function spawn(context: RoutingContext, args: CustomSpawnArgs, acti
   });
   if (info !== undefined) return info;
   const status = isStarting ? "is still starting" : "has not been confirmed by its manager";
-  throw new UncertainOutcome(`${args.name ?? personaLabel(args.persona)} ${status} after ${SPAWN_READINESS_MS / 1000} s`, {
-    details: isStarting ? [{ kind: "ai.cotal.goal.entity-running" }] : [],
-    next: "check cotal ps and cotal logs before spawning it again",
-  });
+  throw new UncertainOutcome(
+    `${args.name ?? personaLabel(args.persona)} ${status} after ${SPAWN_READINESS_MS / 1000} s`,
+    {
+      details: isStarting ? [{ kind: "ai.cotal.goal.entity-running" }] : [],
+      next: "check cotal ps and cotal logs before spawning it again",
+    },
+  );
 }
 
 async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<HostResult<"launch">> {

@@ -70,9 +70,9 @@ export function programState(
   storage: string,
   env: NodeJS.ProcessEnv,
   home: string,
-): { readonly mounts: Mount[]; readonly env: Record<string, string> } {
+): { readonly mounts: Mount[]; readonly logins: string[]; readonly env: Record<string, string> } {
   const state = STATES[preset];
-  if (state === undefined) return { mounts: [], env: {} };
+  if (state === undefined) return { mounts: [], logins: [], env: {} };
   const [path, source] = [realPath(directoryOf(state, env, home)), join(storage, preset)];
   mkdirSync(path, { recursive: true, mode: 0o700 });
   const isNew = mkdirSync(source, { recursive: true, mode: 0o700 }) !== undefined;
@@ -88,8 +88,10 @@ export function programState(
       rmSync(join(source, name), { recursive: true, force: true });
       return { access, path: join(path, name), source: realPath(join(path, name)) };
     });
+  const logins = shown("write", state.logins);
   return {
-    mounts: [{ access: "write", path, source }, ...shown("read", state.settings), ...shown("write", state.logins)],
+    logins: logins.map((login) => login.path),
+    mounts: [{ access: "write", path, source }, ...shown("read", state.settings), ...logins],
     // Claude Code then keeps `.claude.json` in that directory too.
     env: preset === "claude" ? { CLAUDE_CONFIG_DIR: path } : {},
   };

@@ -12,7 +12,12 @@ import {
   amountOf,
   measuresOf,
 } from "../../../shared/workflows/contract/budget.ts";
-import { describeSpent, describeUncounted, formatAmount, suggestLimit } from "../../../shared/workflows/contract/budget-text.ts";
+import {
+  describeSpent,
+  describeUncounted,
+  formatAmount,
+  suggestLimit,
+} from "../../../shared/workflows/contract/budget-text.ts";
 import type { BudgetRow, TrackedAgent } from "../../../shared/workflows/rows/budget.ts";
 
 /** An interrupted prompt may report nothing. After this many in a row, the agent's use counts as unknown. */
@@ -82,7 +87,8 @@ const isUncounted = ({ uncounted }: Pick<BudgetRow, "uncounted">, persona: strin
 
 function markUncounted(row: BudgetRow, info: AgentInfo, measure: Measure): void {
   const persona = info.fallback ?? info.persona;
-  if (!isUncounted(row, persona, measure)) row.uncounted.push({ persona, agent: info.agent, measure, isAccepted: false });
+  if (!isUncounted(row, persona, measure))
+    row.uncounted.push({ persona, agent: info.agent, measure, isAccepted: false });
 }
 
 const spentOf = ({ spent, countedTo }: BudgetRow, measure: Measure, now: number): number =>

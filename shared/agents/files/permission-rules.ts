@@ -16,8 +16,7 @@ const TOOL_KINDS = [
 const MAX_RULES = 256;
 
 /** Syntax that is not supported is refused, because a rule that denies would otherwise never match. */
-const isPathPattern = (pattern: string): boolean =>
-  !/^[~!]|[{}\\]/.test(pattern) && !pattern.split("/").includes("..");
+const isPathPattern = (pattern: string): boolean => !/^[~!]|[{}\\]/.test(pattern) && !pattern.split("/").includes("..");
 
 const Rule = z
   .strictObject({

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { countCost } from "../../../services/manager/runner/drivers/acp-cost.ts";
+import { countCost, openUsageMeter } from "../../../services/manager/runner/drivers/acp-usage.ts";
 import { readStatus } from "../../../services/manager/runner/files.ts";
 import { openStatus } from "../../../services/manager/runner/status.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
@@ -129,9 +129,34 @@ test("cost adds up over restarts and conversations, and is unknown until it is r
   expect([await spend(3), await spend(0.5, 1)]).toEqual([3, 4]);
   await restart();
   expect(await spend(0.25)).toBe(4.25);
+  // After a kill it starts again, even if its first report is higher than its last.
+  process.kill(agent.runner.status().program.pid, "SIGKILL");
+  await agent.restart();
+  expect(await spend(2, 3)).toBe(7.25);
   const status = openStatus(agent.dir);
   countCost(status, "another conversation", { amount: 5, currency: "USD" });
-  expect(status.get().cost).toEqual({ amount: 9.25, currency: "USD" });
+  expect(status.get().cost).toEqual({ amount: 12.25, currency: "USD" });
+
+  // A program can say where it continues after a crash, or give a new conversation an old id.
+  const meter = openUsageMeter({ status }, undefined);
+  status.set({
+    reportedCosts: [
+      ["kept", 5, true],
+      ["reused", 1],
+    ],
+  });
+  meter.replayed("kept", { amount: 5, currency: "USD" });
+  meter.startPrompt("kept");
+  meter.created("reused");
+  for (const id of ["kept", "reused"]) countCost(status, id, { amount: 6, currency: "USD" });
+  expect(status.get().cost.amount).toBe(12.25 + 1 + 6);
+});
+
+test("a turn's tokens include those that are reported only by model", async () => {
+  const turn = await workflowTurn();
+  const quota = { model_usage: [45, 100_000].map((totalTokens) => ({ token_count: { totalTokens } })) };
+  turn.respond({ stopReason: "end_turn", usage: { totalTokens: 45 }, _meta: { quota } }, "Done");
+  expect(await turn.result).toMatchObject({ usage: { tokens: 100_045 } });
 });
 
 test("the log has text while it is written, plans, diffs and bounded output, without secrets", async () => {

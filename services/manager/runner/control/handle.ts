@@ -76,7 +76,8 @@ const NO_OPTIMISER = ["--no-opt", "--no-maglev"];
 export async function startRunner(directory: string, launch: Launch, env = process.env): Promise<Runner> {
   const dir = resolve(directory);
   if (liveRunner(dir) !== undefined) throw notExecuted(ErrorCode.Conflict, `${launch.access.name} is already running`);
-  const { turns, tokens, cost, reportedCosts = [] } = await cleanUp(dir);
+  const { turns, tokens, cost, reportedCosts: last = [], failure } = await cleanUp(dir);
+  const reportedCosts = failure === undefined ? last : last.map(([id, amount]) => [id, amount, true] as const);
   prepareDirectories(dir, launch.user);
   const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env) };
   const { description, tags, model } = launch.persona;

@@ -58,6 +58,8 @@ export type AgentCommand = {
   readonly servers?: readonly (AgentCommand["mcp"] & { readonly name: string; readonly settings: McpServer })[];
   /** See `Confined.guarded`. */
   readonly guarded?: readonly string[];
+  /** The user's stored logins that are mounted in the sandbox. */
+  readonly logins?: readonly string[];
 };
 
 /** What a runner reads from standard input. */
@@ -115,7 +117,7 @@ export type RunnerStatus = {
   readonly tokens?: number | undefined;
   readonly cost?: Usage["cost"];
   /** The last total that was reported for each recent conversation. `cost` includes them. */
-  readonly reportedCosts?: readonly (readonly [sessionId: string, amount: number])[];
+  readonly reportedCosts?: readonly (readonly [sessionId: string, amount: number, hasCrashedSince?: boolean])[];
   readonly permissions: readonly PermissionRequest[];
   /** Why the runner stopped, unless it was asked to. */
   readonly failure?: Failure | undefined;

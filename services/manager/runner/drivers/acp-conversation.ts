@@ -14,6 +14,7 @@ import type { RunnerContext } from "../context.ts";
 import { cannotAskWarning } from "../presets.ts";
 import { mustAsk } from "../presets/preset.ts";
 import type { Store } from "../turns/store.ts";
+import type { UsageMeter } from "./acp-usage.ts";
 import { at, explainError } from "./vendors.ts";
 import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
 
@@ -36,7 +37,11 @@ export function storedConversation({ launch, command }: RunnerContext, { state }
   return state.conversation?.preset === command.preset ? state.conversation.sessionId : undefined;
 }
 
-export async function initialize(context: RunnerContext, agent: ClientContext): Promise<Conversations> {
+export async function initialize(
+  context: RunnerContext,
+  agent: ClientContext,
+  usage: UsageMeter,
+): Promise<Conversations> {
   const { launch, command, preset, transcript, status } = context;
   const { agentCapabilities, _meta: meta } = await agent.request("initialize", {
     protocolVersion: PROTOCOL_VERSION,
@@ -63,6 +68,7 @@ export async function initialize(context: RunnerContext, agent: ClientContext): 
         try {
           const reopened = await agent.request(resume ? "session/resume" : "session/load", { ...params, sessionId });
           transcript.add("runner", "Reopened the conversation");
+          await usage.reopened(sessionId);
           return await prepare(sessionId, reopened ?? {});
         } catch (error) {
           transcript.add("runner", `Cannot reopen the conversation: ${explainError(error).message}`);
@@ -70,6 +76,7 @@ export async function initialize(context: RunnerContext, agent: ClientContext): 
         }
       }
       const created = await agent.request("session/new", params);
+      usage.created(created.sessionId);
       return prepare(created.sessionId, created);
     },
     close: async (sessionId) => {

@@ -13,18 +13,19 @@ import {
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
+import { CLAUDE_MESSAGE } from "../presets/claude-usage.ts";
 import { PROGRAMS } from "../programs.ts";
 import { hasSwitched, readHistory, takeOver } from "../resume.ts";
 import { outputRecorder } from "../transcript.ts";
 import { baseInstructions, withoutMentions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type Conversations, initialize, storedConversation } from "./acp-conversation.ts";
-import { countCost } from "./acp-cost.ts";
 import { relayDenials } from "./acp-denials.ts";
 import { messagesOnly } from "./acp-output.ts";
 import { type Attempt, type Send, recovering } from "./acp-recovery.ts";
 import { type Prompted, steerPrompt } from "./acp-steering.ts";
 import { type Collected, collectUpdates } from "./acp-updates.ts";
+import { countCost, openUsageMeter } from "./acp-usage.ts";
 import type { Child } from "./child.ts";
 import type { BackgroundListener, Decision, Driver } from "./driver.ts";
 import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from "./vendors.ts";
@@ -47,6 +48,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   let hasWorked = false;
   let listener: BackgroundListener | undefined;
   let quietTimer: NodeJS.Timeout | undefined;
+  const usage = openUsageMeter(context, store);
 
   const endBackgroundWork = (): void => {
     const text = current?.updates.finish().text ?? "";
@@ -54,8 +56,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     listener?.busy(false);
   };
   const receive = ({ sessionId, update }: SessionNotification): void => {
-    if (current?.sessionId !== sessionId) return;
-    if (update.sessionUpdate === "usage_update" && update.cost) countCost(context.status, sessionId, update.cost);
+    const cost = update.sessionUpdate === "usage_update" ? update.cost : undefined;
+    if (current?.sessionId !== sessionId) return cost ? usage.replayed(sessionId, cost) : undefined;
+    if (cost) countCost(context.status, sessionId, cost);
     if (update.sessionUpdate === "current_mode_update") {
       conversations?.keepAsking(sessionId, update.currentModeId).catch(context.fail);
     }
@@ -80,6 +83,11 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   });
   const connection = client({ name: "cotal" })
     .onNotification("session/update", ({ params }) => receive(params))
+    .onNotification(
+      CLAUDE_MESSAGE,
+      (params: unknown) => params,
+      ({ params }) => usage.claudeMessage(params),
+    )
     .onRequest("session/request_permission", async ({ params }) =>
       selectOption(params, await denials.decide(() => decide(params.toolCall))),
     )
@@ -105,7 +113,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   };
 
-  const { open, close, canSteer } = (conversations = await initialize(context, agent).catch(cannotStart));
+  const { open, close, canSteer } = (conversations = await initialize(context, agent, usage).catch(cannotStart));
   const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
     cannotStart,
   );
@@ -121,6 +129,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     if (isCancelled) return { ended: "normally", text: "", stoppedEarly: "it was cancelled" };
     const turn: Prompted = { sessionId, updates: collectUpdates(context, () => (hasWorked = true)), isPrompted: true };
     current = turn;
+    usage.startPrompt(sessionId);
     // Prompts start with the instructions until a turn completes. Storing this digest records that one has.
     const instructed = createHash("sha256")
       .update(sessionId + instructions)
@@ -131,14 +140,15 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       // The SDK can deliver a response before the notifications that arrived with it.
       await nextTurn();
       const collected = turn.updates.finish();
-      const tokens = tokensOf(response) ?? collected.tokens;
+      const tokens = usage.endPrompt(tokensOf(response) ?? collected.tokens);
       const ending = endingOf(response, collected);
       if ("message" in ending) return failed(readable(ending), { ...collected, tokens });
       turn.isComplete = ending.stoppedEarly === undefined;
       if (turn.isComplete) store.state.instructed = instructed;
       return { ended: "normally", ...collected, tokens, ...ending };
     } catch (error) {
-      return failed(await explain(error), turn.updates.finish());
+      const [explained, collected] = [await explain(error), turn.updates.finish()];
+      return failed(explained, { ...collected, tokens: usage.endPrompt(collected.tokens) });
     } finally {
       turn.isPrompted = false;
       if (turn.hasStrayTurn === true) cancelPrompt();

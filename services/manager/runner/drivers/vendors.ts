@@ -116,8 +116,17 @@ function explainFailure(failure: unknown): Explained {
 
 /** Returns the tokens that a prompt response or a session update reports. */
 export function tokensOf(message: unknown): number | undefined {
-  const total = at(message, "usage", "totalTokens") ?? at(message, "_meta", "usage", "totalTokens");
-  return typeof total === "number" && Number.isSafeInteger(total) && total >= 0 ? total : undefined;
+  const own = sumOfCounts([at(message, "usage", "totalTokens") ?? at(message, "_meta", "usage", "totalTokens")]);
+  // Only the counts by model include Claude Code's subagents.
+  const models = [at(message, "_meta", "quota", "model_usage")].flat();
+  const all = sumOfCounts(models.map((model) => at(model, "token_count", "totalTokens")));
+  return all === undefined ? own : Math.max(all, own ?? 0);
+}
+
+/** Returns undefined if none of the values is a count. */
+export function sumOfCounts(values: readonly unknown[]): number | undefined {
+  const counts = values.filter((value): value is number => Number.isSafeInteger(value) && Number(value) >= 0);
+  return counts.length === 0 ? undefined : counts.reduce((sum, count) => sum + count);
 }
 
 const WORK_KINDS: readonly unknown[] = ["read", "edit", "delete", "move", "search", "execute", "fetch"];

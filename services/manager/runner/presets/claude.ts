@@ -19,6 +19,8 @@ export const claude: Preset = {
   configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
   sessionMeta: (setup) => ({
     claudeCode: {
+      // For the totals that `claude-usage.ts` reads.
+      emitRawSDKMessages: [{ type: "result" }],
       options: {
         allowedTools: [OWN_TOOLS],
         // Each suggestion costs a request to the model, and nobody would see it.

@@ -21,5 +21,9 @@ export function sandboxed(dir: string, launch: Launch, command: AgentCommand, en
   const proxy = limits.hosts && agentSocketPath(dir, launch, "net");
   const needs = Object.values(persona.mcpServers ?? {}).flatMap((server) => [server.command, ...(server.args ?? [])]);
   const request = { ...command, env: { ...command.env, ...state.env }, cwd, build, mounts, proxy, needs };
-  return { ...command, ...confine({ ...place, ...limits }, { ...request, handlesSignals: true }, env) };
+  return {
+    ...command,
+    logins: state.logins,
+    ...confine({ ...place, ...limits }, { ...request, handlesSignals: true }, env),
+  };
 }

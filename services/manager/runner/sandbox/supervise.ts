@@ -6,6 +6,7 @@ import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.
 import type { RunnerContext } from "../context.ts";
 import { signalGroup } from "../drivers/child.ts";
 import { agentSocketPath } from "../files.ts";
+import { shareLogin } from "./login.ts";
 
 const MAX_REPORTED_HOSTS = 10;
 
@@ -21,6 +22,7 @@ export async function superviseSandbox(context: RunnerContext): Promise<void> {
     );
   }
   for (const path of command.guarded ?? []) stopIfReplaced(context, path);
+  for (const path of command.logins ?? []) shareLogin(context, path);
   const hosts = sandboxOf(launch.persona)?.hosts;
   if (hosts === undefined) return;
   const blocked = new Set<string>();

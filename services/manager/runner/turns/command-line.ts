@@ -6,8 +6,8 @@ import { printsText, takesOnlyText } from "../../../../shared/agents/files/rules
 /** `isComplete` is false if the line is not valid Bash, or is nested too deeply to read all of it. */
 export type ParsedLine = CommandLine & { readonly isComplete: boolean };
 
-/** Quoted text is parsed again at each level of nesting. This limits the total, as a multiple of the line's length. */
-const MAX_PASSES = 16;
+/** Nested text is read again at each level of nesting. This limits the total, as a multiple of the line's length. */
+const MAX_PASSES = 32;
 
 export function parseCommandLine(text: string): ParsedLine {
   const commands: SimpleCommand[] = [];
@@ -15,10 +15,10 @@ export function parseCommandLine(text: string): ParsedLine {
   let isComplete = true;
   let remaining = MAX_PASSES * text.length;
   for (const script of scripts) {
-    if ((remaining -= script.length) < 0) return { text, commands, isComplete: false };
     const { found, hasErrors } = commandsIn(script);
     const runsNothing = found.every((words) => takesOnlyText(words) || printsText(words));
     for (const words of found) {
+      if ((remaining -= words.join("").length) < 0) return { text, commands, isComplete: false };
       const takesText = runsNothing || takesOnlyText(words);
       commands.push({ words, takesText });
       for (const word of takesText ? [] : words) {

@@ -12,6 +12,10 @@ type Limits = Pick<Persona, "agent" | "maxTurnsPerHour" | "maxTokensPerDay">;
 
 export function countTurn(counters: Counters, tokens: number, now: number): void {
   counters.turns = add(counters.turns, 1, HOUR_MS, now);
+  countTokens(counters, tokens, now);
+}
+
+export function countTokens(counters: Counters, tokens: number, now: number): void {
   counters.tokens = add(counters.tokens, tokens, 24 * HOUR_MS, now);
 }
 

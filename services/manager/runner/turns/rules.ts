@@ -14,7 +14,11 @@ import type { CallFacts } from "./tool-call.ts";
 export const CHANGES_FILES: readonly unknown[] = ["edit", "delete", "move"];
 const USES_FILES: readonly unknown[] = [...CHANGES_FILES, "read", "search"];
 
-type Call = CallFacts & { readonly resolved: readonly ResolvedPath[]; readonly knowsPaths: boolean; readonly line: ParsedLine | undefined };
+type Call = CallFacts & {
+  readonly resolved: readonly ResolvedPath[];
+  readonly knowsPaths: boolean;
+  readonly line: ParsedLine | undefined;
+};
 
 /** `cwd` is the agent's working directory, with links resolved. Returns undefined if no rule applies. */
 export function applyRules(
@@ -43,7 +47,9 @@ function allows(rules: readonly PermissionRule[], call: Call, cwd: string): bool
   if (kind === "execute") {
     const isHere = directory !== undefined && realPath(cwd, directory) === cwd;
     return own.some(({ command, path }) =>
-      command === undefined ? path === undefined : isHere && call.command !== undefined && allowsCommand(command, call.command),
+      command === undefined
+        ? path === undefined
+        : isHere && call.command !== undefined && allowsCommand(command, call.command),
     );
   }
   const patterns = own.filter(({ command }) => command === undefined).map(({ path }) => path);

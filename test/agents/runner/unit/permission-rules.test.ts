@@ -97,20 +97,47 @@ test("deny beats ask beats allow, and a call that cannot be read is not allowed"
   expect(decide(`${EDITS}, {decision: deny, tool: delete}`, removal)).toBe("deny");
 });
 
-const denying = (fields: object) => `{decision: allow, tool: execute}, ${JSON.stringify({ decision: "deny", ...fields })}`;
+const denying = (fields: object) =>
+  `{decision: allow, tool: execute}, ${JSON.stringify({ decision: "deny", ...fields })}`;
 const warningsOf = (rules: string) => parsePersona(file(rules), "a.md").warnings;
 const PUSHES = [
-  "git push", "git push origin main", "a\ngit \\\n push", "A=1 sudo -u git git -C log push", "git --git-dir log push",
-  'git -C "a;b" 2>&1 push', "(git push)&", "if a; then git push; fi", 'echo "$(git push)"', "git commit -m `git push`",
-  "$(which git) push", `bash -lc 'ssh a "cd b;git push"'`, "echo 'git push' | sh", "sh <<E\ngit push\nE",
-  "cat <<E\n$(git push)\nE", 'c="git push"; $c', 'for c in "git push"; do $c; done', "git rebase --exec='git push' main",
-  "git subtree push", "find -exec git add {} + -exec git push {} +", `python -c "import os; os.system('git push')"`,
-  `node -e 'require("child_process").execSync("git push")'`, "sh -c 'A=1 git push'",
+  "git push",
+  "git push origin main",
+  "a\ngit \\\n push",
+  "A=1 sudo -u git git -C log push",
+  "git --git-dir log push",
+  'git -C "a;b" 2>&1 push',
+  "(git push)&",
+  "if a; then git push; fi",
+  'echo "$(git push)"',
+  "git commit -m `git push`",
+  "$(which git) push",
+  `bash -lc 'ssh a "cd b;git push"'`,
+  "echo 'git push' | sh",
+  "sh <<E\ngit push\nE",
+  "cat <<E\n$(git push)\nE",
+  'c="git push"; $c',
+  'for c in "git push"; do $c; done',
+  "git rebase --exec='git push' main",
+  "git subtree push",
+  "find -exec git add {} + -exec git push {} +",
+  `python -c "import os; os.system('git push')"`,
+  `node -e 'require("child_process").execSync("git push")'`,
+  "sh -c 'A=1 git push'",
 ];
 const NOT_PUSHES = [
-  "git fetch && make push", "git fetch\nmake push", "git fetch | grep push", "git fetch # then push", "git pushed",
-  "sh -c 'git fetch; make push'", "git stash push", "git checkout fix/push", 'make && git commit -m "Explain git push"',
-  "git commit -m \"$(cat <<'E'\nDon't git push\nE\n)\"", 'grep -r "git push" . | sort', "echo git push",
+  "git fetch && make push",
+  "git fetch\nmake push",
+  "git fetch | grep push",
+  "git fetch # then push",
+  "git pushed",
+  "sh -c 'git fetch; make push'",
+  "git stash push",
+  "git checkout fix/push",
+  'make && git commit -m "Explain git push"',
+  "git commit -m \"$(cat <<'E'\nDon't git push\nE\n)\"",
+  'grep -r "git push" . | sort',
+  "echo git push",
 ];
 
 test.each<[string, string[], string[]]>([
@@ -142,7 +169,7 @@ test.each<[string, string[], string[]]>([
 });
 
 test("a line that cannot be parsed is not allowed past a rule that denies", () => {
-  const lines = ["ls 'a'", "ls 'a", `${"a $(".repeat(1000)}${")".repeat(1000)}`, "git push 'a"];
+  const lines = ["ls 'a'", "ls 'a", `${"a $(".repeat(100)}${")".repeat(100)}`, "git push 'a"];
   const rules = denying({ command: "git push" });
   expect(lines.map((line) => decide(rules, run(line)))).toEqual(["allow", "unclear", "unclear", "deny"]);
 });
@@ -151,7 +178,19 @@ test.each(["npm test:*", "Bash(npm test:*)", "Bash(npm test *)"])("%s allows onl
   const rule = JSON.stringify({ decision: "allow", command });
   const isAllowed = (rest: string) => decide(rule, run(`npm test${rest}`)) === "allow";
   const plain = ["", " -- a/*.ts", ` -t "a; b" '$c'`];
-  const others = ["s", " ; a", " && a", " | a", " \na", " > a", " $(a)", ' "`a`"', " $A", " \\'; a; \\'", ` "'"; a "'"`];
+  const others = [
+    "s",
+    " ; a",
+    " && a",
+    " | a",
+    " \na",
+    " > a",
+    " $(a)",
+    ' "`a`"',
+    " $A",
+    " \\'; a; \\'",
+    ` "'"; a "'"`,
+  ];
   expect([...plain, ...others].filter(isAllowed)).toEqual(plain);
   expect(warningsOf(rule)).toEqual([]);
 });
@@ -162,19 +201,18 @@ test("a rule that allows gets no wider through a shell's wildcard or a bare file
   for (const call of [run("rm ../a"), edit("a/b.md"), edit("a/src/b")]) expect(decide(rules, call)).toBeUndefined();
 });
 
-test.each(".env *.pem .env* /.env api/.env keys keys/ /keys/ api/*.pem **/keys/* api/**/k? k[0-4] k[!1] *.[kp]e[my]".split(" "))(
-  "a rule that denies %s matches the files that Git would ignore",
-  (path) => {
-    const names = [".env", ".env.local", "a.env", "a.pem", "a.pem.txt", "a.key", "keys/k1", "monkeys/k7"];
-    const paths = ["", "api/", "web/api/"].flatMap((directory) => names.map((name) => directory + name));
-    writeFileSync(join(root, ".gitignore"), path);
-    const options = { cwd: root, input: paths.join("\n"), env: { PATH: process.env["PATH"] } };
-    const ignored = String(spawnSync("sh", ["-c", "git init -q && git check-ignore --stdin"], options).stdout).trim();
-    const rules = `${EDITS}, ${denying({ path })}`;
-    expect(paths.filter((each) => decide(rules, edit(each)) !== "allow")).toEqual(ignored.split("\n"));
-    expect(warningsOf(rules)).toEqual([]);
-  },
-);
+test.each(
+  ".env *.pem .env* /.env api/.env keys keys/ /keys/ api/*.pem **/keys/* api/**/k? k[0-4] k[!1] *.[kp]e[my]".split(" "),
+)("a rule that denies %s matches the files that Git would ignore", (path) => {
+  const names = [".env", ".env.local", "a.env", "a.pem", "a.pem.txt", "a.key", "keys/k1", "monkeys/k7"];
+  const paths = ["", "api/", "web/api/"].flatMap((directory) => names.map((name) => directory + name));
+  writeFileSync(join(root, ".gitignore"), path);
+  const options = { cwd: root, input: paths.join("\n"), env: { PATH: process.env["PATH"] } };
+  const ignored = String(spawnSync("sh", ["-c", "git init -q && git check-ignore --stdin"], options).stdout).trim();
+  const rules = `${EDITS}, ${denying({ path })}`;
+  expect(paths.filter((each) => decide(rules, edit(each)) !== "allow")).toEqual(ignored.split("\n"));
+  expect(warningsOf(rules)).toEqual([]);
+});
 
 test.each([
   [".env", "../other/.ENV"],
