@@ -192,6 +192,8 @@ declare namespace Cotal {
     readonly url?: string;
     /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
     readonly checked?: boolean;
+    /** How `check` ended after the rebase, if `checked`: "passed" or "unconfirmed". */
+    readonly tests?: CheckStatus;
   };
 }
 

@@ -142,7 +142,7 @@ async function land(change, isChecked) {
     }
     const { landed, reason, detail, conflicts = [] } = result;
     if (landed === true || reason === "pull-request") {
-      const tests = change.evidence.tests?.after.status ?? null;
+      const tests = result.tests ?? change.evidence.tests?.after.status ?? null;
       return { result: { ...result, tested: tests !== null, tests } };
     }
     if (reason === "conflict" || reason === "check-failed") {

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { planePaths } from "../../launcher/state-folder.ts";
 import { cli } from "../support/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
+import { git } from "../support/repository.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-checks-"));
 const [file, managerBin, shellBin] = [join(folder, "cotal.yaml"), join(folder, "manager"), join(folder, "shell")];
@@ -27,7 +28,10 @@ beforeAll(async () => {
   writeFileSync(join(shellBin, "claude-agent-acp"), "", { mode: 0o755 });
   const noLogin = { HOME: folder, CODEX_HOME: "", CODEX_API_KEY: "", OPENAI_API_KEY: "" };
   const PATH = `${managerBin}:/usr/bin:/bin`;
-  space = await startManagedSpace({ ...noLogin, PATH, MANAGER_ONLY: "1", COTAL_MANAGER_CAPACITY: "3" });
+  const env: Record<string, string> = { ...noLogin, PATH, MANAGER_ONLY: "1", COTAL_MANAGER_CAPACITY: "3" };
+  space = await startManagedSpace(env, async (state) => {
+    env["COTAL_MANAGER_WORKTREES"] = join(state, "../workspace/worktrees");
+  });
 });
 afterAll(async () => {
   await space.stop();
@@ -133,6 +137,14 @@ describe("doctor", () => {
     expect(err).toContain("note agents: helper is paused");
     expect(code).toBe(0);
     await space.agents.despawn("helper");
+  });
+
+  test("reports a directory for worktrees that is inside the repository", async () => {
+    const warning = /warning commands: worktrees are created inside the repository.*\n.*set COTAL_MANAGER_WORKTREES/;
+    expect((await doctor()).out).not.toMatch(warning);
+    git(space.workspace, "init");
+    onTestFinished(() => rmSync(join(space.workspace, ".git"), { recursive: true }));
+    expect((await doctor()).out).toMatch(warning);
   });
 
   test("reports commands that cannot run", async () => {

@@ -1,7 +1,8 @@
 /** What `diff` reports about a change: its tests before and after, and what its files contain. */
+import { execSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { captureShell, shellFile } from "../../services/manager/workspace/shell.ts";
 import { describeEvidence } from "../../shared/agents/contract/evidence-text.ts";
 import { freePort } from "../support/nats-server.ts";
@@ -99,6 +100,26 @@ describe("the tests of a change", () => {
     expect(evidence?.findings).toContainEqual({ kind: "left-out", path: "node_modules/" });
   });
 
+  test.each([
+    ["nothing but a cache", "mkdir .cache; echo new > .cache/b"],
+    ["a deleted file", "rm b"],
+    ["a deleted directory", "rm -r ../node_modules"],
+    ["a renamed file", "mv a c"],
+    ["an added file with an old time", "echo new > c; touch -t 200001010000 c"],
+    ["an edit that keeps the size and time", "cp -p a .tmp; echo new > a; touch -r .tmp a"],
+  ])("see what the setup installed after %s, even if find does not work", async (title, edit) => {
+    // Like `npm install`, it leaves alone what seems to be installed.
+    const setup = shell("mkdir node_modules || exit 0; echo one > node_modules/a; echo two > node_modules/b");
+    const { root, create, diff } = newWorkspace({ setup, test: shell("cat node_modules/*") });
+    writeFiles(root, { "bin/find": "#!/bin/sh\nexit 127\n" });
+    vi.stubEnv("PATH", `${root}/bin:${process.env["PATH"]}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    execSync(`touch work; cd node_modules; ${edit}`, { cwd: await create("fix") });
+    const { evidence } = await diff("fix", "Fix it", { check: "test" });
+    expect(evidence?.tests?.after?.output).toBe("one\ntwo");
+    expect(evidence?.findings).toEqual(title.includes("cache") ? [] : [{ kind: "left-out", path: "node_modules/" }]);
+  });
+
   test("run without the coder's ignored files, which would not land, and which it gets back", async () => {
     const { change, folder } = project(RUN_TESTS, { ...BUG, ".gitignore": "lib/\n*.gen\n" });
     const files = { "add.sh": "sh lib/add.sh", "lib/add.sh": "echo 4", "tests/-a b.gen": "", ...NEW_TEST };
@@ -134,6 +155,49 @@ describe("the tests of a change", () => {
     const { change } = project("sh run.sh", { ...suite(GOOD, BAD), "run.sh": `${process.execPath} --test` });
     const before = { status: "failed", counts: { passed: 1, failed: 1, skipped: 0 } };
     expect((await change(files)).evidence?.tests).toMatchObject({ before, ...tests });
+  });
+
+  test("on a base with many failures and long output, a new failure is not called an old one", async () => {
+    const old = Array.from({ length: 40 }, (_, index) => BAD.replace("bad", `old ${index}`));
+    const script = `${process.execPath} a.test.js; seq 20000; false`;
+    const { change } = project(script, suite(...old));
+    expect((await change(suite(...old.slice(1)))).evidence?.tests).toMatchObject({
+      after: { failures: { length: 30 } },
+      failsAsBefore: true,
+    });
+    expect((await change(suite(...old.slice(0, -1), BAD))).evidence?.tests?.failsAsBefore).toBe(false);
+  });
+
+  test("do not fail as before if their output is too long to compare", async () => {
+    const { change } = project('yes "$(printf %0999d 0)" | head -n 5000; echo "not ok 1 - old"; false');
+    expect((await change(FIX)).evidence?.tests?.failsAsBefore).toBe(false);
+  });
+
+  const RUN_SUITE = `${process.execPath} a.test.js`;
+  const skippedIf = (condition: string) => suite(GOOD, `test("new", { skip: ${condition} }, () => {});`);
+  const refused = (why: string) => ({ landed: false, reason: "check-failed", detail: expect.stringContaining(why) });
+  test.each<[string, (repository: string) => Files, object]>([
+    ["skips a test itself", () => skippedIf("true"), { landed: true, tests: "passed" }],
+    ["has a test that the change skips", () => skippedIf('require("fs").existsSync("add.sh")'), refused("now skipped")],
+    ["exits early with the change", () => ({ "run.sh": `test -f add.sh || ${RUN_SUITE}` }), refused("any test")],
+    ["names the checkout", (repository) => ({ Makefile: `SOURCE = ${repository}` }), refused("names your checkout")],
+  ])("are evaluated again when landing on a branch that now %s", async (_, newer, expected) => {
+    const { repository, change, land } = project("sh run.sh", { ...suite(GOOD), "run.sh": RUN_SUITE });
+    const fix = await change(FIX);
+    expect(fix.evidence?.tests?.after?.status).toBe("passed");
+    const tip = commitFiles(repository, newer(repository));
+    const result = await land(fix, { check: "test" });
+    expect(result).toMatchObject(expected);
+    expect(git(repository, "rev-parse", result.landed ? "main~" : "main")).toBe(tip);
+  });
+
+  test("that were accepted as not confirmed land after a rebase, and are still not confirmed", async () => {
+    const { repository, change, land } = project("sh run.sh", { ...suite(GOOD), "run.sh": RUN_SUITE });
+    const fix = await change({ "run.sh": "true" });
+    commitFiles(repository, { "c.txt": "" });
+    const result = await land(fix, { check: "test" });
+    expect(result).toMatchObject({ landed: true, checked: true, tests: "unconfirmed" });
+    expect(await land(fix, { check: "test" })).toEqual(result);
   });
 
   test("of two tasks both pass although they use one port", async () => {

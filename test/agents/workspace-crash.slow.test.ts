@@ -65,7 +65,7 @@ async function expectOneCommit(when: string, nth: number): Promise<string | unde
     killedAt,
     outcome: {
       state: "succeeded",
-      data: { landed: true, checked: true, commit: git(repository, "rev-parse", "main") },
+      data: { landed: true, checked: true, tests: "passed", commit: git(repository, "rev-parse", "main") },
     },
     commits: "Fix it",
     status: "## main",

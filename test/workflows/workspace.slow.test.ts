@@ -101,7 +101,12 @@ test("an approved change lands on a branch that has moved, and leaves no worktre
   const moved = commitFiles(space.workspace, { "other.txt": "other" });
   await approveWhenAsked(space, runId);
   const { output } = await runs.result(runId);
-  expect(output).toEqual({ landed: true, checked: true, commit: git(space.workspace, "rev-parse", "main") });
+  expect(output).toEqual({
+    landed: true,
+    checked: true,
+    tests: "passed",
+    commit: git(space.workspace, "rev-parse", "main"),
+  });
   expect(git(space.workspace, "log", "--format=%s", `${moved}..main`)).toBe("Add approved.json");
   expect(readFileSync(join(space.workspace, "approved.json"), "utf8")).toBe('{"by":"the run"}\n');
   await expect.poll(() => worktreesOf(runId), POLL).toEqual([]);

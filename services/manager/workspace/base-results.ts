@@ -2,16 +2,16 @@
 import { mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { CheckRun } from "../../../shared/agents/contract/evidence.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { listIfThere, tryReadFile } from "../../../shared/core/files.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
+import { FullRun } from "./check.ts";
 
 const RETENTION_MS = 7 * 86_400_000;
 
 /** `worktree` is the path in which the tests ran, and `outputs` what they left there. */
-const BaseResult = z.object({ v: z.literal(1), run: CheckRun, worktree: z.string(), outputs: z.array(z.string()) });
+const BaseResult = z.object({ v: z.literal(2), run: FullRun, worktree: z.string(), outputs: z.array(z.string()) });
 export type BaseResult = z.infer<typeof BaseResult>;
 
 const fileOf = (data: string, key: unknown): string =>

@@ -18,7 +18,7 @@ const MISSING = [
 const LAST_LINES = 8;
 
 const NO_TESTS =
-  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests|\s*0 passing|No test(?:s| files) found)\b|\[no test(?: files|s to run)\]|\bno tests ran\b|^[= ]*\d+ skipped in |^\s*Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
+  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests| *0 passing|No test(?:s| files) found)\b|\[no test(?: files|s to run)\]|\bno tests ran\b|^[= ]*\d+ skipped in |^ *Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
 const SOME_TESTS = /^(?:[#ℹ] pass|Ran) [1-9]|^ok +\t(?!.*no tests to run)|\b[1-9]\d* pass(?:ed|ing)\b|^--- PASS/m;
 
 export const plainText = (output: string): string => stripVTControlCharacters(output).replaceAll("\r\n", "\n");
@@ -52,7 +52,8 @@ const COUNTS = {
 /** How Go, pytest, unittest, Cargo, Node, Jest, Vitest and Mocha name a test that failed. */
 const FAILURES = [
   /^\s*--- FAIL: (\S+)/,
-  /^(?:FAILED|ERROR) (\S+\.py\S*)/,
+  /^FAIL\t(\S+ \[\w+ failed\])/,
+  /^(?:FAILED|ERROR) (\S+?\.py.*?)(?: - |$)/s,
   /^(?:FAIL|ERROR): (\w+ \(.*\))/,
   /^test (.+) \.\.\. FAILED$/,
   /^\s*not ok \d+ (?:- )?(.+)/,
@@ -61,14 +62,12 @@ const FAILURES = [
   /^ FAIL {2}(.+)/,
   /^ {4,}\d+\) (.+)/,
 ];
-const MAX_FAILURES = 30;
 
 /** Returns the counts and the names of failed tests, as far as a known test runner printed them. */
 export function readResults(output: string): Pick<CheckRun, "counts" | "failures"> {
-  const lines = plainText(output)
-    .split("\n")
-    .filter((line) => line.length < 300);
+  const lines = plainText(output).split("\n");
   const pairs = lines.flatMap((line) => {
+    if (line.length >= 300) return [];
     const [, word, number] = TALLY.exec(line) ?? [];
     if (word !== undefined) return [[word, number]];
     return SUMMARY.test(line)
@@ -77,9 +76,6 @@ export function readResults(output: string): Pick<CheckRun, "counts" | "failures
   });
   const counts = { passed: 0, failed: 0, skipped: 0 };
   for (const [word, number] of pairs) counts[COUNTS[word as keyof typeof COUNTS]] += Number(number);
-  const names = lines.flatMap((line) =>
-    FAILURES.flatMap((pattern) => pattern.exec(line)?.[1]?.slice(0, 150).toWellFormed() ?? []),
-  );
-  const failures = [...new Set(names)].slice(0, MAX_FAILURES);
+  const failures = lines.flatMap((line) => FAILURES.flatMap((pattern) => pattern.exec(line)?.[1] ?? []));
   return { ...(pairs.length > 0 && { counts }), ...(failures.length > 0 && { failures }) };
 }

@@ -7,28 +7,38 @@
  */
 import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path";
-import type { CheckRun } from "../../../shared/agents/contract/evidence.ts";
+import { z } from "zod";
+import { CheckRun } from "../../../shared/agents/contract/evidence.ts";
 import type { ExecResult } from "../../../shared/agents/contract/workspace.ts";
 import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { isWithin } from "../sandbox/mounts.ts";
 import { missingProgram, plainText, ranNoTests, readResults } from "./check-output.ts";
 import { type Tools, commandDirectory } from "./checkouts.ts";
+import { digestInstalled } from "./installed.ts";
 import { endOf } from "./output.ts";
-import { markInstalled, refreshSetup, siteOf } from "./prepare.ts";
+import { refreshSetup, siteOf } from "./prepare.ts";
 import type { Copy } from "./sandboxed.ts";
 import { buildBeforeCheck, findLeaks } from "./setup/index.ts";
 import type { Preparation } from "./worktree-records.ts";
 
 const STREAM_CHARACTERS = 4000;
+/** How much of each output stream is searched for results. */
+const SEARCHED_BYTES = 4 * 1024 * 1024;
 const NOT_STARTED = [126, 127];
 
 const oneAtATime = createKeyedTaskQueue();
 
+/** Its `failures` are all the names as printed, unless it `isPartial` because the output was too long. */
+export const FullRun = CheckRun.extend({ isPartial: z.boolean().optional() });
+export type FullRun = z.infer<typeof FullRun>;
+
 export type CheckRequest = {
   readonly command: TeamCommand;
   readonly signal: AbortSignal;
-  /** Stores what a repeated setup changed, and returns the checkout with it. */
+  /** How much of the end of each output stream to return. */
+  readonly streamCharacters?: number;
+  /** Stores what a repeated setup or the tests changed, and returns the checkout with it. */
   readonly onSetup: (preparation: Preparation) => Copy;
 };
 
@@ -39,29 +49,28 @@ export const commandLine = ({ command }: TeamCommand): string =>
 export const hasPassed = ({ status }: CheckRun): boolean => status !== "failed" && status !== "cannot-run";
 
 /** Builds what the tests need, and runs them. */
-export function runTests(
-  tools: Tools,
-  checkout: Copy,
-  { command, signal }: Omit<CheckRequest, "onSetup">,
-): Promise<ExecResult> {
+function runTests(tools: Tools, checkout: Copy, { command, signal }: CheckRequest): Promise<ExecResult> {
   return oneAtATime(checkout.repository, async () => {
     const isInferred = tools.commands.find("setup") === undefined;
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
-    return failedBuild ?? tools.commands.run(command, commandDirectory(tools, checkout), { signal });
+    return (
+      failedBuild ??
+      tools.commands.run(command, commandDirectory(tools, checkout), { signal, keepBytes: SEARCHED_BYTES })
+    );
   });
 }
 
-export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<CheckRun> {
-  const { command, signal, onSetup } = request;
+export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<FullRun> {
+  const { command, signal, onSetup, streamCharacters = STREAM_CHARACTERS } = request;
   const { preparation, error } = await refreshSetup(tools, given, { signal });
   const checkout = Object.keys(preparation).length === 0 ? given : onSetup(preparation);
   // The tests would run with the dependencies of other manifests.
   if (error !== undefined && given.dependencies !== undefined)
     return { status: "failed", reason: "the dependencies cannot be installed", output: error.message };
   const result = await runTests(tools, checkout, request);
-  await markInstalled(tools, checkout);
+  onSetup({ installed: await digestInstalled(checkout) });
   const output = [result.stdout, result.stderr]
-    .map((text) => endOf(plainText(text), STREAM_CHARACTERS).replace(/^….{0,200}\n/, "…\n"))
+    .map((text) => endOf(plainText(text), streamCharacters).replace(/^….{0,200}\n/, "…\n"))
     .join("\n")
     .trim();
   const { counts, failures } = readResults(`${result.stdout}\n${result.stderr}`);
@@ -86,6 +95,7 @@ export async function runCheck(tools: Tools, given: Copy, request: CheckRequest)
       exitCode: result.exitCode ?? undefined,
       counts,
       failures,
+      isPartial: [result.stdout, result.stderr].some((text) => Buffer.byteLength(text) > SEARCHED_BYTES),
       output,
     };
   const remedy = `install it, or declare a command setup in cotal.yaml that does; list ignored files that the tests need in .worktreeinclude`;

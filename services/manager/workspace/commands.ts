@@ -9,7 +9,7 @@ import type { ExecResult } from "../../../shared/agents/contract/workspace.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isOnPath } from "../runner/command.ts";
 import { workspaceEnvironment } from "./environment.ts";
-import { endOf } from "./output.ts";
+import { type OutputTail, endOf } from "./output.ts";
 import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
 
 const DEFAULT_TIMEOUT_MS = 1_800_000;
@@ -23,6 +23,8 @@ const KEPT_JSON_BYTES = 100 * 1024;
 export type CommandOptions = Pick<ProcessRequest, "input" | "variables" | "sandbox" | "signal" | "beforeStart"> & {
   readonly args?: readonly string[] | undefined;
   readonly timeoutMs?: number | undefined;
+  /** How much of each output stream to return. The default fits in the result of a goal. */
+  readonly keepBytes?: number;
 };
 
 type Problem = NonNullable<ManagerInfo["commandProblems"]>[number];
@@ -88,7 +90,7 @@ async function run(
   runProcess: RunProcess,
   { command: [file = "", ...own], env: names = [], timeout = DEFAULT_TIMEOUT_MS }: TeamCommand,
   cwd: string,
-  { args: more = [], timeoutMs = timeout, ...options }: CommandOptions,
+  { args: more = [], timeoutMs = timeout, keepBytes, ...options }: CommandOptions,
 ): Promise<ExecResult> {
   const args = [...own, ...more];
   if (args.some((arg) => arg.includes("\0"))) throw badRequest("an argument has a NUL character", "pass it as input");
@@ -98,18 +100,20 @@ async function run(
     const message = `cannot run ${file}: ${unset} is not set in the manager's environment`;
     throw notExecuted(ErrorCode.FailedPrecondition, message, "set it and restart the space");
   }
-  const request = { ...options, kind: "command", file, args, cwd, env, timeoutMs, keepBytes: KEPT_BYTES } as const;
-  const { exitCode, stopped, stdout, stderr } = await runProcess(request);
+  const request = { ...options, kind: "command", file, args, cwd, env, timeoutMs } as const;
+  const { exitCode, stopped, stdout, stderr } = await runProcess({ ...request, keepBytes: keepBytes ?? KEPT_BYTES });
   const causes: Record<string, string> = {
     timeout: `after ${timeoutMs / 1000} s`,
     "output-limit": `for printing more than ${MAX_OUTPUT_BYTES / 2 ** 20} MiB`,
   };
   if (stopped !== undefined) stderr.add(Buffer.from(`\n[Stopped ${causes[stopped] ?? `by ${stopped}`}]\n`));
+  const textOf = (tail: OutputTail): string =>
+    keepBytes === undefined ? tail.textForJson(KEPT_JSON_BYTES) : tail.text();
   return {
     ok: exitCode === 0,
     exitCode,
-    stdout: stdout.textForJson(KEPT_JSON_BYTES),
-    stderr: stderr.textForJson(KEPT_JSON_BYTES),
+    stdout: textOf(stdout),
+    stderr: textOf(stderr),
     ...(stopped !== undefined && { stopped }),
   };
 }

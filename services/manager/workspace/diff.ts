@@ -62,7 +62,12 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
     const { change, paths } = await describe(worktrees, record, committed);
     if ([check, squash, rebase, reset, persona].every((option) => option === undefined)) return change;
     const tests = command && (await testChange(worktrees, record, { base, commit, paths, command, signal }));
-    return { ...change, evidence: await evidenceOf(git, worktrees.recordAt(path), committed, paths, tests) };
+    const evidence = await evidenceOf(git, worktrees.recordAt(path), committed, paths, tests);
+    if (check !== undefined && tests?.after !== undefined) {
+      const { status, counts = tests.before.counts } = tests.after;
+      worktrees.records.save(record, { tested: { tree: evidence.tree, check, status, counts } });
+    }
+    return { ...change, evidence };
   });
 }
 

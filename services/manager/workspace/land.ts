@@ -14,11 +14,9 @@ import type { LandArgs, LandResult } from "../../../shared/agents/contract/works
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { type Tools, addCheckout, discardCheckout, withWorktreeList } from "./checkouts.ts";
-import { describeFailure } from "./commands.ts";
 import { fitPaths } from "./diff.ts";
 import { type Git, GitError } from "./git.ts";
-import { runTests } from "./check.ts";
-import { prepareCheckout } from "./prepare.ts";
+import { checkRebased } from "./check-rebased.ts";
 import type { Copy } from "./sandboxed.ts";
 import { signCommits } from "./signing.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
@@ -30,7 +28,6 @@ import type { Worktrees } from "./worktrees.ts";
 const MAX_ATTEMPTS = 5;
 /** An editor that refreshes its Git status locks the checkout's index for a moment. */
 const LOCK_RETRY = { attempts: 10, delayMs: 200 };
-const CHECK_OUTPUT_CHARACTERS = 16_000;
 const REBASE_SETTINGS = ["rebase.updateRefs=false", "rebase.autoSquash=false", "rerere.enabled=false"];
 
 export type LandRequest = LandArgs & {
@@ -41,6 +38,7 @@ export type LandRequest = LandArgs & {
   readonly isolatesAgents: boolean;
 };
 type Target = { readonly repository: string; readonly target: string };
+type Candidate = Pick<Landing, "as" | "tests">;
 
 const oneAtATime = createKeyedTaskQueue();
 
@@ -109,9 +107,14 @@ async function landOn(
   const { tools, records } = worktrees;
   const { repository, target } = record;
   const { base, commit } = request.change;
-  const finish = ({ as, isRebased = as !== commit }: Landing): LandResult => {
-    records.save(record, { landed: { commit, as, isRebased }, landing: undefined, start: commit });
-    return { landed: true, commit: as, ...(request.check !== undefined && { checked: isRebased }) };
+  const finish = ({ as, isRebased = as !== commit, tests }: Landing): LandResult => {
+    records.save(record, { landed: { commit, as, isRebased, tests }, landing: undefined, start: commit });
+    return {
+      landed: true,
+      commit: as,
+      ...(request.check !== undefined && { checked: isRebased }),
+      ...(tests && { tests }),
+    };
   };
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     request.signal.throwIfAborted();
@@ -125,15 +128,16 @@ async function landOn(
         return finish({ ...earlier, commit, as });
     }
     const isRebased = tip !== base;
-    const unsigned = await (isRebased
-      ? rebaseAndCheck(tools, record, tip, request)
-      : squashed(tools.git, record, request));
-    if (typeof unsigned !== "string") return unsigned;
-    const as = await signed(tools.git, record, request, tip, unsigned);
+    const unsigned: Candidate | LandResult = isRebased
+      ? await rebaseAndCheck(tools, record, tip, request)
+      : { as: await squashed(tools.git, record, request) };
+    if ("landed" in unsigned) return unsigned;
+    const as = await signed(tools.git, record, request, tip, unsigned.as);
+    const next = { commit, as, isRebased, tests: unsigned.tests };
     request.signal.throwIfAborted();
-    records.save(record, { landing: { commit, as, isRebased } });
+    records.save(record, { landing: next });
     const outcome = await fastForward(tools.git, record, tip, as);
-    if (outcome === "done") return finish({ commit, as, isRebased });
+    if (outcome === "done") return finish(next);
     if (outcome !== "moved") return outcome;
   }
   return notLanded("base-moved", `${target} moved during each of ${MAX_ATTEMPTS} attempts`);
@@ -149,10 +153,10 @@ async function rebaseAndCheck(
   record: WorktreeRecord & Target,
   tip: string,
   request: LandRequest,
-): Promise<string | LandResult> {
+): Promise<Candidate | LandResult> {
   const { repository, target, sandbox, shell } = record;
   const { change, check, signal, manager } = request;
-  const { git, commands } = tools;
+  const { git } = tools;
   // No worktree's name has a `+`. Some tools skip a directory whose name starts with a dot.
   const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
   const checkout: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };
@@ -172,16 +176,10 @@ async function rebaseAndCheck(
     const rebased = await git.run(checkout.path, ["rev-parse", "HEAD"]);
     if (await hasSameFiles(git, repository, tip, rebased))
       return notLanded("no-changes", `${target} already has these changes`);
-    if (check === undefined) return rebased;
-    Object.assign(checkout, await prepareCheckout(tools, checkout, { signal }));
-    if (checkout.dependencies === undefined && record.dependencies !== undefined)
-      return notLanded("check-failed", `after the rebase onto ${target}, the setup ${checkout.setup?.join("\n")}`);
-    const result = await runTests(tools, checkout, { command: commands.require(check), signal });
-    if (result.ok) return rebased;
-    return notLanded(
-      "check-failed",
-      `after the rebase onto ${target}, ${describeFailure(check, result, CHECK_OUTPUT_CHARACTERS)}`,
-    );
+    if (check === undefined) return { as: rebased };
+    const result = await checkRebased(tools, checkout, { record, commit: change.commit, tip, check, signal });
+    if ("tests" in result) return { as: rebased, ...result };
+    return notLanded("check-failed", `after the rebase onto ${target}, ${result.problem}`);
   } finally {
     tools.copies.delete(checkout);
     await discardCheckout(tools, checkout);

@@ -1,12 +1,15 @@
 /** Gives a new worktree what the user's checkout has besides its tracked files: submodules, hooks and dependencies. */
 import { existsSync } from "node:fs";
-import { isAbsolute, join, normalize, relative, resolve } from "node:path";
+import { dirname, isAbsolute, join, normalize } from "node:path";
 import { cacheOf, OLD_WORKTREE_FOLDER, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { decodeText } from "../../../shared/core/text-file.ts";
 import { type Tools, addSubmodules, commandDirectory, discardChanges } from "./checkouts.ts";
 import { describeFailure } from "./commands.ts";
 import { workspaceEnvironment } from "./environment.ts";
-import { entryFinder, listExtraFiles, toolDirectoryOf } from "./extra-files.ts";
+import { listExtraFiles, toolDirectoryOf } from "./extra-files.ts";
+import { gitCommand } from "./git.ts";
+import { digestInstalled, editedEntries } from "./installed.ts";
 import type { Copy } from "./sandboxed.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./setup/index.ts";
 import type { Site, Variables } from "./setup/site.ts";
@@ -16,7 +19,6 @@ import type { Preparation } from "./worktree-records.ts";
 const INCLUDE_FILE = ".worktreeinclude";
 /** These choose a tool's version, and are often ignored. */
 const VERSION_FILES = [".python-version", ".node-version", ".nvmrc", ".tool-versions"];
-const CACHES = [".cache", ".tmp", ".vite*", "__pycache__", "*.tsbuildinfo"];
 const QUOTED_CHARACTERS = 700;
 
 export type SiteOptions = { readonly signal?: AbortSignal | undefined; readonly isPristine?: boolean };
@@ -79,7 +81,7 @@ async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Pr
  * installed. Such an edit does not land, so the tests must not see it. Nothing may be uncommitted.
  */
 export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOptions): Promise<SetupOutcome> {
-  const edited = await editedSinceMark(tools, checkout);
+  const edited = await editedEntries(checkout);
   if (
     edited.length === 0 &&
     checkout.dependencies === (await digestOf(tools, await siteOf(tools, checkout, options), checkout))
@@ -88,6 +90,7 @@ export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOp
   const earlier = await listExtraFiles(tools.git, checkout);
   if (edited.length > 0) {
     await forgetSetup(await siteOf(tools, checkout, options));
+    await removeInstalled(tools, checkout);
     await copyFiles(tools, checkout, options);
   }
   const outcome = await runSetup(tools, checkout, options, earlier);
@@ -97,30 +100,11 @@ export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOp
   };
 }
 
-const installedPaths = ({ copied = [], variables = {} }: Preparation): string[] =>
-  [...copied, variables["VIRTUAL_ENV"] ?? ""].filter((entry) => entry !== "");
-
-/** Notes that what is installed now is the doing of the setup and the tests. */
-export async function markInstalled({ git }: Tools, checkout: Copy): Promise<void> {
-  if (installedPaths(checkout).length > 0)
-    await git.program(checkout.path, ["sh", "-c", 'echo > "$1"', "sh", markOf(checkout)]);
-}
-
-const markOf = ({ path }: Copy): string => join(scratchOf(path), "installed");
-
-/** Returns the entries of `copied` in which a file is newer than the mark. Tools' caches do not count. */
-async function editedSinceMark({ git }: Tools, checkout: Copy): Promise<string[]> {
-  const paths = installedPaths(checkout).map((entry) => resolve(checkout.path, entry));
-  if (paths.length === 0 || !existsSync(markOf(checkout))) return [];
-  const caches = CACHES.map((name) => `-name '${name}'`).join(" -o ");
-  // Some of the paths may be gone.
-  const find = `find "$@" \\( ${caches} \\) -prune -o ! -type d -newer "$0" -print 2>/dev/null | head -n 100`;
-  const found = await git.program(checkout.path, ["xargs", "-0", "sh", "-c", find, markOf(checkout)], {
-    input: paths.join("\0"),
-  });
-  const findEntry = entryFinder(checkout.copied);
-  const files = (found ?? "").split("\n").filter((file) => file !== "");
-  return [...new Set(files.map((file) => findEntry(relative(checkout.path, file)) ?? "the virtual environment"))];
+/** A setup such as `npm install` or `make` would leave an edited file as it is. */
+async function removeInstalled({ git }: Tools, { path, copied = [] }: Copy): Promise<void> {
+  const input = copied.map((entry) => `:(literal)${entry.replace(/\/$/, "")}`).join("\0");
+  const clean = gitCommand(["clean", "--quiet", "-ffdx", "--"], {});
+  if (input !== "") await git.program(path, ["xargs", "-0", ...clean], { input }, "git clean");
 }
 
 async function digestOf({ git }: Tools, site: Site, { builds }: Preparation): Promise<string> {
@@ -166,19 +150,25 @@ async function runSetup(
   // What the setup does to tracked files, such as a lockfile, is not the agent's work.
   await discardChanges(tools.git, checkout.path);
   const copied = [...new Set([...(checkout.copied ?? []), ...added])];
-  await markInstalled(tools, { ...checkout, ...outcome.preparation, copied });
+  const installed = await digestInstalled({ ...checkout, ...outcome.preparation, copied });
   const isBuilt = (entry: string): boolean =>
     toolDirectoryOf(entry) === undefined && !given.some((file) => file.startsWith(entry));
   const builds = declared !== undefined && (checkout.builds === true || added.some(isBuilt));
   const current = outcome.error === undefined && { dependencies: await digestOf(tools, site, { builds }) };
-  return { ...outcome, preparation: { ...outcome.preparation, ...current, copied, builds } };
+  return { ...outcome, preparation: { ...outcome.preparation, ...current, copied, installed, builds } };
 }
 
 /** Lists the files that match `.worktreeinclude` and that the worktree ignores. */
 async function includedFiles({ git }: Tools, { repository, path }: Copy): Promise<string[]> {
-  if (!existsSync(join(repository, INCLUDE_FILE))) return [];
-  const listing = ["ls-files", "-z", "--others", "--ignored", `--exclude-from=${INCLUDE_FILE}`];
-  const input = await git.run(repository, [...listing, "--", `:!${OLD_WORKTREE_FOLDER}`]);
+  const file = join(repository, INCLUDE_FILE);
+  if (!existsSync(file)) return [];
+  // It may be a link, so it is read with an agent's rights. Git itself understands only UTF-8 with LF or CRLF.
+  const hex = (await git.program(repository, ["od", "-An", "-v", "-tx1", INCLUDE_FILE])) ?? "";
+  const patterns = decodeText(Buffer.from(hex.replaceAll(/\s/g, ""), "hex"), file).replaceAll(/\r\n?/g, "\n");
+  const listing = gitCommand(["ls-files", "-z", "--others", "--ignored", `:!${OLD_WORKTREE_FOLDER}`], {});
+  const script = `f=$(mktemp "$0/include.XXXXXX") || exit; trap 'rm -f "$f"' EXIT; cat > "$f" && "$@" --exclude-from="$f"`;
+  const command = ["sh", "-c", script, dirname(scratchOf(path)), ...listing];
+  const input = (await git.program(repository, command, { input: patterns }, "git ls-files")) ?? "";
   return git.list(path, ["check-ignore", "-z", "--stdin"], { input, isQuery: true });
 }
 

@@ -6,12 +6,16 @@
 import type { CheckRun, TestEvidence } from "../../../shared/agents/contract/evidence.ts";
 import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
 import { type BaseResult, readBaseResult, saveBaseResult } from "./base-results.ts";
-import { commandLine, hasPassed, runCheck } from "./check.ts";
+import { type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { restoreCheckout } from "./checkouts.ts";
+import { compareFailures, doubtLostTests } from "./compare-runs.ts";
 import { listUnlanded, moveFiles } from "./extra-files.ts";
 import { isTestFile } from "./findings.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";
+
+const MAX_FAILURES = 30;
+const MAX_NAME_CHARACTERS = 150;
 
 export type TestRequest = {
   readonly base: string;
@@ -31,7 +35,7 @@ export async function testChange(
   const context = { ...request, worktrees, record };
   const command = commandLine(request.command);
   let before = await testBase(context, true);
-  if (request.paths.length === 0) return { command, before };
+  if (request.paths.length === 0) return { command, before: shortened(before) };
   let after = (await testFiles(context)).run;
   if (after.status === "failed" && after.exitCode !== undefined) {
     const rerun = (await testFiles(context)).run;
@@ -40,31 +44,19 @@ export async function testChange(
   }
   // The machine may have changed since an earlier task, in which case the failure is not the coder's.
   if (!hasPassed(after) && before.reused === true) before = await testBase(context, false);
-  if (!hasPassed(after)) return { command, before, after, failsAsBefore: failsAlike(before, after) };
-  const doubt = after.status === "passed" ? lostTests(before, after) : undefined;
-  if (doubt !== undefined) after = { ...after, status: "unconfirmed", reason: doubt };
-  return { command, before, after, changedTests: await testChangedTests(context, before) };
+  const runs = { command, before: shortened(before), after: shortened(doubtLostTests(before.counts, after)) };
+  if (!hasPassed(after)) return { ...runs, failsAsBefore: compareFailures(before, after) === "old" };
+  return { ...runs, changedTests: await testChangedTests(context, before) };
 }
 
-/** Whether both runs failed, and nothing shows that the second one failed in a new way. */
-function failsAlike(before: CheckRun, { failures = [] }: CheckRun): boolean {
-  const known = before.failures ?? [];
-  return (
-    !hasPassed(before) && (failures.length === 0 ? known.length === 0 : failures.every((name) => known.includes(name)))
-  );
+/** Makes a run fit in the result of a step. */
+function shortened({ isPartial: _isPartial, failures, ...run }: FullRun): CheckRun {
+  if (failures === undefined) return run;
+  const names = [...new Set(failures)].slice(0, MAX_FAILURES);
+  return { ...run, failures: names.map((name) => name.slice(0, MAX_NAME_CHARACTERS).toWellFormed()) };
 }
 
-/** A suite that exits early, or skips what it cannot load, still exits with 0. */
-function lostTests({ counts: before }: CheckRun, { counts: after }: CheckRun): string | undefined {
-  const ran = before === undefined ? 0 : before.passed + before.failed;
-  if (before === undefined || ran === 0) return undefined;
-  if (after === undefined) return "the command no longer reports any test";
-  return after.passed < ran && after.skipped > before.skipped
-    ? "tests that ran before the change are now skipped"
-    : undefined;
-}
-
-async function testBase(context: Context, mayReuse: boolean): Promise<CheckRun> {
+async function testBase(context: Context, mayReuse: boolean): Promise<FullRun> {
   const { worktrees, record, base, command, paths } = context;
   const { data, commands, workspace } = worktrees.tools;
   const shared = [
@@ -80,7 +72,7 @@ async function testBase(context: Context, mayReuse: boolean): Promise<CheckRun> 
   const own = [...shared, record.path];
   let result = mayReuse ? (readBaseResult(data, own) ?? readBaseResult(data, shared)) : undefined;
   if (result === undefined) {
-    result = { v: 1, worktree: record.path, ...(await testFiles(context, [])) };
+    result = { v: 2, worktree: record.path, ...(await testFiles(context, [])) };
     if (result.run.status !== "cannot-run") saveBaseResult(data, paths.length === 0 ? shared : own, result);
   }
   const earlier = worktrees.recordAt(record.path).outputs ?? [];
@@ -89,7 +81,7 @@ async function testBase(context: Context, mayReuse: boolean): Promise<CheckRun> 
   return result.worktree === record.path ? result.run : { ...result.run, reused: true };
 }
 
-async function testChangedTests(context: Context, before: CheckRun): Promise<TestEvidence["changedTests"]> {
+async function testChangedTests(context: Context, before: FullRun): Promise<TestEvidence["changedTests"]> {
   const { worktrees, record, base, commit, paths } = context;
   const listing = ["diff-tree", "-r", "-z", "--name-only", "--diff-filter=d", base, commit];
   const tests = (await worktrees.tools.git.list(record.repository, listing)).filter(isTestFile);
@@ -98,7 +90,9 @@ async function testChangedTests(context: Context, before: CheckRun): Promise<Tes
   if (!hasPassed(before) && before.failures === undefined) return "unknown";
   const { run } = await testFiles(context, tests);
   if (run.status === "passed") return "pass";
-  return run.status === "failed" && run.exitCode !== undefined && !failsAlike(before, run) ? "fail" : "unknown";
+  return run.status === "failed" && run.exitCode !== undefined && compareFailures(before, run) === "new"
+    ? "fail"
+    : "unknown";
 }
 
 /** Tests the commit, or the base with `only` these files of the commit. */

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { Log } from "../../../shared/daemon/process/log.ts";
-import { HookRefusal } from "../../../shared/agents/contract/evidence.ts";
+import { CheckRun, CheckStatus, HookRefusal } from "../../../shared/agents/contract/evidence.ts";
 import type { WorktreeRef } from "../../../shared/agents/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
@@ -14,7 +14,12 @@ export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z
 export type Worktree = z.infer<typeof Worktree>;
 
 /** `commit` is a change's last commit, and `as` the commit that stands for it on the target branch. */
-const Landing = z.object({ commit: z.string(), as: z.string(), isRebased: z.boolean().optional() });
+const Landing = z.object({
+  commit: z.string(),
+  as: z.string(),
+  isRebased: z.boolean().optional(),
+  tests: CheckStatus.optional(),
+});
 export type Landing = z.infer<typeof Landing>;
 
 const Preparation = z
@@ -29,6 +34,8 @@ const Preparation = z
     dependencies: z.string(),
     /** The untracked files and directories that the preparation created. They are never committed. */
     copied: z.array(z.string()),
+    /** A digest of each of them, as the setup or the tests last left it. See `installed.ts`. */
+    installed: z.record(z.string(), z.string()),
     /** The entries of `copied` and `outputs` that an agent edited, or that would otherwise have been committed. */
     leftOut: z.array(z.string()),
   })
@@ -61,6 +68,8 @@ const WorktreeRecord = Worktree.extend({
   nested: z.array(z.string()).optional(),
   /** The last commit that a hook refused, and that was therefore made without hooks. */
   refused: z.object({ commit: z.string(), refusal: HookRefusal }).optional(),
+  /** How the command `check` ended on the last change that `diff` tested. `counts` are its base's if it has none. */
+  tested: CheckRun.pick({ status: true, counts: true }).extend({ tree: z.string(), check: z.string() }).optional(),
   /** Set while the directory holds something other than this commit, such as test output. It has no other work then. */
   restoreTo: z.string().optional(),
   /** The ignored files that were moved to its scratch directory meanwhile. */

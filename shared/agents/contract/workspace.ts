@@ -8,7 +8,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
-import { Evidence } from "./evidence.ts";
+import { CheckStatus, Evidence } from "./evidence.ts";
 import { NoArgs } from "./manager-shapes.ts";
 
 const count = z.number().int().min(0);
@@ -135,6 +135,8 @@ export const LandResult = z.object({
   commit: commit.optional(),
   /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
   checked: z.boolean().optional(),
+  /** How `check` ended after the rebase, if `checked`: `passed` or `unconfirmed`. */
+  tests: unlisted(CheckStatus),
   /** Why the change is not on the branch. */
   reason: z
     .enum(["conflict", "check-failed", "dirty-checkout", "no-base", "base-moved", "no-changes", "pull-request"])

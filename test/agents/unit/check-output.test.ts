@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { ranNoTests, readResults } from "../../../services/manager/workspace/check-output.ts";
+import { compareFailures } from "../../../services/manager/workspace/compare-runs.ts";
 
 const counts = { passed: 3, failed: 1, skipped: 2 };
 
@@ -33,4 +34,19 @@ test.each([
   ["All done", false],
 ])("%j says that no test ran: %s", (output, expected) => {
   expect(ranNoTests(output)).toBe(expected);
+});
+
+const LONG = "x".repeat(400);
+const failed = (output: string) => ({ status: "failed", output, ...readResults(output) }) as const;
+
+test.each([
+  ["fewer failures", "not ok 1 - a\nnot ok 2 - b", "not ok 1 - b", "old"],
+  ["another message", "FAILED a.py::b - one", `FAILED a.py::b - ${LONG}`, "old"],
+  ["a long name with another end", `not ok 1 - ${LONG}a`, `not ok 1 - ${LONG}b`, "new"],
+  ["another parameter", "FAILED a.py::b[c d]", "FAILED a.py::b[c e]", "new"],
+  ["a higher count", "# fail 1", "# fail 2", "new"],
+  ["a package that stops compiling", "--- FAIL: A", "--- FAIL: A\nFAIL\tb [build failed]", "new"],
+  ["one name twice", "--- FAIL: A", "--- FAIL: A\n--- FAIL: A", "unknown"],
+])("failures are compared with those of the base: %s", (_, before, after, expected) => {
+  expect(compareFailures(failed(before), failed(after))).toBe(expected);
 });

@@ -1,5 +1,5 @@
 /** Running the commands of `cotal.yaml`, and preparing worktrees. */
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { commandFiles } from "../../../services/manager/workspace/open.ts";
@@ -119,6 +119,17 @@ describe("exec", { timeout: 60_000 }, () => {
 });
 
 describe("a new worktree", { timeout: 60_000 }, () => {
+  test.each([
+    ["UTF-16", Buffer.from("\uFEFF# Keys\r\n.env\r\n!café/.env\r\n", "utf16le")],
+    ["carriage returns", Buffer.from("# Keys\r.env\r!café/.env")],
+  ])("gets the files of a .worktreeinclude with %s", async (_, bytes) => {
+    const { repository, create } = newWorkspace();
+    writeFiles(repository, { ".env": "", "café/.env": "" });
+    writeFileSync(join(repository, ".worktreeinclude"), bytes);
+    const path = await create("fix");
+    expect([".env", "café/.env"].map((file) => existsSync(join(path, file)))).toEqual([true, false]);
+  });
+
   test("gets submodules and included files, and then runs setup once", async () => {
     const setup = shell("mkdir -p node_modules; cat .env lib/README.md >> node_modules/log");
     const { root, repository, create, diff, land } = newWorkspace(

@@ -172,3 +172,28 @@ test("a link to the checkout's code is a leak, but one to its installed packages
     `Node loads lib from ${site.repository}/lib, which is in your checkout.`,
   ]);
 });
+
+test.runIf(existsSync("/usr/bin/python3"))(
+  "only the interpreters that a command or its Makefile runs are asked where they import from",
+  async () => {
+    const site = newSite({
+      "pyproject.toml": '[project]\nname = "sample"\n',
+      "src/sample/__init__.py": "",
+      Makefile: "test:\n\tROOT/other/python -m pytest\n",
+    });
+    const importingFrom = (tree: string) => `#!/bin/sh\nPYTHONPATH=${tree}/src exec /usr/bin/python3 "$@"\n`;
+    writeFiles(site.root, {
+      "own/python3": importingFrom(site.path),
+      "other/python": importingFrom(site.repository),
+      "other/pytest": `#!${site.root}/other/python\n`,
+    });
+    Object.assign(site.shell, { PATH: `${site.root}/own:${site.root}/other:${site.shell["PATH"]}` });
+    const leaks = (script: string) => findLeaks(site, ["sh", "-c", script]);
+    const leak = `Python imports sample from ${site.repository}/src/sample/__init__.py.`;
+    expect(await leaks("pytest")).toContain(leak);
+    expect(await leaks("python3 -m pytest")).toEqual([]);
+    expect(await leaks("make test")).toContain(leak);
+    writeFiles(site.path, { Makefile: `test:\n\t${site.root}/own/python3 -m pytest\n` });
+    expect(await leaks("make test")).toEqual([]);
+  },
+);

@@ -115,6 +115,11 @@ test.each<[string, object, object]>([
   ],
   ["a coder that writes no message", { message: { error: "no answer" } }, { output: { landed: true, rounds: 1 } }],
   ["long test output", { test: [failed(`${"😀".repeat(20_000)}.`), { result: {} }] }, { output: { rounds: 2 } }],
+  [
+    "other test results after a rebase",
+    { land: { result: { tests: "unconfirmed" } } },
+    { output: { tests: "unconfirmed" } },
+  ],
   ["a pull request", { land: notLanded("pull-request") }, { state: "completed", output: { landed: false } }],
   ["a deleted branch", { land: notLanded("no-base"), decide: { result: { approved: false } } }, { state: "failed" }],
 ])("the workflow handles %s", async (_title, script, result) => {
