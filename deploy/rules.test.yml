@@ -683,6 +683,20 @@ tests:
               summary: The broker cannot serve some streams of main
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalStreamStopped
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_stopped_streams{space="main"}', values: "1x10" }
+      - { series: 'cotal_provisioner_stopped_streams{space="lab"}', values: "0x6 9x3" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalStreamStopped
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main }
+            exp_annotations:
+              summary: A stream of main has stopped while the others work; do not restart the brokers
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalReplicaMissing
     interval: 15s
     input_series:

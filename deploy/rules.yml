@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: "The broker cannot serve some streams of {{ $labels.space }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalStreamStopped
+        expr: max by (space) (cotal_provisioner_stopped_streams) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A stream of {{ $labels.space }} has stopped while the others work; do not restart the brokers"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalReplicaMissing
         # A provisioner that is connected to a partitioned server reports the streams as unavailable, not degraded.
         expr: max by (space) (cotal_provisioner_unhealthy_streams) > 0

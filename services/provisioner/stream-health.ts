@@ -5,12 +5,15 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamInfo, PeerInfo } from "@nats-io/jetstream";
 import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
+import { ApiCode, unlessMissing } from "../../shared/core/broker/errors.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 
 export type StreamHealth = {
   readonly isAvailable: boolean;
+  /** True if the stream does not exist. */
+  readonly isAbsent?: boolean;
   /** The names of the servers whose replicas are out of contact with the leader. */
   readonly missing: readonly string[];
 };
@@ -36,13 +39,19 @@ export function streamHealth({ cluster }: Pick<StreamInfo, "cluster">): StreamHe
   return { isAvailable: true, missing: replicas.filter(isMissing).map(({ name }) => name) };
 }
 
+/** Counts the unavailable streams, unless all are. One that has a leader shows that a majority of servers is working. */
+export function countStopped(streams: readonly StreamHealth[]): number {
+  if (!streams.some(({ isAvailable }) => isAvailable)) return 0;
+  return streams.filter(({ isAvailable, isAbsent }) => !isAvailable && !isAbsent).length;
+}
+
 /** Never rejects. */
 export function readStreamHealth(store: NatsConnection, space: string): Promise<(StreamHealth & { name: string })[]> {
   return Promise.all(
     // Only the names are used, so the replica count does not matter.
     spaceStreams(space, { replicas: 1 }).map(({ name }) =>
-      streamInfo(store, name)
-        .then(streamHealth)
+      unlessMissing(ApiCode.StreamNotFound, streamInfo(store, name))
+        .then((info) => (info === undefined ? { ...UNAVAILABLE, isAbsent: true } : streamHealth(info)))
         .catch(() => UNAVAILABLE)
         .then((health) => ({ ...health, name })),
     ),
@@ -69,7 +78,13 @@ export function streamHealthMetric(metrics: Metrics): (space: string) => StreamH
     help: "Streams and buckets that are `unavailable`, or `degraded` because a replica is missing.",
     labels: ["space", "state"],
   });
+  const stopped = metrics.gauge({
+    name: `${metrics.prefix}stopped_streams`,
+    help: "Streams and buckets that are unavailable while others of the space work.",
+    labels: ["space"],
+  });
   return (space) => (streams) => {
+    stopped.set({ space }, countStopped(streams));
     gauge.set({ space, state: "unavailable" }, streams.filter(({ isAvailable }) => !isAvailable).length);
     gauge.set({ space, state: "degraded" }, streams.filter(({ missing }) => missing.length > 0).length);
   };

@@ -18,7 +18,7 @@ import { queues } from "./queues.ts";
 import { rollbacks } from "./rollbacks.ts";
 import { pools } from "./pools.ts";
 import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
-import { readStreamHealth } from "../stream-health.ts";
+import { countStopped, readStreamHealth } from "../stream-health.ts";
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import { createWaitingList } from "../checkpoints/waiting.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
@@ -45,6 +45,10 @@ const CHECKED = [
 ];
 
 export async function check(context: SpaceContext) {
+  const replicas = await missingReplicas(context);
+  // Other checks would time out on a stream without a leader, and hide the cause.
+  if (replicas.some(({ level }) => level === "error"))
+    return { findings: replicas, clockSkewMs: 0, checked: ["stream replicas"] };
   const specs = spaceStreams(context.space, { replicas: context.settings.replicas });
   const drift = await verifyStreams(context.store, specs);
   // The other checks need the streams.
@@ -69,11 +73,11 @@ export async function check(context: SpaceContext) {
     endpointGates(context.registration, brokerNow()),
     disk(context),
     retention(context),
-    missingReplicas(context),
   ]);
   const findings = [
     ...drift.map((difference) => driftFinding(context.space, difference)),
     ...results.flat(),
+    ...replicas,
     ...clock(clockSkewMs),
   ];
   return { findings: findings.slice(0, MAX_FINDINGS), clockSkewMs, checked: CHECKED };
@@ -146,7 +150,7 @@ async function clockSkew({ store, names, now }: SpaceContext): Promise<number> {
 async function missingReplicas({ store, space, settings }: SpaceContext): Promise<Finding[]> {
   if (settings.replicas === 1) return [];
   const streams = await readStreamHealth(store, space);
-  const leaderless = streams.filter(({ isAvailable }) => !isAvailable).map(({ name }) => name);
+  const leaderless = streams.filter(({ isAvailable, isAbsent }) => !isAvailable && !isAbsent).map(({ name }) => name);
   const degraded = [...new Set(streams.flatMap(({ missing }) => missing))].map((server) =>
     warning(
       "stream replicas",
@@ -156,7 +160,11 @@ async function missingReplicas({ store, space, settings }: SpaceContext): Promis
   );
   if (leaderless.length === 0) return degraded;
   const message = `these streams have no leader, so writes to them fail: ${leaderless.join(", ")}`;
-  const next = "an election takes seconds, so check again; if it lasts, read the brokers' logs";
+  const remedy =
+    countStopped(streams) > 0
+      ? 'if the brokers log "last msgid mismatch", do not restart them, but follow docs/operations/repair-stream.md'
+      : "if it lasts, read the brokers' logs";
+  const next = `an election takes seconds, so check again; ${remedy}`;
   return [{ check: "stream replicas", level: "error", message, next }, ...degraded];
 }
 

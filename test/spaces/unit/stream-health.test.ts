@@ -1,6 +1,6 @@
 /** Which `STREAM.INFO` responses count as a missing replica or an unavailable stream. */
 import { expect, test } from "vitest";
-import { streamHealth } from "../../../services/provisioner/stream-health.ts";
+import { countStopped, streamHealth } from "../../../services/provisioner/stream-health.ts";
 
 test.each([
   ["is up to date", { current: true, active: 5e7 }, []],
@@ -16,4 +16,10 @@ test.each([
 test("only a replicated stream needs a leader", () => {
   expect(streamHealth({}).isAvailable).toBe(true);
   expect(streamHealth({ cluster: { replicas: [{ name: "b", current: false, active: 0 }] } }).isAvailable).toBe(false);
+});
+
+test("a stream counts as stopped only if it exists and another one works", () => {
+  const up = { isAvailable: true, missing: [] };
+  const down = { ...up, isAvailable: false };
+  expect([countStopped([up, down, { ...down, isAbsent: true }]), countStopped([down, down])]).toEqual([1, 0]);
 });
