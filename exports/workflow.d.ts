@@ -239,10 +239,13 @@ declare const cotal: {
   child(input: unknown, options: Cotal.Named & { source?: string }): Promise<Cotal.Data>;
   /** Ends this run and starts the program again as a new run with the given input. */
   continueAsNew(input?: unknown): never;
-  /** Registers a clean-up, which runs when the current branch or run ends, even if it is cancelled. */
+  /**
+   * Registers a clean-up, which runs when the current branch or run ends, even if it is cancelled. With `until: "run"`,
+   * it outlives a branch that succeeds, so that a later failure can still undo the branch's work.
+   */
   defer(
     cleanUp: (ending: "completed" | "failed" | "cancelled") => unknown,
-    options: Cotal.Named & { timeout?: Cotal.Duration },
+    options: Cotal.Named & { timeout?: Cotal.Duration; until?: "run" },
   ): void;
 };
 

@@ -38,7 +38,8 @@ export function registerStart(run: Command): void {
   const forkCommand = run
     .command("fork <run> <step>")
     .description("Start a new run that reuses a run's results from before a step, given by its name or key.")
-    .option("--file <file>", "use this program instead of the run's");
+    .option("--file <file>", "use this program instead of the run's")
+    .option("--override <keys...>", "reuse steps that these clean-ups may undo, or repeat these child runs");
   for (const command of [startCommand, forkCommand]) {
     command
       .option("--key <key>", "makes the command safe to repeat: the same key gives the same run")
@@ -68,12 +69,16 @@ async function start(
   );
 }
 
-async function fork(invocation: Invocation<Options & { file?: string }>, runId = "", step = ""): Promise<Exit> {
-  const { file, key } = invocation.options;
+async function fork(
+  invocation: Invocation<Options & { file?: string; override?: string[] }>,
+  runId = "",
+  step = "",
+): Promise<Exit> {
+  const { file, key, override: overrides } = invocation.options;
   const source = file === undefined ? undefined : loadReplacement(file, invocation.out)?.source;
   if (file !== undefined && source === undefined) return Exit.Refused;
   return withProjectRuns(invocation, async (runs, project, session) =>
-    report(invocation, runs, await runs.fork(runId, { step, source, key }), project, session),
+    report(invocation, runs, await runs.fork(runId, { step, source, key, overrides }), project, session),
   );
 }
 

@@ -1,7 +1,7 @@
 /** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
 import { z } from "zod";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { type StepView, describeSteps, timelineOf } from "../../../shared/workflows/language/index.ts";
+import { type StepView, childOf, describeSteps, timelineOf } from "../../../shared/workflows/language/index.ts";
 import { STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";
 import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
 import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
@@ -158,7 +158,7 @@ async function readSteps(
 }
 
 function stepOf({ key, entry, line = entry.line, file, input }: StepView, { cleanedUp }: RunRow): shape.RunStep {
-  const { kind, name, scope, status, result, error, startedAt, endedAt, external } = entry;
+  const { kind, name, scope, status, result, error, startedAt, endedAt } = entry;
   const limitMs = isObject(input) ? (input["duration"] ?? input["timeout"] ?? input["deadline"]) : undefined;
   return {
     key,
@@ -182,7 +182,7 @@ function stepOf({ key, entry, line = entry.line, file, input }: StepView, { clea
     held: entry.hold === undefined ? undefined : true,
     participant: participantOfTurn(entry),
     agent: agentOf(entry),
-    child: kind === "child" ? (external as { run: string } | undefined)?.run : undefined,
+    child: childOf(entry),
   };
 }
 

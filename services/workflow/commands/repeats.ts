@@ -18,16 +18,20 @@ type Migration = {
   readonly overrides: readonly string[];
 };
 
+/** An override also covers the steps inside a scope and, without its `#N`, every repetition of a step. */
+export const isOverridden = (key: string, overrides: readonly string[]): boolean =>
+  overrides.some((given) => key === given || key.startsWith(`${given}/`) || key.startsWith(`${given}#`));
+
+export const overrideFlag = (keys: readonly string[]): string =>
+  `--override ${keys.map((key) => `'${key.replaceAll("'", `'\\''`)}'`).join(" ")}`;
+
 export async function assertNoRepeats(host: HostContext, row: RunRow, migration: Migration): Promise<void> {
   const { run, program, orphans, overrides } = migration;
   const found = await findRepeats(host.compile(run.source, row.name, run.pins.languageVersion), program, run, orphans);
-  // An override also covers the steps inside a scope and, without its `#N`, every repetition of a step.
-  const isAccepted = ({ key }: Repeat): boolean =>
-    overrides.some((given) => key === given || key.startsWith(`${given}/`) || key.startsWith(`${given}#`));
   const repeats = await withoutReads(
     host,
     row,
-    found.filter((repeat) => !isAccepted(repeat)),
+    found.filter(({ key }) => !isOverridden(key, overrides)),
   );
   const [first] = repeats;
   if (first === undefined) return;
@@ -40,7 +44,7 @@ export async function assertNoRepeats(host: HostContext, row: RunRow, migration:
   };
   const what = `the finished step ${first.key} again${first.as === undefined ? "" : `, as ${first.as}`}`;
   const more = repeats.length > 1 ? ` (and ${repeats.length - 1} more)` : "";
-  const flag = `--override ${detail.overrides.map((key) => `'${key.replaceAll("'", `'\\''`)}'`).join(" ")}`;
+  const flag = overrideFlag(detail.overrides);
   throw new CotalError(
     ErrorCode.FailedPrecondition,
     `the new program ${first.as === undefined ? "may" : "would"} run ${what}${more}`,

@@ -160,6 +160,7 @@ async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Sche
   const { schedule, name, program, overlap, lastRunId, nextAt } = row;
   const previous = overlap || lastRunId === undefined ? undefined : await latestRun(host.table, lastRunId);
   if (previous !== undefined && previous.end === undefined) return { skipped: "the previous run had not ended" };
+  if (previous !== undefined && previous.cleanedUp !== true) return { skipped: "the previous run was still stopping" };
   const creator = parseDotForm(row.createdBy);
   if (creator === undefined) return { skipped: "the schedule has no valid creator" };
   try {

@@ -38,6 +38,7 @@ import { chainOf, latestRun, summariseChain } from "../store/chains.ts";
 import { readRunState } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
+import { assertSafeFork } from "./fork-check.ts";
 import { readMarks } from "./source-marks.ts";
 
 export const DEFAULT_NAME = "workflow";
@@ -160,8 +161,12 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
     throw badRequest(`${named.length} steps are named ${args.step}`, `pass the key of one, such as ${named.at(-1)}`);
   }
   const step = named[0] ?? args.step;
-  const journal = async (runId: string) =>
-    (await planFork(host.compile(parent.source, row.name, parent.pins.languageVersion), parent, step, runId)).journal;
+  const journal = async (runId: string): Promise<readonly JournalEntry[]> => {
+    const program = host.compile(parent.source, row.name, parent.pins.languageVersion);
+    const { journal: copied } = await planFork(program, parent, step, runId);
+    await assertSafeFork(host, { row, journal: parent.journal, step, copied, overrides: args.overrides ?? [] });
+    return copied;
+  };
   const inherited = await inheritedPosts(host.store, row);
   const posts = { ...inherited, chains: [...inherited.chains, chainOf(row.runId)] };
   return startRun(host, {

@@ -1,15 +1,22 @@
 /** Stops what an ended run, or the part of a program that a migration removed, has left open. Safe to repeat. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
+import { WINDING_KINDS } from "../../../shared/workflows/language/engine/wind-down.ts";
 import { dryWalk } from "../../../shared/workflows/language/execute.ts";
-import { type JournalEntry, cleanUpFailures, foldJournal, keyOf } from "../../../shared/workflows/language/index.ts";
+import {
+  type JournalEntry,
+  cleanUpFailures,
+  cleanUpsOf,
+  foldJournal,
+  keyOf,
+} from "../../../shared/workflows/language/index.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
 import { z } from "zod";
 import { leaveBudget } from "../budget/question.ts";
 import { despawnAgents } from "../effects/agents.ts";
-import { reportToParent } from "../effects/children.ts";
+import { reportToParent, stoppedChildren } from "../effects/children.ts";
 import { stopStep } from "../effects/dispatcher.ts";
 import { ignoreRejection, runErrorOf } from "../effects/failures.ts";
 import { readJournal } from "../store/journal-reader.ts";
@@ -17,7 +24,7 @@ import type { JournalWriter } from "../store/journal-writer.ts";
 import { pinsOf, readProgram } from "../store/programs.ts";
 import { recordStepSpan } from "../tracing.ts";
 import { RunRevoked } from "./admission.ts";
-import { cleanUpsOf, executeRun, unfinishedCleanUps } from "./execute.ts";
+import { awaitsCleanUp, executeRun } from "./execute.ts";
 import type { LoadedRun } from "./loaded-run.ts";
 
 const CONCURRENCY = 8;
@@ -49,7 +56,7 @@ export async function runCleanUps(
 async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boolean> {
   const { entries } = (await journal()).stored;
   if (entries.length === 0) return false;
-  if (unfinishedCleanUps(entries).length > 0) return true;
+  if (awaitsCleanUp(row, entries)) return true;
   // The last driver may have stopped between a step and the registration of its clean-up.
   const { source, input } = await readProgram(host.store, row);
   const state = { runId: row.runId, pins: pinsOf(spec, row), input, journal: entries };
@@ -59,8 +66,15 @@ async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boo
 }
 
 /** Adds the journal's failed and unfinished clean-ups to those in the row. */
-export function failedCleanUpsOf(row: RunRow, entries: readonly JournalEntry[]): RunRow["failedCleanUps"] {
-  const own = cleanUpFailures(cleanUpsOf(entries)).map((message) => runErrorOf({ code: "L4104", message }));
+export function failedCleanUpsOf(
+  row: RunRow,
+  entries: readonly JournalEntry[],
+  ofChildren: readonly string[] = [],
+): RunRow["failedCleanUps"] {
+  const noted = entries.filter((entry) => entry.kind === "defer" || (entry.unconfirmed ?? entry.failedCleanUps));
+  const ending = row.parentCleansUp === true ? (row.end?.state ?? "completed") : undefined;
+  const failures = [...ofChildren, ...cleanUpFailures([...foldJournal(noted).values()], ending)];
+  const own = failures.map((message) => runErrorOf({ code: "L4104", message }));
   const messages = [...new Set([...(row.failedCleanUps ?? []), ...own.map(({ message }) => message)])];
   return messages.length === 0 ? undefined : messages.slice(-MAX_FAILED_CLEAN_UPS);
 }
@@ -71,7 +85,9 @@ export async function cleanUp(run: LoadedRun, ended: RunRow, end: RunEnd): Promi
   await cancelPending(run, journal, () => true);
   if (end.state !== "failed") await despawnAgents({ ...run, entries: journal.stored.entries });
   await leaveBudget(run.host, ended);
-  const failedCleanUps = failedCleanUpsOf(ended, journal.stored.entries);
+  const children = await stoppedChildren(run.host, journal.stored.entries);
+  if (!Array.isArray(children)) return { wake: { watches: children.watches }, retry: children.retry };
+  const failedCleanUps = failedCleanUpsOf(ended, journal.stored.entries, children);
   await reportToParent(run.host, { ...ended, failedCleanUps });
   await run.writeStatus(end.state === "completed" ? "completed" : "failed");
   await run.close();
@@ -114,7 +130,16 @@ async function cancelPending(
   const pending = [...foldJournal(entries).values()].filter((entry) => entry.state === "pending" && isSelected(entry));
   await mapConcurrent(pending.toReversed(), CONCURRENCY, async (entry) => {
     await stopStep({ ...run, entries }, entry);
-    const settled = { ...entry, ...fields, state: "settled", status: "cancelled", endedAt: run.host.now() } as const;
+    // Nothing here waits for the step's work, so a later clean-up can overtake it.
+    const notes = WINDING_KINDS.has(entry.kind) && entry.kind !== "child" && ({ unconfirmed: true } as const);
+    const settled = {
+      ...entry,
+      ...fields,
+      ...notes,
+      state: "settled",
+      status: "cancelled",
+      endedAt: run.host.now(),
+    } as const;
     await append?.(settled);
     recordStepSpan(run.row, settled);
   });

@@ -34,8 +34,18 @@ export async function createNextRun(
   if ((await host.table.read(runId)) !== undefined) return runId;
   const posts = await postsToInherit({ ...run, entries: (await run.journal()).stored.entries });
   if (Object.keys(posts.queues).length > MAX_QUEUES) return undefined;
-  const { name, schedule, parent, tree, postsAfter } = row;
-  const fields = { runId, name, schedule, parent, tree, postsAfter, failedCleanUps, continuedFrom: row.runId };
+  const { name, schedule, parent, parentCleansUp, tree, postsAfter } = row;
+  const fields = {
+    runId,
+    name,
+    schedule,
+    parent,
+    parentCleansUp,
+    tree,
+    postsAfter,
+    failedCleanUps,
+    continuedFrom: row.runId,
+  };
   await createLinkedRun(run, fields, { program: { ...(await readProgram(host.store, row)), input }, posts });
   return runId;
 }

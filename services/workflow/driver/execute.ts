@@ -12,6 +12,7 @@ import {
   type RunResult,
   execute,
   foldJournal,
+  unfinishedCleanUps,
 } from "../../../shared/workflows/language/index.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -65,7 +66,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
 
   // A call is sent only after its pending entry is stored, so withholding that entry keeps it from starting.
   const append = (entry: JournalEntry): Promise<void> =>
-    (drainUntil !== undefined || host.stopping.aborted) && entry.kind === "call" && entry.state === "pending"
+    (drainUntil !== undefined || host.stopping.aborted) && startsCall(entry)
       ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))
       : journal.append(entry).then(() => {
           recordStepSpan(row, entry);
@@ -73,7 +74,13 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
         });
   const execution = execute(
     host.compile(source, row.name, run.spec.pins.languageVersion),
-    { runId: row.runId, pins: pinsOf(run.spec, row), input, journal: [...journal.stored.entries] },
+    {
+      runId: row.runId,
+      pins: pinsOf(run.spec, row),
+      input,
+      parentCleansUp: row.parentCleansUp,
+      journal: [...journal.stored.entries],
+    },
     { ...dispatcher.effects, now: host.now, append, log: log.add },
   );
   let isCancelled = row.end !== undefined;
@@ -83,7 +90,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
     if (current?.fencingToken !== row.fencingToken) return GIVE_WAY;
     if (current.end !== undefined && !isCancelled) {
       // Releasing the run would interrupt a clean-up that has already started.
-      if (current.end.state !== "cancelled" || unfinishedCleanUps(journal.stored.entries).length === 0) return GIVE_WAY;
+      if (current.end.state !== "cancelled" || !awaitsCleanUp(row, journal.stored.entries)) return GIVE_WAY;
       isCancelled = true;
       execution.cancel();
     }
@@ -112,7 +119,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   clearInterval(timer);
   stopListening();
   await Promise.all([dispatcher.close(), log.flush()]);
-  return result.state === "released" && decision !== undefined ? decision : stopOf(result, host.now());
+  return result.state === "released" && decision !== undefined ? decision : stopOf(result, row, host.now());
 }
 
 /** Reloading costs a replay, so a run stays loaded if its timer is due soon or it has only just begun to watch. */
@@ -121,26 +128,26 @@ function shouldUnload({ at = Infinity, watches = [] }: Wake, since: number, now:
   return watches.length === 0 || now - since >= unloadMs;
 }
 
-function stopOf(result: RunResult, at: number): Stop {
+function stopOf(result: RunResult, { parent }: RunRow, at: number): Stop {
   if (result.state === "completed" && result.continued) return { kind: "continued", input: result.continued.input };
   if (result.state === "completed") return { kind: "ended", end: { state: "completed", at }, output: result.output };
   if (result.state === "cancelled") return { kind: "ended", end: { state: "cancelled", at }, output: null };
-  if (result.state === "failed") return failed(errorOf(result.error), at);
+  if (result.state === "failed") return failed(errorOf(result.error), at, parent && result.thrown);
   if (result.cause !== undefined) throw toCotalError(result.cause);
   return { kind: "released", fields: { paused: errorOf(result.error) } };
 }
 
-/** The clean-ups that are registered or running. */
-export const unfinishedCleanUps = (entries: readonly JournalEntry[]): JournalEntry[] =>
-  cleanUpsOf(entries).filter(({ state }) => state === "pending");
+/** Whether the engine must cancel the run's steps, because a clean-up of the run or of its parent follows. */
+export const awaitsCleanUp = ({ parentCleansUp }: RunRow, entries: readonly JournalEntry[]): boolean =>
+  unfinishedCleanUps(entries).length > 0 ||
+  (parentCleansUp === true && [...foldJournal(entries).values()].some(({ state }) => state === "pending"));
 
-export const cleanUpsOf = (entries: readonly JournalEntry[]): JournalEntry[] => [
-  ...foldJournal(entries.filter(({ kind }) => kind === "defer")).values(),
-];
+const startsCall = ({ kind, state, cancelledAt }: JournalEntry): boolean =>
+  kind === "call" && state === "pending" && cancelledAt === undefined;
 
-const failed = (error: RunError, at: number): Stop => ({
+const failed = (error: RunError, at: number, thrown?: RunEnd["thrown"]): Stop => ({
   kind: "ended",
-  end: { state: "failed", at, error },
+  end: { state: "failed", at, error, thrown },
   output: null,
 });
 

@@ -23,16 +23,26 @@ import { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { RunRevoked } from "../driver/admission.ts";
 import { stepTrace } from "../tracing.ts";
 import { CallWindow } from "./call-window.ts";
-import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
+import { type Effect, type EffectContext, type Progress, STOPPED, UNCONFIRMED, succeeded, waiting } from "./effect.ts";
 import { failedStep, runErrorOf } from "./failures.ts";
 import { withCurrentLogin } from "./current-login.ts";
-import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal, startGoal } from "./goals.ts";
+import {
+  type GoalProgress,
+  advanceGoal,
+  cancelGoal,
+  failedGoal,
+  isUnconfirmed,
+  readGoal,
+  startGoal,
+  windDownGoal,
+} from "./goals.ts";
 
 type Request = EffectRequest<"call">;
 
 /** Retries for about 30 seconds in all, to outlast a restart of the endpoint. `backoff` is the first delay in ms. */
 const DEFAULT_RETRY = { attempts: 8, backoff: 250 };
 const MAX_BACKOFF_MS = 3_600_000;
+const LOOKUP_MS = 3000;
 
 /** Stored only for a step that has been delayed, retried or submitted. While `nextAt` is set, no request is in flight. */
 const Attempts = z.object({
@@ -84,6 +94,14 @@ export const call: Effect<"call"> = {
     const endpoint = (await readAttempts(run, step))?.value.submittedTo;
     if (endpoint !== undefined) await cancelGoal(run, { endpoint, requestId: step.requestId });
   },
+  windDown: async (run, request, cancelledAt) => {
+    windowOf(run, request).waiting.delete(request.requestId);
+    const { submittedTo: endpoint, mayHaveRun } = await attemptsSoFar(run, { ...request, resumed: true });
+    if (endpoint !== undefined) return windDownGoal(run, { ...request, endpoint }, cancelledAt);
+    return mayHaveRun ? UNCONFIRMED : STOPPED;
+  },
+  isReadOnly: async (run, { input: { endpoint, command } }) =>
+    (await (await run.client()).endpoints.resolve(endpoint, command, LOOKUP_MS)).command.effect === "read",
 };
 
 async function attemptsSoFar(run: EffectContext, request: Request): Promise<Attempts> {
@@ -148,14 +166,15 @@ async function send(run: EffectContext, request: Request, before: Attempts): Pro
     const { endpoints } = await run.client();
     const contract = (await endpoints.resolve(endpoint, command, timeLeft(run, request))).command;
     if (contract.class === DeliveryClass.Journal) return { status: "action" };
-    if (before.mayHaveRun && contract.effect !== "read") return failedStep(unknownOutcome(request, "was interrupted"));
+    if (before.mayHaveRun && contract.effect !== "read")
+      return { ...failedStep(unknownOutcome(request, "was interrupted")), unconfirmed: true };
     const { requestId } = request;
     const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
     ({ effect } = contract);
     const reply = await withCurrentLogin(run, endpoint, (each) =>
       each.endpoints.call(endpoint, command, args, options),
     );
-    return succeeded(reply.data);
+    return { ...succeeded(reply.data), ...(effect === "read" && { readOnly: true }) };
   } catch (thrown) {
     if (thrown instanceof RunRevoked) throw thrown;
     return { status: "error", error: toCotalError(thrown), effect };
@@ -195,8 +214,12 @@ async function afterFailure(
     await writeAttempts(run, request, after);
     return retryAt(nextAt, after);
   }
-  const isUnknown = effect !== "read" && (before.mayHaveRun || error.outcome === Outcome.Unknown);
-  return failedStep(isUnknown ? unknownOutcome(request, `failed (${error.message})`, error.code) : error);
+  if (effect === "read") return { ...failedStep(error), readOnly: true };
+  if (!before.mayHaveRun && error.outcome !== Outcome.Unknown) return failedStep(error);
+  const failed = failedStep(unknownOutcome(request, `failed (${error.message})`, error.code));
+  // Any other error is the answer of a handler that has finished.
+  const isUnanswered = error.code === ErrorCode.DeadlineExceeded || error.code === ErrorCode.Unavailable;
+  return before.mayHaveRun || isUnanswered ? { ...failed, unconfirmed: true } : failed;
 }
 
 function timeLeft({ host }: EffectContext, { dueAt }: Request): number {
@@ -219,7 +242,8 @@ async function submit(run: EffectContext, request: Request, advance = advanceGoa
 
 function outcomeOf(goal: GoalProgress): Progress {
   if (goal.status === "waiting") return goal;
-  return goal.state === "succeeded" ? succeeded(goal.data, goal.at) : failedGoal(goal);
+  if (goal.state === "succeeded") return succeeded(goal.data, goal.at);
+  return { ...failedGoal(goal), ...(isUnconfirmed(goal) && { unconfirmed: true }) };
 }
 
 const readAttempts = ({ host, row }: EffectContext, { requestId }: Pick<Request, "requestId">) =>

@@ -16,6 +16,7 @@ import type {
   EffectRequest,
   Host,
   JournalEntry,
+  StepNotes,
 } from "../../../shared/workflows/language/types.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
@@ -25,7 +26,7 @@ import { ask, conclave, despawn, monitor, spawn, turn } from "./agents.ts";
 import { call } from "./call.ts";
 import { checkpoint } from "./checkpoint.ts";
 import { child } from "./children.ts";
-import { type Effect, type EffectContext, type Progress, waiting } from "./effect.ts";
+import { type Effect, type EffectContext, type Progress, UNCONFIRMED, waiting } from "./effect.ts";
 import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } from "./failures.ts";
 import { notify } from "./notices.ts";
 import { participant } from "./participant.ts";
@@ -64,13 +65,15 @@ const isEffectKind = (kind: string): kind is EffectKind => Object.hasOwn(EFFECTS
 
 type OpenEffect = {
   readonly kind: EffectKind;
-  inFlight?: Promise<unknown>;
+  inFlight?: Promise<Progress>;
+  /** Once set, the effect makes no further attempt. */
+  isCancelled?: boolean;
   wait?: { readonly wake: Wake; readonly since: number; readonly stop: () => void } | undefined;
   retry: RunRow["retry"];
 };
 
 export type Dispatcher = {
-  readonly effects: Pick<Host, "admit" | "prepare" | "perform" | "cancel">;
+  readonly effects: Pick<Host, "admit" | "prepare" | "perform" | "cancel" | "windDown">;
   /** If all these effects are waiting, returns the condition that wakes any of them, and any fault being retried. */
   readonly idleState: (
     requests: readonly EffectRequest[] | undefined,
@@ -84,21 +87,24 @@ export type Dispatcher = {
 export function createDispatcher(run: EffectContext): Dispatcher {
   const { watcher, now, telemetry } = run.host;
   const open = new Map<string, OpenEffect>();
+  /** Also has an effect that ended just as its step was cancelled. */
+  const performed = new WeakMap<EffectRequest, OpenEffect>();
 
   const untilOutcome = async (request: EffectRequest, advance: Advance): Promise<EffectOutcome> => {
     const effect: OpenEffect = { kind: request.kind, retry: request.resumed ? run.row.retry : undefined };
     open.set(request.requestId, effect);
+    performed.set(request, effect);
     for (let attempt = request; ; attempt = { ...request, resumed: true }) {
       const inFlight = retryFaults(run, attempt, effect, advance);
       effect.inFlight = inFlight;
       const progress = await inFlight;
       if (progress.status !== "waiting") {
-        open.delete(request.requestId);
+        if (effect.isCancelled !== true) open.delete(request.requestId);
         return progress;
       }
       // For a cancelled or unloaded effect this never resolves, which is safe because the engine no longer awaits it.
       await new Promise<void>((resolve) => {
-        if (open.has(request.requestId))
+        if (open.has(request.requestId) && effect.isCancelled !== true)
           effect.wait = { wake: progress, since: now(), stop: watcher.when(progress, resolve) };
       });
       effect.wait = undefined;
@@ -127,9 +133,32 @@ export function createDispatcher(run: EffectContext): Dispatcher {
     await effectFor(request).stop?.(run, request).catch(ignoreRejection);
     return undefined;
   };
+  const windDown: NonNullable<Host["windDown"]> = {
+    begin: async (request) => {
+      const [effect, kind] = [performed.get(request), effectFor(request)];
+      if (effect === undefined && !request.resumed) return cancel(request);
+      if (effect !== undefined) effect.isCancelled = true;
+      effect?.wait?.stop();
+      if ((await kind.isReadOnly?.(run, request).catch(() => false)) === true) return cancel(request);
+      const progress = await kind.peek?.(run, request).catch(ignoreRejection);
+      if (progress === undefined || progress.status === "waiting") return "in-progress";
+      open.delete(request.requestId);
+      return progress;
+    },
+    finish: async (request, cancelledAt) => {
+      const inFlight = performed.get(request)?.inFlight;
+      const outcome = await untilOutcome(request, async () => {
+        const last = await inFlight;
+        if (last !== undefined && last.status !== "waiting") return last;
+        return (await effectFor(request).windDown?.(run, request, cancelledAt).catch(ignoreRejection)) ?? UNCONFIRMED;
+      });
+      const { unconfirmed, failedCleanUps }: StepNotes = outcome.status === "refused" ? {} : outcome;
+      return { ...(unconfirmed && { unconfirmed }), ...(failedCleanUps && { failedCleanUps }) };
+    },
+  };
 
   return {
-    effects: { ...gate, prepare: (request) => effectFor(request).prepare?.(run, request), perform, cancel },
+    effects: { ...gate, prepare: (request) => effectFor(request).prepare?.(run, request), perform, cancel, windDown },
     idleState: (requests = []) => {
       // Loading the run again would interrupt an `ask` inside `once`, so the run stays in memory.
       if (requests.some(({ kind, key }) => kind === "ask" && isInside("once", key))) return undefined;

@@ -32,12 +32,23 @@ export type Effect<K extends EffectKind> = {
    */
   peek?(run: EffectContext, request: EffectRequest<K>): Promise<Progress | undefined>;
   stop?(run: EffectContext, step: RecordedStep): Promise<void>;
+  /**
+   * Like `stop`, but waits until the work is over. Only the `StepNotes` of its outcome are used. Any request that this
+   * host had in flight has ended.
+   */
+  windDown?(run: EffectContext, request: EffectRequest<K>, cancelledAt: number): Promise<Progress>;
+  /** Whether the effect changes nothing, and so needs no `windDown`. */
+  isReadOnly?(run: EffectContext, request: EffectRequest<K>): Promise<boolean>;
 };
 
 /** `result` must have been parsed from JSON. */
-export const succeeded = (result: unknown, endedAt?: number): EffectOutcome =>
+export const succeeded = (result: unknown, endedAt?: number): Extract<EffectOutcome, { status: "ok" }> =>
   endedAt === undefined
     ? { status: "ok", result: (result ?? null) as Json }
     : { status: "ok", result: (result ?? null) as Json, endedAt };
 
 export const waiting = (wake: Wake): Waiting => ({ status: "waiting", ...wake });
+
+/** The outcomes of `windDown`. */
+export const STOPPED: EffectOutcome = succeeded(null);
+export const UNCONFIRMED: EffectOutcome = { ...succeeded(null), unconfirmed: true };

@@ -3,15 +3,17 @@ import type { Goal } from "../../../shared/actions/client/types.ts";
 import { readDecision, readEffect, readResult } from "../../../shared/actions/server/facts.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
+import type { CancelMode, GoalOutcome } from "../../../shared/actions/contract/goal.ts";
 import { effectSubject, resultSubject } from "../../../shared/actions/contract/subjects.ts";
 import { stepTrace } from "../tracing.ts";
 import { withCurrentLogin } from "./current-login.ts";
-import { type EffectContext, type Progress, type Waiting, waiting } from "./effect.ts";
+import { type EffectContext, type Progress, STOPPED, UNCONFIRMED, type Waiting, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 
 /** How long a new goal is awaited by its notice, before the host watches the fact stream instead. */
 const NOTICE_MS = 250;
+/** How long the handler of a cancelled goal has to stop, before the goal is ended without it. */
+const WIND_DOWN_MS = 30_000;
 
 export type GoalStep = { readonly endpoint: string; readonly requestId: string; readonly dueAt?: number | undefined };
 export type EndedGoal = GoalOutcome & { readonly status: "ended"; readonly at: number };
@@ -91,14 +93,24 @@ async function submitGoal(run: EffectContext, step: GoalStep, command: string, a
 const readSubmittedGoal = async (run: EffectContext, step: GoalStep): Promise<GoalProgress> =>
   (await readGoal(run, step)) ?? waiting({ at: run.host.now() });
 
-export async function cancelGoal(run: EffectContext, { endpoint, requestId }: GoalStep): Promise<void> {
-  await (
-    await run.client()
-  )
-    .goalsAt(endpoint)
-    .open(endpoint, requestId)
-    .cancel({ mode: "terminate" })
-    .catch(ignoreRejection);
+export async function cancelGoal(
+  run: EffectContext,
+  { endpoint, requestId }: GoalStep,
+  mode: CancelMode = "terminate",
+): Promise<void> {
+  await (await run.client()).goalsAt(endpoint).open(endpoint, requestId).cancel({ mode }).catch(ignoreRejection);
+}
+
+/** Whether the goal ended without its handler, which may still be working. */
+export const isUnconfirmed = ({ state }: EndedGoal): boolean => state === "expired" || state === "uncertain";
+
+/** Asks the goal's handler to stop, and waits for it. */
+export async function windDownGoal(run: EffectContext, step: GoalStep, cancelledAt: number): Promise<Progress> {
+  const goal = await readGoal(run, { ...step, dueAt: Math.min(step.dueAt ?? Infinity, cancelledAt + WIND_DOWN_MS) });
+  if (goal?.status === "ended") return isUnconfirmed(goal) ? UNCONFIRMED : STOPPED;
+  await cancelGoal(run, step, "graceful");
+  // Without a goal, a submission may still be on its way.
+  return goal ?? UNCONFIRMED;
 }
 
 export function failedGoal({ state, error, at }: EndedGoal, languageCode?: string): Progress {

@@ -2,6 +2,7 @@
  * Works out which posts a `wait` may return. Everything here follows from the journal, where each wait records the
  * sequence of the post that it matched, so no other step has to read the chat stream's position.
  */
+import { areConcurrent, isWithin } from "../../../shared/workflows/language/engine/journal.ts";
 import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { type JournalEntry, keyOf } from "../../../shared/workflows/language/index.ts";
@@ -39,16 +40,8 @@ function stepsOf(entries: readonly JournalEntry[]): JournalEntry[] {
 const waitsOf = (steps: readonly JournalEntry[]): Wait[] =>
   steps.filter(({ kind }) => kind === "wait").map((step) => ({ ...(step.external as WaitRecord), step }));
 
-const isWithin = (scope: string, path: string): boolean => scope === path || scope.startsWith(`${path}/`);
 /** The path of the branch that contains a step or, given a branch's path, the key of its scope. */
 export const parentOf = (key: string): string => key.slice(0, key.lastIndexOf("/"));
-
-/** Whether two branches can run at the same time. */
-export function areConcurrent(scope: string, other: string): boolean {
-  const [left, right] = [scope.split("/"), other.split("/")];
-  const index = left.findIndex((part, at) => part !== right[at]);
-  return index > 0 && left[index]?.startsWith("b:") === true && !left[index - 1]?.startsWith("waitUntil");
-}
 
 /** The last sequence that a wait's error reports as possibly lost. */
 const lostThrough = ({ error }: JournalEntry): number =>

@@ -4,6 +4,7 @@
  * Invariant: a wait's start position and deadline are recorded with its pending step, and its result depends only on
  * the journal and on stored messages. It is therefore the same whenever, and on whichever host, the run is loaded.
  */
+import { areConcurrent } from "../../../shared/workflows/language/engine/journal.ts";
 import { z } from "zod";
 import { watchRows } from "../store/store.ts";
 import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
@@ -23,16 +24,7 @@ import { nextMatch, textOf } from "../store/watcher.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { ignoreRejection } from "./failures.ts";
 import { type Loss, findLoss } from "./lost-posts.ts";
-import {
-  areConcurrent,
-  branchCursor,
-  inheritedPosts,
-  isTaken,
-  lastPost,
-  lastSeenAt,
-  parentOf,
-  queueCursor,
-} from "./post-cursors.ts";
+import { branchCursor, inheritedPosts, isTaken, lastPost, lastSeenAt, parentOf, queueCursor } from "./post-cursors.ts";
 import { channelDenied } from "./post.ts";
 
 /** Longer posts are cut, so that a peer cannot make a step's result too large. */

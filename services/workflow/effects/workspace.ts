@@ -7,7 +7,7 @@ import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type Effect, type EffectContext, type Progress, succeeded } from "./effect.ts";
 import { failedStep } from "./failures.ts";
-import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
+import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal, windDownGoal } from "./goals.ts";
 
 const endpoint = EndpointName.Manager;
 
@@ -50,6 +50,7 @@ function goalEffect<K extends "exec" | "diff" | "land">(
       return goal?.status === "ended" && goal.state !== "cancelled" ? progressOf(goal) : undefined;
     },
     stop: (run, { requestId }) => cancelGoal(run, { endpoint, requestId }),
+    windDown: (run, { requestId }, cancelledAt) => windDownGoal(run, { endpoint, requestId }, cancelledAt),
   };
 }
 
@@ -58,7 +59,11 @@ function progressOf(goal: GoalProgress): Progress {
   const { state, data, error, at } = goal;
   if (state === "succeeded") return succeeded(data, at);
   if (state !== "uncertain" || error === undefined) return failedGoal(goal);
-  return { ...failedStep({ ...error, code: ErrorCode.Unavailable, outcome: Outcome.Unknown }), endedAt: at };
+  return {
+    ...failedStep({ ...error, code: ErrorCode.Unavailable, outcome: Outcome.Unknown }),
+    endedAt: at,
+    unconfirmed: true,
+  };
 }
 
 export const exec = goalEffect<"exec">(ExecArgs, ({ timeout, ...input }, run) => ({

@@ -10,7 +10,7 @@ import * as shape from "./shapes.ts";
 export const WORKFLOW_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Workflow,
   urn: "ai.cotal.workflow.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     write("run-start", shape.StartRequest, shape.Started, { callers: ["cap:run"] }),
     write("run-fork", shape.ForkArgs, shape.Started, { callers: ["cap:run"] }),

@@ -232,6 +232,8 @@ export const ForkArgs = RunArgs.extend({
   /** Replaces the program. */
   source: z.string().optional(),
   key: label.optional(),
+  /** Keys of clean-ups and child runs that would otherwise make the host refuse the fork. */
+  overrides: added(3, z.array(stepKey).max(100)),
 });
 export type ForkArgs = z.infer<typeof ForkArgs>;
 

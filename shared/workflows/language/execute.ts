@@ -7,6 +7,7 @@ import type { Code } from "./codes.ts";
 import { diagnose } from "./diagnostics.ts";
 import { Branch, CANCELLED, toStepError } from "./engine/branch.ts";
 import { cotalRecord } from "./engine/builtins.ts";
+import { copyThrown } from "./engine/thrown.ts";
 import { type Trace, Walk, never } from "./engine/walk.ts";
 import { isSupportedLanguage } from "./pins.ts";
 import type { Program } from "./program.ts";
@@ -82,5 +83,6 @@ async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   }
   const { code, message } = toStepError(outcome.error);
   const { at, step, fix } = outcome.error;
-  return { state: "failed", error: diagnose(program, { code: code as Code, message, fix, at, step }), open };
+  const error = diagnose(program, { code: code as Code, message, fix, at, step });
+  return { state: "failed", error, open, thrown: copyThrown(outcome.error.value, root) };
 }

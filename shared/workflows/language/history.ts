@@ -5,7 +5,7 @@
 import { isObject } from "../../core/contract/json.ts";
 import type { Code } from "./codes.ts";
 import { LanguageError, diagnose } from "./diagnostics.ts";
-import { foldJournal, isInside, keyOf, withAncestors } from "./engine/journal.ts";
+import { childOf, foldJournal, isInside, isWithin, keyOf, withAncestors } from "./engine/journal.ts";
 import { dryWalk } from "./execute.ts";
 import { STANDARD_LANGUAGE } from "./pins.ts";
 import type { Program } from "./program.ts";
@@ -43,13 +43,35 @@ export const timelineOf = (journal: readonly JournalEntry[]): StepView[] =>
     /\/defer:[^/]*\/b:timeout$/.test(entry.scope) ? [] : { key, entry },
   );
 
-/** Says what went wrong with each clean-up of an ended run that did not succeed. `steps` has each step's last entry. */
-export const cleanUpFailures = (steps: readonly JournalEntry[]): string[] =>
-  steps
-    .filter(({ kind, status }) => kind === "defer" && status !== "ok")
-    .map(
-      ({ name, error, external }) => error?.message ?? `the clean-up ${name} did not ${external ? "finish" : "run"}`,
-    );
+type StartedCleanUp = { readonly scope: string; readonly ending: unknown };
+
+/**
+ * Says what went wrong with the clean-ups of an ended run and of its children. `steps` has each step's last entry.
+ * If a clean-up of the run's parent follows, `ending` says how the run ended.
+ */
+export function cleanUpFailures(steps: readonly JournalEntry[], ending?: string): string[] {
+  const started: StartedCleanUp[] = steps.flatMap(({ kind, scope, external }) =>
+    kind === "defer" && isObject(external) ? { scope, ending: external["ending"] } : [],
+  );
+  if (ending !== undefined) started.push({ scope: "", ending });
+  return steps.flatMap((step) => {
+    const { kind, name, status, error, external, unconfirmed, failedCleanUps = [] } = step;
+    if (kind === "defer" && status !== "ok")
+      return error?.message ?? `the clean-up ${name} did not ${external ? "finish" : "run"}`;
+    if (unconfirmed !== true) return inChildRun(childOf(step) ?? name, failedCleanUps);
+    const isOvertaken = started.some((each) => mayOvertake(each, step));
+    return isOvertaken ? `the outcome of the step ${name} is unknown, so it may take effect after its clean-up` : [];
+  });
+}
+
+/** A branch that completed after a step had failed has dealt with that step's error. */
+const mayOvertake = (cleanUp: StartedCleanUp, { scope, status }: JournalEntry): boolean =>
+  isWithin(scope, cleanUp.scope) &&
+  !isInside("defer", scope) &&
+  (status === "cancelled" || cleanUp.ending !== "completed");
+
+export const inChildRun = (runId: string, failures: readonly string[] = []): string[] =>
+  failures.map((failure) => `in the child run ${runId}, ${failure}`);
 
 /** Checks whether a run can continue with a new program. */
 export async function planMigration(
@@ -133,6 +155,9 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
       // A fork cannot start while a conclave is open, or inside a step that would itself start again (`waitUntil`).
       if (entry.kind === "conclave" || withAncestors(stepKey).includes(key)) throw error("L5020", key);
       restarted.add(key);
+      // Its scope may have finished, and then cannot register it again.
+      if (entry.kind === "defer" && inputOf(key, "until") === "run")
+        journal.push({ ...toUnstarted(entry), run: runId });
     }
     if (withAncestors(key).some((path) => restarted.has(path))) continue;
     // The program knows an agent by its first id, also if an earlier fork spawned it again.
@@ -151,6 +176,8 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
   return { journal, adopted };
 }
 
+const toUnstarted = ({ external: _started, ...entry }: JournalEntry): JournalEntry => entry;
+
 /**
  * Makes a fork spawn this agent again. The engine retries any step marked `refused`, and without the old request id it
  * does so under a new one. `inherited` keeps the parent's result, which later recorded steps refer to.
@@ -162,3 +189,11 @@ function toRespawn({ result = null, requestId: _id, external: _external, ...entr
     inherited: entry.inherited ?? { result, endedAt: entry.endedAt ?? entry.startedAt },
   };
 }
+
+/** The clean-ups that are registered or running. */
+export const unfinishedCleanUps = (entries: readonly JournalEntry[]): JournalEntry[] =>
+  cleanUpsOf(entries).filter(({ state }) => state === "pending");
+
+export const cleanUpsOf = (entries: readonly JournalEntry[]): JournalEntry[] => [
+  ...foldJournal(entries.filter(({ kind }) => kind === "defer")).values(),
+];

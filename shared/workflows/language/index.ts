@@ -1,10 +1,19 @@
 /** The workflow language. It performs no I/O: a `Host` stores the journal and performs the effects. */
 export { CODES, type Code } from "./codes.ts";
 export { LanguageError, formatDiagnostic } from "./diagnostics.ts";
-export { foldJournal, keyOf } from "./engine/journal.ts";
+export { childOf, foldJournal, keyOf } from "./engine/journal.ts";
 export { schemaMismatch } from "./engine/outcomes.ts";
 export { execute } from "./execute.ts";
-export { cleanUpFailures, describeSteps, planFork, planMigration, timelineOf } from "./history.ts";
+export {
+  cleanUpFailures,
+  cleanUpsOf,
+  describeSteps,
+  inChildRun,
+  planFork,
+  planMigration,
+  timelineOf,
+  unfinishedCleanUps,
+} from "./history.ts";
 export { enforcedSchema } from "./engine/outcomes.ts";
 export { LIMITS } from "./limits.ts";
 export { LANGUAGE_VERSION, assertPins, resolvePins } from "./pins.ts";

@@ -56,6 +56,21 @@ export type StepError = {
   readonly kind: string;
   readonly message: string;
   readonly detail?: Json;
+  /** For a child run that failed: what it threw. */
+  readonly cause?: Json;
+};
+
+/** The value that failed a run. It is `incomplete` if a part was too large or not JSON, and so was left out. */
+export type Thrown = { readonly value: Json; readonly incomplete: boolean };
+
+/** What a host reports about a step besides its result. The journal records it, but the program does not see it. */
+export type StepNotes = {
+  /** The step called a command that only reads. */
+  readonly readOnly?: true;
+  /** No answer arrived, so the work may have taken effect, or may still do so. */
+  readonly unconfirmed?: true;
+  /** Describes the clean-ups of a child run that failed. */
+  readonly failedCleanUps?: readonly string[];
 };
 
 export type AgentHandle = { agent: string; persona: string; worktree?: string; role?: string; kind?: "participant" };
@@ -202,13 +217,13 @@ export type EffectRequest<K extends EffectKind = EffectKind> = {
  * `Host.prepare` returned, in the settled entry.
  */
 export type EffectOutcome =
-  | { readonly status: "ok"; readonly result: Json; readonly endedAt?: number; readonly external?: Json }
-  | { readonly status: "failed"; readonly error: StepError; readonly endedAt?: number }
+  | (StepNotes & { readonly status: "ok"; readonly result: Json; readonly endedAt?: number; readonly external?: Json })
+  | (StepNotes & { readonly status: "failed"; readonly error: StepError; readonly endedAt?: number })
   /** This host cannot perform the effect (L5016). The run stops with L5025, and a later resume tries again. */
   | { readonly status: "refused"; readonly reason: string };
 
 /** One state of a step. A step can have several entries, and the last one is its current state. */
-export type JournalEntry = {
+export type JournalEntry = StepNotes & {
   readonly v: 1;
   /** The order in which steps began. All entries of a step have the same number. */
   readonly seq: number;
@@ -245,6 +260,10 @@ export type JournalEntry = {
   readonly line?: number;
   /** On a spawn that a fork repeats: the original run's handle and time, which the program continues to see. */
   readonly inherited?: { readonly result: Json; readonly endedAt: number };
+  /** When the step was cancelled, if it then stayed pending until its work had stopped. */
+  readonly cancelledAt?: number;
+  /** Marks a step of a `catch` or `finally` block, which may undo an earlier step. */
+  readonly inHandler?: true;
   /** Marks a step that a migration cancelled. If the new program reaches it later, it starts again. */
   readonly dropped?: boolean;
   /** How often the step has started again after being dropped. Each start has its own request ids. */
@@ -280,6 +299,13 @@ export type Host = {
    * `perform`, whose result is ignored from now on. It may return the outcome of an effect that had already ended.
    */
   cancel(request: EffectRequest): Promise<EffectOutcome | undefined>;
+  /** Replaces `cancel` where the engine must know that the effect's work is over. */
+  readonly windDown?: {
+    /** Like `cancel`, except that work which may be changing something is only reported as `in-progress`. */
+    begin(request: EffectRequest): Promise<EffectOutcome | "in-progress" | undefined>;
+    /** Asks that work to stop, and resolves when it has. The run counts as waiting. It must be safe to repeat. */
+    finish(request: EffectRequest, cancelledAt: number): Promise<StepNotes>;
+  };
   /** Receives `log()` calls. `replayed` is true if a later step of the branch is already in the journal. */
   log?(line: { readonly text: string; readonly line: number; readonly at: number; readonly replayed: boolean }): void;
 };
@@ -288,6 +314,8 @@ export type RunState = {
   readonly runId: string;
   readonly pins: Pins;
   readonly input?: Json;
+  /** True for a child run whose steps a clean-up of one of its ancestors may undo. */
+  readonly parentCleansUp?: boolean | undefined;
   /** Every entry so far, in append order. */
   readonly journal: readonly JournalEntry[];
 };
@@ -305,6 +333,7 @@ export type RunResult =
       readonly state: "failed" | "released";
       readonly error: Diagnostic;
       readonly open: readonly EffectRequest[];
+      readonly thrown?: Thrown;
       /** What the host threw, if that stopped the run. */
       readonly cause?: unknown;
     };

@@ -50,6 +50,8 @@ export const RunEnd = z.object({
   state: z.enum(["completed", "failed", "cancelled"]),
   at: count,
   error: RunError.optional(),
+  /** For a child run: the value that failed it. */
+  thrown: z.object({ value: z.unknown(), incomplete: z.boolean() }).optional(),
   by: z.string().optional(),
   /** The run that continues this one. */
   continuedAs: z.string().optional(),
@@ -70,6 +72,8 @@ export const RunRow = z.looseObject({
   revision: count.optional(),
   /** For a child run: the run at the top of its tree, and the number of levels below it. */
   tree: z.object({ root: z.string(), depth: count }).optional(),
+  /** For a child run: a clean-up of one of its ancestors may undo its steps. */
+  parentCleansUp: z.boolean().optional(),
   /** The chat stream's last sequence when the run, or the first run that it continues or forks, was started. */
   postsAfter: count.optional(),
   /** Describes the latest clean-ups that failed or did not finish, also in the runs that this one continues. */
@@ -94,7 +98,7 @@ export const RunRow = z.looseObject({
   /** Set by a restore, until the run has a new identity. */
   restored: z.boolean().optional(),
   end: RunEnd.optional(),
-  /** True once an ended run's steps, agents and identity have been stopped. */
+  /** True once an ended run's steps, children, agents and identity have been stopped. */
   cleanedUp: z.boolean().optional(),
 });
 export type RunRow = z.infer<typeof RunRow>;
@@ -129,7 +133,7 @@ export function summariseRun(row: RunRow): RunSummary {
 }
 
 /** Failed clean-ups are part of the error, even of a completed run, so that every client shows them. */
-export function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunError | undefined {
+function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunError | undefined {
   const unreported = failedCleanUps.filter((message) => message !== end?.error?.message);
   if (unreported.length === 0) return end?.error;
   if (end?.error !== undefined) return { ...end.error, message: [end.error.message, ...unreported].join("; ") };
@@ -157,7 +161,11 @@ export const PostsRow = z.object({
 export type PostsRow = z.infer<typeof PostsRow>;
 
 /** Stored with the parent: how a child run ended or, without `end`, that the parent has stopped it. Create-only. */
-export const ChildRow = z.object({ end: RunEnd.optional(), output: z.unknown().optional() });
+export const ChildRow = z.object({
+  end: RunEnd.optional(),
+  output: z.unknown().optional(),
+  failedCleanUps: RunRow.shape.failedCleanUps,
+});
 /** Every run that has been started below a run, at any depth. */
 export const DescendantsRow = z.object({ runs: z.array(z.string()) });
 

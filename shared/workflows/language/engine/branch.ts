@@ -22,8 +22,18 @@ export type BranchOutcome<T> =
   | { readonly status: "failed"; readonly error: ProgramError }
   | { readonly status: "cancelled" };
 
-/** Runs a clean-up, given how the branch's code ended. Resolves with its error, if it failed. */
-export type CleanUp = (ending: BranchOutcome<unknown>["status"]) => Promise<ProgramError | undefined>;
+type Ending = BranchOutcome<unknown>["status"];
+
+export type CleanUp = {
+  /** The `seq` of its step, which orders the clean-ups of different branches. */
+  readonly seq: number;
+  /** With `until: "run"`: a branch that succeeds passes it on to its parent instead of running it. */
+  readonly outlivesBranch: boolean;
+  /** Whether the journal shows that it started after its branch's last step. */
+  readonly hasStarted: boolean;
+  /** Runs it, given how the code of the branch that now has it ended. Resolves with its error, if it failed. */
+  readonly run: (ending: Ending, owner: Branch) => Promise<ProgramError | undefined>;
+};
 
 const BRANCH_BYTES = 2048;
 let branchesStarted = 0;
@@ -37,7 +47,7 @@ export class Branch implements Context {
   readonly path: string;
   /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
   readonly occurrences = new Map<string, number>();
-  /** What `cotal.defer` has registered in this branch. */
+  /** What `cotal.defer` has registered in this branch. Once that has succeeded, only those that outlive it. */
   readonly cleanUps: CleanUp[] = [];
   /** In the standard language: the outer values that this branch has passed to steps. See `freezeArguments`. */
   readonly passed = new Set<Value>();
@@ -46,6 +56,9 @@ export class Branch implements Context {
   calls = 0;
   at: Position = START;
   fatal?: ProgramError;
+  inHandler = false;
+  /** True if it failed, and `Promise.allSettled` or `any` has made a result of its error. */
+  rejected = false;
   /** The run clock: the latest end of a step that this branch has awaited. */
   clock: number;
   /** How many random numbers this branch has generated. */
@@ -61,6 +74,7 @@ export class Branch implements Context {
   onCancel: (() => void) | undefined;
   /** How many scopes enclose this branch. */
   #nesting = 0;
+  #parent: Branch | undefined;
 
   constructor(walk: Walk, path = "") {
     this.walk = walk;
@@ -77,8 +91,27 @@ export class Branch implements Context {
     const { calls, at, clock, replaying, cancelled } = this;
     const child = new Branch(this.walk, path);
     child.cancelledInQueue = this.cancelledInQueue;
+    child.inHandler = this.inHandler;
+    child.#parent = this;
     child.#nesting = this.#nesting + 1;
     return Object.assign(child, { calls, at, clock, replaying, cancelled, depth: ++branchesStarted });
+  }
+
+  /** Whether a clean-up may undo this branch's steps. */
+  get hasCleanUps(): boolean {
+    return this.cleanUps.length > 0 || (this.#parent?.hasCleanUps ?? this.walk.run.parentCleansUp === true);
+  }
+
+  addCleanUp(cleanUp: CleanUp): void {
+    this.cleanUps.push(cleanUp);
+    // A migration must not add steps to a branch that has begun to clean up, and may have released its lock.
+    if (cleanUp.hasStarted) this.replaying = true;
+  }
+
+  /** Resolves with the clean-up's error, if it failed. */
+  async runCleanUp({ run }: CleanUp, ending: Ending): Promise<ProgramError | undefined> {
+    const ran = this.walk.haltedBy ? undefined : await this.#attempt(() => run(ending, this));
+    return ran?.status === "ok" ? ran.value : undefined;
   }
 
   advanceClock(time: number | undefined): void {
@@ -108,10 +141,21 @@ export class Branch implements Context {
   /** A failed clean-up fails a branch that had succeeded. It does not stop the other clean-ups. */
   async #cleanUp<T>(ending: BranchOutcome<T>): Promise<BranchOutcome<T>> {
     let outcome = ending;
+    const status = this.rejected ? "failed" : ending.status;
     for (const cleanUp of this.cleanUps.splice(0).reverse()) {
-      if (this.walk.haltedBy) break;
-      const ran = await this.#attempt(() => cleanUp(ending.status));
-      if (outcome.status === "ok" && ran.status === "ok" && ran.value) outcome = { status: "failed", error: ran.value };
+      if (cleanUp.outlivesBranch && status === "ok") {
+        this.cleanUps.unshift(cleanUp);
+        continue;
+      }
+      const error = await this.runCleanUp(cleanUp, status);
+      if (outcome.status === "ok" && error) outcome = { status: "failed", error };
+    }
+    if (outcome.status === "ok" && this.#parent !== undefined) return outcome;
+    // Those that last until the run ends also learn that one of the other clean-ups has failed.
+    const final = outcome.status;
+    for (const cleanUp of this.cleanUps.splice(0).reverse()) {
+      const error = await this.runCleanUp(cleanUp, final);
+      if (outcome.status === "ok" && error) outcome = { status: "failed", error };
     }
     return outcome;
   }

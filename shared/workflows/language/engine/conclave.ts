@@ -7,6 +7,7 @@ import { type Value, callable } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
 import { copyResult, freezeArguments } from "./boundary.ts";
 import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
+import { passOnCleanUps } from "./defer.ts";
 import { cancel, dispatch, requestFor } from "./dispatch.ts";
 import { Step } from "./step.ts";
 
@@ -57,6 +58,7 @@ async function runBody(step: Step, body: Value): Promise<BranchOutcome<Value>> {
     copyResult(() => callable(body, "the body").call([channel], child), "the result of conclave", child),
   );
   if (outcome.status !== "cancelled") freezeArguments(child.passed, branch);
+  passOnCleanUps([child], branch);
   branch.advanceClock(child.clock);
   return outcome;
 }

@@ -14,6 +14,7 @@ import { awaitsTurn } from "./replies.ts";
 import { expiryOf, toStandardOutcome } from "./standard.ts";
 import type { Step } from "./step.ts";
 import { hostFailure } from "./walk.ts";
+import { mustWindDown, windDown } from "./wind-down.ts";
 
 /** Builds the request for an attempt, from its pending entry if there is one. */
 export function requestFor(step: Step, attempt: number): EffectRequest {
@@ -70,9 +71,7 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
   walk.open.set(key, request);
   // The pending entry must be durable before the host acts.
   await walk.appended;
-  const outcome = awaitsTurn(request)
-    ? await awaitTurn(step, request)
-    : ((await perform(step, request)) ?? (await cancel(step, request)));
+  const outcome = awaitsTurn(request) ? await awaitTurn(step, request) : await performOrStop(step, request);
   if (outcome === undefined) throw recordCancelled(step);
   if (outcome.status === "refused") {
     const message = truncate(outcome.reason);
@@ -83,6 +82,11 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
   if (request.kind === "sleep" && outcome.status === "ok")
     return { ...outcome, endedAt: request.startedAt + request.input.duration };
   return branch.standard ? toStandardOutcome(step, recordable(outcome, key)) : recordable(outcome, key);
+}
+
+async function performOrStop(step: Step, request: EffectRequest): Promise<EffectOutcome | undefined> {
+  if (step.entry?.cancelledAt !== undefined) return windDown(step, request);
+  return (await perform(step, request)) ?? (mustWindDown(step) ? windDown(step, request) : cancel(step, request));
 }
 
 /** Asks the host for data to record with the pending entry (`external`), such as a wait's start position. */

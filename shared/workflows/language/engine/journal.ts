@@ -25,6 +25,19 @@ export const isInside = (kind: "once" | "race" | "defer", path: string): boolean
     .slice(0, -1)
     .some((part) => part.startsWith(`${kind}:`) || part.startsWith(`${kind}#`));
 
+export const isWithin = (scope: string, path: string): boolean => scope === path || scope.startsWith(`${path}/`);
+
+/** Whether two branches can run at the same time. */
+export function areConcurrent(scope: string, other: string): boolean {
+  const [left, right] = [scope.split("/"), other.split("/")];
+  const index = left.findIndex((part, at) => part !== right[at]);
+  return index > 0 && left[index]?.startsWith("b:") === true && !left[index - 1]?.startsWith("waitUntil");
+}
+
+/** Returns the id of the run that a `child` step starts. */
+export const childOf = ({ kind, external }: JournalEntry): string | undefined =>
+  kind === "child" ? (external as { run?: string } | null | undefined)?.run : undefined;
+
 /** Returns a key and its prefixes, which are the keys of the enclosing scopes and the paths of their branches. */
 export const withAncestors = (key: string): string[] =>
   [...key.matchAll(/\/|$/g)].map(({ index }) => key.slice(0, index));

@@ -6,7 +6,7 @@ import { truncate } from "../diagnostics.ts";
 import { AnswerFields } from "../library/signatures.ts";
 import { LIMITS } from "../limits.ts";
 import { Halt } from "../runtime/meter.ts";
-import type { AnswerSchema, EffectOutcome, EffectRequest } from "../types.ts";
+import type { AnswerSchema, EffectOutcome, EffectRequest, StepError, Thrown } from "../types.ts";
 
 /** An effect's success or failure. `refused` is neither: it means that this host cannot perform the effect. */
 export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
@@ -17,6 +17,14 @@ export function failure(
   kind = "runtime",
 ): Extract<Completion, { status: "failed" }> {
   return { status: "failed", error: { code, kind, message: truncate(message) } };
+}
+
+/** The fields of a child's error (L4103) that describe the child's own error. */
+export function childErrorFields(run: string, code?: string, thrown?: Thrown): Pick<StepError, "detail" | "cause"> {
+  return {
+    detail: { run, ...(code !== undefined && { code }), ...(thrown?.incomplete === true && { incomplete: true }) },
+    ...(thrown && { cause: thrown.value }),
+  };
 }
 
 /** The answer to a checkpoint must match its schema only in the default language, and if it has the form of an `ask`'s. */

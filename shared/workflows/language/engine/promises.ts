@@ -4,7 +4,7 @@
  */
 import { createError } from "../library/errors.ts";
 import { Duration } from "../library/duration.ts";
-import { catchable, withFinally } from "../runtime/catching.ts";
+import { asHandler, catchable, withFinally } from "../runtime/catching.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
 import {
   Fn,
@@ -62,13 +62,19 @@ function settlement(status: string, key: string, value: Value, branch: Branch): 
   return record;
 }
 
+function rejection(reason: Value, branch: Branch): ValueRecord {
+  // Before revision 2, the branch's clean-ups were told that it had completed.
+  branch.rejected = branch.walk.run.pins.revision >= 2;
+  return settlement("rejected", "reason", reason, branch);
+}
+
 /** Makes a function return an element of `Promise.allSettled`'s result. */
 const settling = ({ call, source }: Fn): Fn =>
   new Fn(
     (args, context) =>
       catchable(
         () => after(call(args, context), (value) => settlement("fulfilled", "value", value, context as Branch)),
-        ({ value }) => settlement("rejected", "reason", value, context as Branch),
+        ({ value }) => rejection(value, context as Branch),
         context,
       ),
     source,
@@ -164,7 +170,9 @@ const FUNCTIONS: readonly (readonly [string, (args: Value[], branch: Branch) => 
     ([start, onResult, onError], branch) =>
       settle(start, branch, (outcome) => {
         const [handler, value] = outcome instanceof ProgramError ? [onError, outcome.value] : [onResult, outcome];
-        return handler instanceof Fn ? handler.call([value], branch) : unwrap(outcome);
+        if (!(handler instanceof Fn)) return unwrap(outcome);
+        const call = (): Eventual<Value> => handler.call([value], branch);
+        return outcome instanceof ProgramError ? asHandler(call, branch) : call();
       }),
   ],
   [

@@ -31,6 +31,7 @@ import type { JournalEntry } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { copyResult, freezeArguments } from "./boundary.ts";
 import { type Branch, type BranchOutcome, CANCELLED, hasFailedFatally, toStepError } from "./branch.ts";
+import { passOnCleanUps, undoBranches } from "./defer.ts";
 import { despawnWithin } from "./dispatch.ts";
 import { branchPath, digest } from "./journal.ts";
 import { Step } from "./step.ts";
@@ -41,7 +42,7 @@ type Ended = {
   readonly key: string;
   readonly clock: number;
   readonly outcome: BranchOutcome<Value>;
-  readonly passed: ReadonlySet<Value>;
+  readonly child: Branch;
 };
 type Results = (readonly [key: string, value: Value])[];
 
@@ -144,12 +145,19 @@ export async function runScope(
     const all = await runArms(step, arms, rules);
     const deciding = all.filter((each) => decides(each, step, rules)).sort((a, b) => a.clock - b.clock);
     const first = deciding.find(({ outcome }) => hasFailedFatally(outcome, branch)) ?? deciding[0];
+    const keepsAll = first === undefined && all.every(({ outcome }) => outcome.status === "ok");
+    const discarded = keepsAll ? [] : all.filter((each) => each !== first && each.child.cleanUps.length > 0);
+    if (discarded.length > 0) await undoBranches(discarded.map(({ child }) => child));
     const withdrawn = branch.standard ? await withdraw(step, all, first) : [];
     ended = decide(step, arms, all, first, withdrawn.length > 0 ? { withdrawn } : {});
   }
   branch.advanceClock(step.entry?.endedAt);
-  return ended.map(({ key, outcome, passed }) => {
-    freezeArguments(passed, branch);
+  passOnCleanUps(
+    ended.map(({ child }) => child),
+    branch,
+  );
+  return ended.map(({ key, outcome, child }) => {
+    freezeArguments(child.passed, branch);
     if (outcome.status === "ok") {
       if (rules.uncopied || isExtended(branch)) transferToParent(outcome.value, branch);
       return [key, outcome.value];
@@ -166,7 +174,7 @@ async function runArm({ key, body, args }: Arm, child: Branch, { uncopied }: Rul
       ? await body.call(args, child)
       : await copyResult(() => body.call(args, child), `the result of ${key}`, child),
   );
-  return { key, clock: child.clock, outcome, passed: child.passed };
+  return { key, clock: child.clock, outcome, child };
 }
 
 /** Returns the outcomes of the branches that started, in declaration order. */

@@ -122,6 +122,7 @@ export class Step {
       startedAt: this.now(),
       line,
     };
+    if (this.branch.inHandler) Object.assign(entry, { inHandler: true });
     const inherited = this.entry?.inherited;
     // Tells the host which branches of a scope start late, which decides the posts that their waits may return.
     const { concurrency } = this.input;

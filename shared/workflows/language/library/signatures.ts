@@ -301,8 +301,12 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
   child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
   defer: signature(
     { body: { code: "L4011" } },
-    { name, timeout: { schema: Interval.refine((ms) => ms <= 3_600_000, "expected at most 1h") } },
-    ["kind", "name"],
+    {
+      name,
+      timeout: { schema: Interval.refine((ms) => ms <= 3_600_000, "expected at most 1h") },
+      until: { schema: z.literal("run") },
+    },
+    ["kind", "name", "until"],
   ),
 };
 

@@ -24,9 +24,20 @@ export function catchable<T>(
 ): Eventual<T> {
   const unlessFatal = (error: ProgramError): Eventual<T> => {
     if (isFatal(error, context)) throw error;
-    return handle(error instanceof Fault && isExtended(context) ? writable(error, context) : error);
+    const caught = error instanceof Fault && isExtended(context) ? writable(error, context) : error;
+    return asHandler(() => handle(caught), context);
   };
   return intercept(body, unlessFatal, context);
+}
+
+/** Marks the steps of a `catch` or `finally` block. If the block throws, `intercept` removes the mark. */
+export function asHandler<T>(block: () => Eventual<T>, context: Context): Eventual<T> {
+  const { inHandler = false } = context;
+  context.inHandler = true;
+  return after(block(), (result) => {
+    context.inHandler = inHandler;
+    return result;
+  });
 }
 
 /** As in JavaScript, a handler may change the error, for example to extend its message. */
@@ -35,12 +46,13 @@ function writable({ value, at, fix }: Fault, context: Context): ProgramError {
   return Object.assign(new ProgramError(copy), { at, fix });
 }
 
-/** Implements `finally`. A result of `cleanUp`, or its error, replaces the body's outcome unless that is fatal. */
+/** Implements `finally`. A result of `block`, or its error, replaces the body's outcome unless that is fatal. */
 export function withFinally<T>(
   body: () => Eventual<T>,
-  cleanUp: () => Eventual<T | undefined>,
+  block: () => Eventual<T | undefined>,
   context: Context,
 ): Eventual<T> {
+  const cleanUp = (): Eventual<T | undefined> => asHandler(block, context);
   const attempt = (run: typeof cleanUp) => intercept<T | ProgramError | undefined>(run, (error) => error, context);
   return after(attempt(body), (outcome) => {
     if (outcome instanceof ProgramError && isFatal(outcome, context)) {
@@ -63,12 +75,13 @@ function intercept<T>(
   handle: (error: ProgramError) => Eventual<T>,
   context: Context,
 ): Eventual<T> {
-  const { calls } = context;
+  const { calls, inHandler = false } = context;
   return recover(body, (thrown) => {
     if (!(thrown instanceof ProgramError)) throw thrown;
     thrown.at ??= context.at;
     // Restore the call depth to what it was when the body began.
     context.calls = calls;
+    context.inHandler = inHandler;
     context.meter.spend(EXCEPTION_UNITS);
     // The engine's error messages are not charged to the run's memory when they are created. The program can now
     // keep this one, so charge it here.

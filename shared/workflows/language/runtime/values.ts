@@ -34,6 +34,8 @@ export type Context = {
   at: Position;
   /** The error that is ending the run, while `finally` blocks run for it. */
   fatal?: ProgramError;
+  /** True while a `catch` or `finally` block runs. */
+  inHandler?: boolean;
 };
 
 export type Native = (args: Value[], context: Context) => Eventual<Value>;

@@ -8,7 +8,7 @@ import { execute } from "../execute.ts";
 import { cleanUpFailures, describeSteps } from "../history.ts";
 import { CHILD_LIMITS, resolvePins } from "../pins.ts";
 import { type Program, compile } from "../program.ts";
-import type { Diagnostic, EffectRequest, Host, RunResult, StepView } from "../types.ts";
+import type { Diagnostic, EffectRequest, Host, RunResult, StepNotes, StepView } from "../types.ts";
 import { type Script, labelFor, placeholder } from "./script.ts";
 import { Simulator, childFailure } from "./simulator.ts";
 
@@ -79,7 +79,8 @@ export async function dryRun(program: Program, options: SimulationOptions = {}):
     runs: 0,
   };
   const simulated = await simulateChain(program, { runId: RUN_ID, input, seed, startedAt, depth: 0 }, shared);
-  return { runId: RUN_ID, ...simulated, unused: [...script.keys()].filter((label) => !shared.uses.has(label)) };
+  const result = shared.unscripted ? simulated.result : withCleanUps(program, simulated.result, simulated.steps);
+  return { runId: RUN_ID, ...simulated, result, unused: [...script.keys()].filter((label) => !shared.uses.has(label)) };
 }
 
 /** Simulates a run and those that continue it, on one timeline. */
@@ -94,8 +95,7 @@ async function simulateChain(program: Program, first: Start, shared: Shared): Pr
     const at = start.startedAt + run.elapsed;
     const timeline = { steps, logs, elapsed: at - first.startedAt };
     const continued = run.result.state === "completed" ? run.result.continued : undefined;
-    if (continued === undefined)
-      return { ...timeline, result: shared.unscripted ? run.result : withCleanUps(program, run.result, steps) };
+    if (continued === undefined) return { ...timeline, result: run.result };
     if (count > MAX_CONTINUATIONS) {
       const message = `the simulation stopped after the run had continued ${MAX_CONTINUATIONS} times`;
       return {
@@ -114,11 +114,20 @@ async function simulateChain(program: Program, first: Start, shared: Shared): Pr
   }
 }
 
+/** The failed clean-ups of a simulated child are in its step's `external`. */
+function failedCleanUpsOf(steps: readonly StepView[]): string[] {
+  const entries = steps.map(({ entry }) => {
+    const notes = entry.kind === "child" && entry.status !== "cancelled" ? (entry.external as StepNotes | null) : null;
+    return { ...entry, failedCleanUps: notes?.failedCleanUps ?? [] };
+  });
+  return [...new Set(cleanUpFailures(entries))];
+}
+
 function withCleanUps(program: Program, result: RunResult, steps: readonly StepView[]): Simulated["result"] {
   const own = "error" in result ? result.error : undefined;
-  const failures = cleanUpFailures(steps.map(({ entry }) => entry));
+  const failures = failedCleanUpsOf(steps).filter((message) => message !== own?.message);
   if (failures.length === 0) return result;
-  const message = [...new Set([...(own ? [own.message] : []), ...failures])].join("; ");
+  const message = [...(own ? [own.message] : []), ...failures].join("; ");
   return { ...result, error: { ...(own ?? diagnose(program, { code: "L4104" })), message, cause: message } };
 }
 
@@ -187,10 +196,12 @@ async function simulateChild(
     return { error: failure("L4000", `${error.message}; ${error.next}`, error.code).error };
   }
   const start = { runId: nextRunId(shared), input, seed: `${parent.seed}${key}`, startedAt, depth: parent.depth + 1 };
-  const { result, elapsed } = await simulateChain(child, start, shared);
+  const { result, steps, elapsed } = await simulateChain(child, start, shared);
   if (shared.unscripted) return null;
-  if (result.state === "completed") return { result: result.output, after: elapsed };
-  return { error: childFailure(start.runId, result.error ?? failure("L4000").error), after: elapsed };
+  const notes = { run: start.runId, after: elapsed, failedCleanUps: failedCleanUpsOf(steps) };
+  if (result.state === "completed") return { ...notes, result: result.output };
+  const thrown = result.state === "failed" ? result.thrown : undefined;
+  return { ...notes, error: childFailure(start.runId, result.error ?? failure("L4000").error, thrown) };
 }
 
 function unscriptedError(refusal: Diagnostic, request: EffectRequest): Diagnostic {

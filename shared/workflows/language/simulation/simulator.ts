@@ -2,7 +2,7 @@
 import { chosen, listChoices } from "../../../checkpoints/contract/choices.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
-import { type Completion, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
+import { type Completion, childErrorFields, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { awaitsTurn } from "../engine/replies.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
 import type {
@@ -15,6 +15,7 @@ import type {
   JsonRecord,
   RunResult,
   StepError,
+  Thrown,
 } from "../types.ts";
 import { type Answer, type Script, labelFor, placeholder } from "./script.ts";
 
@@ -189,12 +190,16 @@ export class Simulator implements Host {
 /** A child's own error reaches its parent as L4103. */
 function errorOf({ kind, requestId }: EffectRequest, error: StepError): StepError {
   if (kind !== "child" || error.kind !== "handler-fault") return error;
-  return childFailure(`simulation-${requestId}`, error);
+  return childFailure(`simulation-${requestId}`, error, { value: error, incomplete: false });
 }
 
-export const childFailure = (run: string, { code, message }: Pick<StepError, "code" | "message">): StepError => ({
+export const childFailure = (
+  run: string,
+  { code, message }: Pick<StepError, "code" | "message">,
+  thrown?: Thrown,
+): StepError => ({
   ...failure("L4103", `the child run ${run} failed: ${message}`, "failed").error,
-  detail: { run, code },
+  ...childErrorFields(run, code, thrown),
 });
 
 /** Returns why a real checkpoint would refuse the answer, if it would. A denial fits every schema. */

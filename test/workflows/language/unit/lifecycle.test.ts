@@ -1,18 +1,31 @@
 /** Clean-ups, continuing as a new run, and child runs, in the engine and in a simulation. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { compile, dryRun, parseScript, planFork, planMigration } from "../../../../shared/workflows/language/index.ts";
+import {
+  type JournalEntry,
+  compile,
+  dryRun,
+  foldJournal,
+  parseScript,
+  planFork,
+  planMigration,
+} from "../../../../shared/workflows/language/index.ts";
 import { nextMacrotask } from "../../../../shared/workflows/language/runtime/eventual.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
-const defer = (name: string): string =>
-  `cotal.defer((ending) => cotal.post("log", "${name} " + ending, { name: "note" }), { name: "${name}" });`;
+const defer = (name: string, options = ""): string =>
+  `cotal.defer((ending) => cotal.post("log", "${name} " + ending, { name: "note" }), { name: "${name}", ${options} });`;
 const posts = ({ performed }: TestHost): string[] => [
   ...new Map(
     performed.flatMap((request) => (request.kind === "post" ? [[request.requestId, request.input.text] as const] : [])),
   ).values(),
 ];
 const locked = `async () => { ${defer("lock")} await sleep("1h"); }`;
+/** A booking that takes `time` and then succeeds or fails. */
+const book = (name: string, time: string, succeeds = true): string =>
+  `(async () => { ${defer(name, 'until: "run"')} await sleep("${time}"); assert(${succeeds}); })()`;
+const BOOKINGS = `[${book("a", "1s")}, ${book("b", "2s")}, ${book("c", "3s", false)}]`;
+const BOOKED = `await Promise.all([${book("a", "2s")}, Promise.all([${book("b", "1s")}])]);`;
 
 test.each([
   ["success", `${defer("a")} ${defer("b")} cotal.output(1);`, 1, ["b completed", "a completed"]],
@@ -25,6 +38,39 @@ test.each([
     ["lock cancelled"],
   ],
   ["continuing", `${defer("a")} cotal.continueAsNew(2);`, null, ["a completed"]],
+  [
+    "one of three bookings fails",
+    `await Promise.all(${BOOKINGS});`,
+    "L4012",
+    ["c failed", "b cancelled", "a cancelled"],
+  ],
+  [
+    "that failure is caught",
+    `await Promise.all(${BOOKINGS}).catch(log);`,
+    null,
+    ["c failed", "b cancelled", "a cancelled"],
+  ],
+  [
+    "that failure is settled",
+    `await Promise.allSettled(${BOOKINGS});`,
+    null,
+    ["c failed", "b completed", "a completed"],
+  ],
+  ["all bookings succeed", BOOKED, null, ["b completed", "a completed"]],
+  ["a step after the bookings fails", `${BOOKED} assert(false);`, "L4012", ["b failed", "a failed"]],
+  [
+    "a booking loses a tie",
+    `await Promise.race([${book("a", "1s")}, ${book("b", "1s")}]);`,
+    null,
+    ["b cancelled", "a completed"],
+  ],
+  [
+    "a conclave",
+    `await conclave([await spawn("x")], () => ${book("a", "1s")}, { name: "m" }); assert(false);`,
+    "L4012",
+    ["a failed"],
+  ],
+  ["its own branch, by default", `await parallel({ a: ${locked} }); assert(false);`, "L4012", ["lock completed"]],
 ])("a clean-up runs once after %s, whichever append the run stops at", async (_, source, outcome, expected) => {
   for (let stop = 0, stopped = true; stopped; stop += 1) {
     const host = new TestHost();
@@ -85,6 +131,67 @@ test("a fork and a migration keep a registered clean-up and a finished child", a
   expect([outcomeOf(await fork.finish(source)), posts(fork)]).toEqual([7, ["a completed"]]);
   expect(fork.performed.map(({ kind }) => kind)).not.toContain("child");
   expect(await planMigration(compile(`${source} log(n);`), parent.run)).toMatchObject({ errors: [], orphans: [] });
+});
+
+test("a fork keeps the clean-ups that outlived a finished scope", async () => {
+  const source = `${BOOKED} await cotal.call("e", "c", null, { name: "pay" });`;
+  const [parent, fork] = [new TestHost(), new TestHost({ pay: { error: "declined" } })];
+  await parent.finish(source);
+  fork.journal.push(...(await planFork(compile(source), parent.run, "/call:pay#0", "run")).journal);
+  expect([outcomeOf(await fork.finish(source)), posts(fork)]).toEqual(["L4000", ["b failed", "a failed"]]);
+});
+
+test("a probe's clean-up cannot outlive it", async () => {
+  const probe = (options: string) =>
+    evaluate(
+      `await waitUntil(() => { ${defer("a", options)} return true; }, { name: "p", every: "1s", deadline: "1m" });`,
+    );
+  expect([await probe(""), await probe('until: "run"')]).toEqual([null, "L4016"]);
+});
+
+test("a journal that the release c66fca15 recorded replays, and continues from any entry as it did", async () => {
+  const file = new URL("../../support/released-clean-ups.txt", import.meta.url);
+  const [head = "", ...lines] = readFileSync(file, "utf8").trim().split("\n");
+  const { source, script, output } = JSON.parse(head) as { source: string; script: object; output: unknown };
+  const journal = lines.map((line) => JSON.parse(line) as JournalEntry);
+  const summary = (entries: JournalEntry[]) =>
+    [...foldJournal(entries)].map(([key, { inputHash, status }]) => `${key} ${inputHash} ${status}`).toSorted();
+  for (let length = 0; length <= journal.length; length += 1) {
+    const host = new TestHost(script, { revision: 1 });
+    host.journal.push(...journal.slice(0, length));
+    host.time = Math.max(0, ...host.journal.map(({ startedAt, endedAt }) => endedAt ?? startedAt));
+    if (length === journal.length) host.capacity = 0;
+    expect([length, outcomeOf(await host.finish(source)), summary(host.journal)]).toEqual([
+      length,
+      output,
+      summary(journal),
+    ]);
+  }
+});
+
+test.each([
+  ['"text"', "text", false],
+  ["{ code: 404, retry: undefined }", { code: 404 }, false],
+  [
+    'new Error("outer", { cause: new TypeError("inner") })',
+    { name: "Error", message: "outer", cause: { name: "TypeError", message: "inner" } },
+    false,
+  ],
+  ['{ big: "x".repeat(40000), call: log, set: new Set(), id: 1 }', { id: 1 }, true],
+])("a child that throws %s gives its parent a copy", async (value, cause, incomplete) => {
+  const source = `if (cotal.input) { throw ${value}; }
+    await cotal.child(1, { name: "sub" }).catch(({ cause, detail }) => cotal.output([cause, detail.incomplete ?? false]));`;
+  expect(outcomeOf((await dryRun(compile(source))).result)).toEqual([cause, incomplete]);
+});
+
+test("the guide's trip cancels all three bookings if one fails, and otherwise none", async () => {
+  const page = readFileSync(new URL("../../../../docs/guides/workflows.md", import.meta.url), "utf8");
+  const cancelled = async (last: object) => {
+    const host = new TestHost({ book: [{}, {}, { after: "1s", ...last }] });
+    await host.finish(/```javascript\n([^]*?)```/.exec(page)?.[1] ?? "");
+    return host.performed.filter(({ name }) => name === "cancel").length;
+  };
+  expect([await cancelled({ error: "no cars" }), await cancelled({})]).toEqual([3, 0]);
 });
 
 test("a migration cannot add a step to a run that has begun to clean up", async () => {

@@ -63,7 +63,7 @@ function randomBranch(random: SeededRandom, depth: number, withCleanUps: boolean
   ];
   const step = depth > 0 ? random.pick(scopes)() : random.pick([pause(), pause(), pause(), "null"]);
   const cleanUp = `await cotal.defer(${random.pick(["() => sleep('1s')", "() => assert(random() < 0.8)", `() => ${pause()}`])},
-    { name: "tidy", timeout: "2500ms" });`;
+    { name: "tidy", timeout: "2500ms", ${random.pick(["", 'until: "run"'])} });`;
   const body = `${withCleanUps && random.chance(0.4) ? cleanUp : ""} const value = await ${step}; ${random.chance(0.4) ? `await ${pause()};` : ""}
     if (random() < 0.15) { throw [now(), random()]; } return [value, now(), random()];`;
   return `async () => { ${random.chance(0.5) ? body : `try { ${body} } catch (error) { return error; }`} }`;
