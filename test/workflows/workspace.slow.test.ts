@@ -18,6 +18,8 @@ const COMMANDS = `commands:
   test: [test, -f, node_modules/installed]
   at-most-two: [sh, -c, 'test $(ls slot-* | wc -l) -le 2']
   hang: [sh, -c, 'echo $$ > "$0"; exec sleep 1000']
+  linger: [sh, -c, 'trap "sleep 1; exit" TERM; echo $$ > "$0"; while :; do sleep 1; done']
+  is-alive: [sh, -c, 'kill -0 $(cat "$0")']
 `;
 /** Writes the file that the input names, and lands it if a person agrees. */
 const CHANGE = `
@@ -253,6 +255,21 @@ test("cancelling a run stops its command", { timeout: 120_000 }, async () => {
   const command = present(identify(Number(readFileSync(pidFile, "utf8"))));
   await runs.cancel(runId);
   await expect.poll(() => isAlive(command), POLL).toBe(false);
+});
+
+test("a clean-up starts only once the cancelled command has exited", { timeout: 120_000 }, async () => {
+  const pidFile = join(space.root, "lingering-pid");
+  const { runId } = await runs.start({
+    source: `const exec = (name) => cotal.exec(name, { name, args: [cotal.input] });
+      cotal.defer(async () => log((await exec("is-alive")).ok), { name: "tidy" });
+      await exec("linger");`,
+    input: pidFile,
+  });
+  await expect.poll(() => existsSync(pidFile) && readFileSync(pidFile, "utf8"), POLL).toMatch(/\n$/);
+  await runs.cancel(runId);
+  await expect.poll(async () => (await runs.get(runId)).stopping, POLL).toBe(false);
+  const { error, log } = await runs.get(runId);
+  expect([error, log.map(({ text }) => text)]).toEqual([undefined, ["false"]]);
 });
 
 test("a spawn says that a reused branch is behind", { timeout: 120_000 }, async () => {
