@@ -188,7 +188,7 @@ test("the guide's trip cancels all three bookings if one fails, and otherwise no
   const page = readFileSync(new URL("../../../../docs/guides/workflows.md", import.meta.url), "utf8");
   const cancelled = async (last: object) => {
     const host = new TestHost({ book: [{}, {}, { after: "1s", ...last }] });
-    await host.finish(/```javascript\n([^]*?)```/.exec(page)?.[1] ?? "");
+    await host.finish(/\/\/ trip\.js\n([^]*?)```/.exec(page)?.[1] ?? "");
     return host.performed.filter(({ name }) => name === "cancel").length;
   };
   expect([await cancelled({ error: "no cars" }), await cancelled({})]).toEqual([3, 0]);
