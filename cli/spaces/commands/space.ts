@@ -20,6 +20,7 @@ import { type Target, resolveTarget } from "../../core/connection/target.ts";
 import { oneLine, table } from "../../core/output/text.ts";
 import { addSpaceAdvice } from "../../core/connection/connect.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
 
 type AddOptions = { readonly auth?: AuthMode; readonly open?: boolean };
 
@@ -45,6 +46,7 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
     out.notice({ kind: "notice", about: "renamed", message }, message);
   }
   const target = { ...resolveTarget(options), space };
+  assertNoCaseVariant(target.state, space);
   const auth = options.open === true ? "open" : (options.auth ?? target.auth ?? "user");
   // Without --auth, an existing space keeps its mode.
   const isNew = storedAuthMode(target.state, space) === undefined;
