@@ -6,10 +6,8 @@ ARG NODE_IMAGE=node:24-bookworm-slim
 FROM $NODE_IMAGE AS packages
 WORKDIR /app
 COPY package.json package-lock.json ./
-# The image runs the source on its own Node, so it needs no build, packaged Node or packaged broker.
-# It does need the other optional packages, which contain prebuilt addons.
-RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error && \
-    rm -rf node_modules/@eplightning
+# The image runs the source on its own Node, so it needs no build. The optional packages contain prebuilt addons.
+RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
 
 FROM $NODE_IMAGE AS web
 WORKDIR /app

@@ -1,6 +1,6 @@
 /*
- * Runs the CLI from its TypeScript source, which needs Node 24. An older Node delegates to the binary of the `node`
- * development dependency, forwarding signals, standard streams and the exit code.
+ * Runs the CLI from its TypeScript source, which needs Node 24. An older Node delegates to the one that `npm ci`
+ * installed (scripts/install-node.js), forwarding signals, standard streams and the exit code.
  */
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -17,18 +17,9 @@ if (Number(process.versions.node.split(".")[0]) >= MIN_NODE_MAJOR) {
   module.enableCompileCache(cache);
   await import("./main.ts");
 } else {
-  const node = bundledNode();
-  if (node === undefined) reportOldNode();
-  else runWith(node);
-}
-
-function bundledNode() {
-  try {
-    const path = join(dirname(module.createRequire(import.meta.url).resolve("node/package.json")), "bin", "node");
-    return existsSync(path) ? path : undefined;
-  } catch {
-    return undefined;
-  }
+  const node = join(here, "..", "node_modules", ".bin", "node");
+  if (existsSync(node)) runWith(node);
+  else reportOldNode();
 }
 
 /** @param {string} node */

@@ -1,6 +1,5 @@
 /** Locates the nats-server binary and checks its version. */
 import { execFile, spawnSync } from "node:child_process";
-import { createRequire } from "node:module";
 import { homedir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { promisify } from "node:util";
@@ -8,20 +7,14 @@ import { isExecutable } from "../shared/core/files.ts";
 import { assertBrokerVersion, compareVersions } from "../shared/core/broker/connection/minimum-version.ts";
 import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
 
+/** `npm` is the copy in Cotal's own package. */
 export type BrokerBinary = { readonly path: string; readonly from: "NATS_SERVER_BIN" | "PATH" | "installed" | "npm" };
 type Env = Readonly<Record<string, string | undefined>>;
 
 const VERSION = /\d+\.\d+\.\d+\S*/;
 
-/**
- * Where the build puts its own copy of the binary, relative to the build's root. The copy is needed on Node 20, where
- * npm silently skips the broker's optional package because it declares that it needs Node 22.
- */
+/** Where the build puts its own copy of the binary, relative to the build's root. */
 export const BUNDLED_BROKER = `bin/nats-server-${process.platform}-${process.arch}`;
-
-const PACKAGES: Readonly<Record<string, string>> = {
-  "linux-x64": "@eplightning/nats-server-linux-x64",
-};
 
 /** Where `cotal broker install` puts the binary. */
 export function installedBrokerPath(env: Env): string {
@@ -40,7 +33,7 @@ export function findBroker(env: Env): BrokerBinary {
     return { path: configured, from: "NATS_SERVER_BIN" };
   }
   const installed = installedBrokerPath(env);
-  const fallback = isExecutable(installed) ? installed : (brokerFromNpm() ?? brokerFromBuild());
+  const fallback = isExecutable(installed) ? installed : brokerFromBuild();
   const onPath = (env["PATH"] ?? "")
     .split(delimiter)
     .filter((directory) => directory !== "")
@@ -89,20 +82,6 @@ function assertSupportedVersion({ path, from }: BrokerBinary, version: string): 
 function brokerFromBuild(): string | undefined {
   const path = join(import.meta.dirname, "..", BUNDLED_BROKER);
   return isExecutable(path) ? path : undefined;
-}
-
-/** Returns the binary of the optional dependency, if it is installed. */
-export function brokerFromNpm(): string | undefined {
-  const name = PACKAGES[`${process.platform}-${process.arch}`];
-  if (name === undefined) return undefined;
-  try {
-    const entry = createRequire(import.meta.url).resolve(name);
-    const path = join(entry, "..", "bin", "nats-server");
-    return isExecutable(path) ? path : undefined;
-  } catch {
-    // The optional dependency is not installed.
-    return undefined;
-  }
 }
 
 function noBrokerError(message: string, cause?: unknown): CotalError {

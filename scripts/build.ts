@@ -6,9 +6,9 @@ import { execFileSync } from "node:child_process";
 import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { BUNDLED_BROKER, brokerFromNpm } from "../launcher/broker-binary.ts";
 import { builtinPublication, publicationFile } from "../services/provisioner/endpoints/builtin-artifacts.ts";
 import { BUILTIN_CLUSTERS } from "../shared/profiles/builtin-contracts.ts";
+import { bundleBroker } from "./build/broker.ts";
 import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
 import { licenseNotices } from "./build/notices.ts";
 
@@ -28,12 +28,7 @@ if (values["js-only"] !== true) {
   await bundleLibrary(dir);
   bundledFiles.push(...(await bundleConsole(dir)));
   emitDeclarations();
-  const broker = brokerFromNpm();
-  if (broker !== undefined) {
-    cpSync(broker, join(dir, BUNDLED_BROKER));
-    bundledFiles.push(broker);
-  }
-  writeFileSync(join(dir, "THIRD-PARTY-NOTICES.txt"), licenseNotices(bundledFiles));
+  writeFileSync(join(dir, "THIRD-PARTY-NOTICES.txt"), licenseNotices(bundledFiles, await bundleBroker(dir)));
 }
 
 function emitDeclarations(): void {

@@ -7,12 +7,13 @@ type Manifest = { readonly name: string; readonly version: string; readonly lice
 const PACKAGE_DIRECTORY = /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/;
 const NOTICE_FILE = /^(?:licen[cs]e|copying|notice)/i;
 
-/** Returns one section for each package that contains any of `files`. */
-export function licenseNotices(files: readonly string[]): string {
+/** Returns one section for each package that contains any of `files`, followed by `others`. */
+export function licenseNotices(files: readonly string[], ...others: string[]): string {
   const directories = new Set(files.flatMap((file) => PACKAGE_DIRECTORY.exec(file)?.[0] ?? []));
   return [...directories]
     .toSorted()
     .map(packageNotice)
+    .concat(others)
     .join(`\n${"-".repeat(80)}\n\n`);
 }
 

@@ -133,6 +133,11 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
     "unset",
     "Path to nats-server 2.12 or newer. It overrides the [other choices](../operations/broker.md).",
   ],
+  [
+    "COTAL_BROKER_MIRROR",
+    "unset",
+    "A mirror of the NATS project's release downloads, used when a broker is installed.",
+  ],
 ];
 
 export function generateConfiguration(): Generated[] {

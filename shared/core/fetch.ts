@@ -6,13 +6,19 @@ type Fetch = (url: URL, init: RequestInit) => Promise<Response>;
 let proxiedFetch: Promise<Fetch> | undefined;
 
 /** Fetches and buffers a response. Throws `resource-exhausted` if its body is larger than `maxBytes`. */
-export async function fetchBounded(url: URL, init: RequestInit, maxBytes: number): Promise<Response> {
+export async function fetchBounded(
+  url: URL,
+  init: RequestInit,
+  maxBytes: number,
+  onData?: () => void,
+): Promise<Response> {
   const useProxy = url.protocol === "https:" && (process.env["HTTPS_PROXY"] || process.env["https_proxy"]);
   const send = useProxy ? await (proxiedFetch ??= createProxiedFetch()) : fetch;
   const { body, status, statusText, headers } = await send(url, init);
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of (body as AsyncIterable<Uint8Array> | null) ?? []) {
+    onData?.();
     size += chunk.length;
     if (size > maxBytes) throw notExecuted(ErrorCode.ResourceExhausted, `the response is over ${maxBytes} bytes`);
     chunks.push(chunk);

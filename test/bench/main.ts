@@ -4,6 +4,7 @@
  * With `--json` each line is an object with `bench, metric, value, unit, bare, ratio, n`. Otherwise the output is a
  * table with targets and baseline descriptions. Exits with 2 on a usage error.
  */
+import { ensureBroker } from "../../launcher/broker-install.ts";
 import { actions } from "./actions.ts";
 import { call } from "./call.ts";
 import { callout } from "./callout.ts";
@@ -67,9 +68,9 @@ const bench = name === undefined || !Object.hasOwn(BENCHES, name) ? undefined : 
 if (bench === undefined || more.length > 0) {
   process.stderr.write(`usage: npm run bench -- ${Object.keys(BENCHES).join(" | ")} [--json]\n`);
   process.exitCode = 2;
-} else if (args.includes("--json")) {
-  await bench((line) => process.stdout.write(`${JSON.stringify(line)}\n`));
 } else {
-  process.stdout.write(`${TABLE_HEAD}\n`);
-  await bench((line, about) => process.stdout.write(`${tableRow(line, about)}\n`));
+  process.env["NATS_SERVER_BIN"] = (await ensureBroker(process.env, console.error)).path;
+  const isJson = args.includes("--json");
+  if (!isJson) process.stdout.write(`${TABLE_HEAD}\n`);
+  await bench((line, about) => process.stdout.write(`${isJson ? JSON.stringify(line) : tableRow(line, about)}\n`));
 }

@@ -31,7 +31,10 @@ const PAGES = globSync(["README.md", "docs/concepts.md", "docs/guides/*.md"], { 
 const NOT_RUN = {
   "npm ci": "would replace the packages that this test is using; .ci/run runs it",
   "npm test": "would run this test again",
-  "npm install": "needs a registry; test/package installs the tarball and a git URL",
+  "npm install --global --install-links": "needs a registry; see test/package/readme.long.test.ts",
+  "npm pack": "needs a registry; see test/package/readme.long.test.ts",
+  "npm install --global ./": "needs a registry; see test/package/readme.slow.test.ts",
+  "npm install /": "needs a registry; see test/package/install.slow.test.ts",
   "npx cotal login --exchange": "needs a browser and a provider; see cli-login-provider.test.ts",
 };
 
@@ -40,11 +43,11 @@ const runnable = (block: string): string =>
     .filter((command) => !Object.keys(NOT_RUN).some((prefix) => command.startsWith(prefix)))
     .join("\n");
 
-/** Replaces `npx cotal` with the test build, which avoids npm's start-up time for each command. */
+/** In the guides, replaces `npx cotal` with the test build, which avoids npm's start-up time for each command. */
 const NPX = 'npx() { [ "$1" = cotal ] && shift && node "$CLI" "$@"; }';
 
 /** Creates an empty project that depends on this checkout, with its own state directory and port. */
-async function createProject(needsAllDaemons: boolean) {
+async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
   const directory = mkdtempSync(join(tmpdir(), "cotal-manual-"));
   const space = localSpaceAt(join(directory, "state"), await freePort());
   onTestFinished(async () => {
@@ -56,8 +59,11 @@ async function createProject(needsAllDaemons: boolean) {
   await git`git -c user.name=test -c user.email=test@example.com commit --allow-empty -m start`;
   mkdirSync(join(directory, "node_modules"));
   symlinkSync(ROOT, join(directory, "node_modules", "cotal"));
+  const bin = join(directory, "node_modules", ".global");
+  mkdirSync(bin);
+  writeFileSync(join(bin, "cotal"), '#!/bin/sh\nexec node "$CLI" "$@"\n', { mode: 0o755 });
   const env = {
-    PATH: [dirname(process.execPath), process.env["PATH"]].join(delimiter),
+    PATH: [...(isReadme ? [bin] : []), dirname(process.execPath), process.env["PATH"]].join(delimiter),
     CLI: programFile("cli/main"),
     COTAL_STATE: space.state,
     COTAL_SERVER: undefined,
@@ -117,6 +123,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
   const scripts = blocks.flatMap(({ language, text }) => (language === "sh" ? [runnable(text)] : []));
   expect(scripts.join("")).not.toBe("");
   const { directory, space, shell, pressY } = await createProject(
+    page === "README.md",
     /cotal (?:do|init|spawn|run|serving|pool|console)/.test(scripts.join("\n")),
   );
   if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
@@ -179,4 +186,8 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
 test.each(Object.entries(NOT_RUN))("`%s` is documented but not run: it %s", (prefix) => {
   const commands = PAGES.flatMap(codeBlocks).flatMap(({ text }) => commandsOf(text));
   expect(commands.filter((command) => command.startsWith(prefix))).toHaveLength(1);
+});
+
+test("the README never uses npx, which downloads an unrelated package where Cotal is not installed", () => {
+  expect(codeBlocks("README.md").filter(({ text }) => text.includes("npx cotal"))).toEqual([]);
 });

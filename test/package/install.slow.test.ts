@@ -48,6 +48,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
   test("ships licence notices, and no tests or TypeScript source", () => {
     expect(globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file))).toEqual([]);
     const notices = readFileSync(join(installed, "dist", "THIRD-PARTY-NOTICES.txt"), "utf8");
+    expect(notices).toContain("Copyright The NATS Authors");
     for (const name of ["commander", "fastify", "zod"]) {
       expect(notices).toContain(readFileSync(join(MODULES, name, "LICENSE"), "utf8").trim());
     }

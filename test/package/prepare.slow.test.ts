@@ -5,17 +5,33 @@ import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { scratchDirectory } from "../compat/release.ts";
 import { commitToRepository, installInEmptyProject } from "../support/installed-package.ts";
+import { newUser, readmeLine } from "./readme.ts";
 
-test("installing from a git URL builds the package", { timeout: 300_000 }, async () => {
+function createSource() {
   const source = scratchDirectory();
-  cpSync(join(import.meta.dirname, "..", "..", "scripts", "prepare.js"), join(source, "scripts", "prepare.js"));
+  for (const file of ["prepare.js", "install-node.js"]) {
+    cpSync(join(import.meta.dirname, "..", "..", "scripts", file), join(source, "scripts", file));
+  }
   const build = `import fs from "node:fs"; fs.mkdirSync("dist", { recursive: true }); fs.writeFileSync("dist/built", "");`;
   writeFileSync(join(source, "scripts", "build.ts"), build);
-  // The real package gets a Node that runs TypeScript from its development dependencies.
-  const scripts = { prepare: `PATH="${dirname(process.execPath)}" ${manifest.scripts.prepare}` };
+  // With a Node that is new enough, the hook downloads none.
+  const scripts = { prepare: `PATH="${dirname(process.execPath)}:$PATH" ${manifest.scripts.prepare}` };
   const { name, version, type, files } = manifest;
   writeFileSync(join(source, "package.json"), JSON.stringify({ name, version, type, files, scripts }));
+  return source;
+}
 
-  const project = await installInEmptyProject(scratchDirectory(), await commitToRepository(source));
-  expect(existsSync(join(project.directory, "node_modules", name, "dist", "built"))).toBe(true);
+const BUILT = join("node_modules", manifest.name, "dist", "built");
+
+test("installing from a git URL builds the package", { timeout: 300_000 }, async () => {
+  const project = await installInEmptyProject(scratchDirectory(), await commitToRepository(createSource()));
+  expect(existsSync(join(project.directory, BUILT))).toBe(true);
+});
+
+test("a global installation builds a clone, and says how to install a git URL", { timeout: 300_000 }, async () => {
+  const { home, shell } = await newUser();
+  const source = createSource();
+  await expect(shell(`npm install --global ${await commitToRepository(source)}`)).rejects.toThrow("npm pack URL");
+  await shell(readmeLine("npm install --global --install-links"), source);
+  expect(existsSync(join(home, "global", "lib", BUILT))).toBe(true);
 });

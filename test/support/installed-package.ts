@@ -17,7 +17,7 @@ export type Project = {
 };
 
 /** The environment of a user's shell, without what npm scripts and the test runner add. */
-function userEnv(): Record<string, string | undefined> {
+export function userEnv(): Record<string, string | undefined> {
   const added =
     /^(?:COTAL_|VITEST|NATS_SERVER_BIN$|FORCE_COLOR$|NODE(?:_OPTIONS|_ENV|_PATH|_COMPILE_CACHE)?$|npm_(?!config_)|npm_config_local_prefix$)/;
   const path = (process.env["PATH"] ?? "").split(delimiter).filter((entry) => !entry.includes("node_modules"));
@@ -30,11 +30,17 @@ function userEnv(): Record<string, string | undefined> {
 }
 
 function projectAt(directory: string): Project {
-  const npmEnv = { ...userEnv(), COTAL_STATE: join(directory, "state") };
+  const own = { ...userEnv(), COTAL_STATE: join(directory, "state") };
+  // A build includes the broker that the other tests use, instead of downloading one.
+  const envs = { npm: { ...own, NATS_SERVER_BIN: process.env["NATS_SERVER_BIN"] }, npx: own };
   // Node 20 parses these certificates at every start, and only npm connects to another host.
-  const env = { ...npmEnv, NODE_EXTRA_CA_CERTS: undefined };
+  const env = { ...own, NODE_EXTRA_CA_CERTS: undefined };
   const run: Project["run"] = async (program, ...args) => {
-    const options = { cwd: directory, env: ["npm", "npx"].includes(program) ? npmEnv : env, extendEnv: false };
+    const options = {
+      cwd: directory,
+      env: program === "npm" || program === "npx" ? envs[program] : env,
+      extendEnv: false,
+    };
     return (await execa(program, args, options)).stdout;
   };
   return { directory, env, run };

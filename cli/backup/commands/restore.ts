@@ -32,6 +32,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { startLocalGateway, waitForSpace } from "../../core/connection/wait-for-space.ts";
 import { type Target, resolveTarget, stateOf } from "../../core/connection/target.ts";
 import { table } from "../../core/output/text.ts";
+import { provideBroker } from "../../spaces/provide-broker.ts";
 import { examples } from "../../core/output/help.ts";
 
 type RestoreOptions = { readonly port?: number; readonly replicas?: 1 | 3; readonly wait: boolean };
@@ -79,6 +80,7 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
       return await checkRestoredSpace(out, { ...target, auth: manifest.auth }, options.server === undefined);
     }
     const port = options.port ?? readSavedSettings(state)?.port ?? DEFAULT_PORT;
+    await provideBroker(out);
     const result = await withBroker(state, port, (server) => restoreData(invocation, server, folder, manifest));
     writeSavedSettings(state, { v: 1, port, auth: readSavedSettings(state)?.auth ?? manifest.auth });
     printReport(out, manifest, result);

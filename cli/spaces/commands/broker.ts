@@ -1,15 +1,15 @@
 /** `cotal broker`: installs nats-server, or shows which binary `cotal up` uses. */
 import { type Command, Option } from "commander";
 import { brokerVersion, findBroker, installedBrokerPath } from "../../../launcher/broker-binary.ts";
+import { installBroker } from "../../../launcher/broker-install.ts";
 import {
   RECOMMENDED_BROKER,
-  RELEASES_URL,
   debianSource,
-  hasDebianKeyring,
-  installBroker,
+  defaultSources,
+  isMirrorUrl,
   releaseSource,
-} from "../../../launcher/broker-install.ts";
-import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+  releasesUrl,
+} from "../../../launcher/broker-sources.ts";
 import { UsageError } from "../../core/exit.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
@@ -31,16 +31,13 @@ export function registerBroker(program: Command): void {
 async function install({ options: { from, release, mirror }, out }: Invocation<InstallOptions>): Promise<void> {
   const needsRelease = from === "release" || release !== undefined || mirror !== undefined;
   if (from === "debian" && needsRelease) throw new UsageError("--release and --mirror do not apply to --from debian");
-  const source =
-    from === "debian" ? debianSource : releaseSource(release ?? RECOMMENDED_BROKER, mirror ?? RELEASES_URL);
+  const sources = needsRelease
+    ? [releaseSource(release ?? RECOMMENDED_BROKER, mirror ?? releasesUrl(process.env))]
+    : from === "debian"
+      ? [debianSource]
+      : defaultSources(process.env);
   const path = installedBrokerPath(process.env);
-  out.note("Downloading nats-server.");
-  const version = await installBroker(source, path).catch((thrown: unknown) => {
-    const { code, message } = toCotalError(thrown);
-    if (code !== ErrorCode.Unavailable || from === "debian" || needsRelease || !hasDebianKeyring()) throw thrown;
-    out.note(`Trying Debian's build instead (${oneLine(message)}).`);
-    return installBroker(debianSource, path);
-  });
+  const version = await installBroker(sources, path, (text) => out.note(oneLine(text)));
   out.item({ kind: "broker-installed", version, path }, `Installed nats-server ${version} at ${path}.`);
   const used = findBroker(process.env);
   out.note(used.path === path ? "It is used from the next cotal up." : `${used.path} (${used.from}) takes precedence.`);
@@ -57,8 +54,7 @@ function parseVersion(text: string): string {
   throw new UsageError(`--release takes a version such as ${RECOMMENDED_BROKER}`);
 }
 
-/** Requires https or loopback. The checksums come from the mirror too, so they cannot detect tampering in transit. */
 function parseMirror(text: string): string {
-  if (/^(?:https:\/\/[^/@]+|http:\/\/(?:localhost|127\.0\.0\.1)(?::\d+)?)(?:\/|$)/.test(text)) return text;
+  if (isMirrorUrl(text)) return text;
   throw new UsageError("--mirror takes an https URL without a user name or password");
 }

@@ -23,6 +23,7 @@ import { localWorkspace, noteOtherWorkspace, warn } from "../../core/connection/
 import { addProjectSpace, warnOfEarlierAgents, warnOfUnusedSettings } from "../../core/connection/project-space.ts";
 import { DEFAULT_SPACE, spaceOf, stateOf } from "../../core/connection/target.ts";
 import { oneLine } from "../../core/output/text.ts";
+import { provideBroker } from "../provide-broker.ts";
 import { examples } from "../../core/output/help.ts";
 
 /** How long to wait for a process that holds the lock but is not starting the services, such as a restore. */
@@ -71,6 +72,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     without: options.without,
     personas: options.personas,
   };
+  if (runningPlane(launchOptions.state) === undefined) await provideBroker(out);
   const steps: PlaneEvent[] = [];
   const report = (event: PlaneEvent): void => {
     if (event.kind === "step") steps.push(event);
