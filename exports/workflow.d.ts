@@ -403,7 +403,7 @@ declare function random(): number;
 /** Returns a random element of `range(startOrCount, end)`. */
 declare function randomInt(startOrCount: number, end?: number): number;
 declare function pick<T>(list: readonly T[]): T;
-/** The time at which the last awaited step ended, in milliseconds since 1970. */
+/** The time at which the run continued after the last awaited step, in milliseconds since 1970. */
 declare function now(): number;
 /** Converts a duration to milliseconds. */
 declare function duration(text: Cotal.Duration): number;

@@ -1,8 +1,12 @@
 /** What a run does when a step is refused, an endpoint is busy, an answer is unclear or a migration repeats a step. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { signedIn } from "../../cli/signed-in.ts";
+import { leaderNext } from "../../shared/core/broker/storage/leader.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
+import { put } from "../support/raw-jetstream.ts";
+import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflow-host.ts";
 import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
@@ -163,6 +167,61 @@ test("a handler's exception reaches the endpoint's log and not the run", async (
     expect(JSON.stringify(output)).toContain(requestId);
     expect(space.troubles).toContain(`${command} failed for the request ${requestId}: throw secret`);
   }
+});
+
+test("a wait returns the whole of a long post, and reports one that is too large for a step", async () => {
+  const runId = await space.startRun(`const next = () => wait(message("long"), { since: "start" });
+    cotal.output(await map(range(4), () => next().then(({ text }) => text.length, (error) => error.kind)));`);
+  for (const text of ["é".repeat(52_000), "x".repeat(261_000)]) await space.session.send("long", text);
+  const { nc } = await space.openStore();
+  onTestFinished(() => nc.close());
+  const { subject, data } = (await leaderNext(nc, "CHAT_main", "cotal.main.chat.*.*.long", 1))!;
+  await put(nc, subject, Buffer.from(data).toString().replaceAll("é", "ééé"));
+  await space.session.send("long", "short");
+  expect((await space.runs.result(runId)).output).toEqual([52_000, 261_000, "resource-exhausted", 5]);
+});
+
+describe("a start whose reply is lost", () => {
+  /** As when a token expires, the connection closes: after the run is stored, and until the request has failed. */
+  async function losingFirstReply(name: string, thenCloses = false) {
+    const link = await startLink(Number(new URL(space.url).port));
+    const credentials = signedIn({ actor: "person", state: space.state });
+    const session = await space.sessions.own({ servers: [link.url], credentials, presence: false });
+    const stop = host.host.table.onChange("*", (row) => void (row.name === name && (stop(), link.stall())));
+    let calls = 0;
+    onTestFinished(session.close);
+    return runsOf({
+      call: (endpoint, command, args) =>
+        session.call(endpoint, command, args, { deadlineMs: 2000 }).catch(async (error) => {
+          if ((calls += 1) > 1) throw error;
+          await until("the reply is held", () => link.stalledText().includes("runId"));
+          link.cut();
+          if (thenCloses) await session.close();
+          throw error;
+        }),
+    });
+  }
+  const idsOf = async (name: string) => (await space.runs.list({ name })).runs.map(({ runId }) => runId);
+  const source = 'await sleep(1, { name: "pause" });';
+
+  test("returns the one run that it started, and so does a fork", async () => {
+    const runs = await losingFirstReply("lost");
+    const { runId, created } = await runs.start({ source, name: "lost" });
+    expect([created, await idsOf("lost")]).toEqual([true, [runId]]);
+    await until("the run is released", () => host.host.table.cached(runId)?.cleanedUp === true);
+    const fork = await (await losingFirstReply("lost")).fork(runId, { step: "pause" });
+    const again = await runs.start({ source, name: "lost" });
+    expect(await idsOf("lost")).toEqual([again.runId, fork.runId, runId]);
+  });
+
+  test("names the key that finds the run if the session has closed", async () => {
+    const args = { source, name: "closed" };
+    const error = await (await losingFirstReply("closed", true)).start(args).catch((thrown) => thrown);
+    expect(error).toMatchObject({ outcome: "unknown", next: expect.stringContaining("may have started") });
+    const { runId } = await space.runs.start({ ...args, key: error.next.split(" ").at(-1) });
+    expect(await idsOf("closed")).toEqual([runId]);
+    await expect(space.runs.start({ source: "(" })).rejects.toMatchObject({ outcome: "not-executed" });
+  });
 });
 
 test("text that was sliced through an emoji is posted, sent and asked", async () => {

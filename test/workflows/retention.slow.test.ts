@@ -7,6 +7,7 @@ import { signedIn } from "../../cli/signed-in.ts";
 import { pruneRuns } from "../../services/workflow/commands/prune.ts";
 import type { HostContext } from "../../services/workflow/context.ts";
 import { createRunTable } from "../../services/workflow/store/run-table.ts";
+import { leaderLast } from "../../shared/core/broker/storage/leader.ts";
 import { agentsOf } from "../../shared/agents/client/index.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../shared/sdk/index.ts";
@@ -66,8 +67,9 @@ describe("run prune", () => {
     // The provisioner removes the rows of its commit logs once they are idle.
     await expect.poll(() => subjectsWith(".resultlog.", ".statelog."), POLL).toEqual([]);
     const [bytesBefore, before] = [await storedBytes(store), new Set(await storedSubjects(store))];
-    // `natkey` rows expire by themselves.
-    const added = async () => (await storedSubjects(store)).filter((it) => !before.has(it) && !it.includes(".natkey."));
+    // `natkey` rows and generated start keys expire by themselves.
+    const added = async () =>
+      (await storedSubjects(store)).filter((it) => !before.has(it) && !/\.(natkey|start)\./.test(it));
     await finishAgentRun(space);
     await expect
       .poll(async () => kindsOf(await added()).filter((kind) => kind === "records frontier"), POLL)
@@ -110,6 +112,31 @@ describe("run prune", () => {
     await expect(host.identities.admit({ runId, starter })).rejects.toMatchObject({ code: "permission-denied" });
     await expect(host.identities.login({ runId })).rejects.toMatchObject({ code: "permission-denied" });
     expect(space.callsWith(step)).toHaveLength(1);
+  });
+
+  test("keeps a chain's first id as long as its result", async () => {
+    const source = 'if (cotal.input === null) cotal.continueAsNew(1); await sleep(5); cotal.output("end");';
+    const { runId } = await space.runs.start({ source });
+    await space.untilState(runId, "completed");
+    await expect.poll(() => host.table.open(), POLL).toEqual([]);
+    const { endedAt = 0 } = await space.runs.get(runId);
+    expect(await pruneRuns({ ...host, now: () => endedAt }, 1)).toEqual({ pruned: 0, remaining: 0 });
+    expect(await space.runs.get(runId)).toMatchObject({ output: "end" });
+    expect(await pruneRuns({ ...host, now: () => endedAt }, 0)).toEqual({ pruned: 2, remaining: 0 });
+  });
+
+  test.each([
+    [undefined, "3600"],
+    ["own", ""],
+  ])("leaves the key %s with the TTL '%s'", async (key, ttl) => {
+    const { runId } = await space.runs.start({ source: "", key });
+    await space.untilState(runId, "completed");
+    const subject = `$KV.cotal_workflow_main.start.${(await host.table.read(runId))?.startId}`;
+    const stored = async () =>
+      (await leaderLast(store, "KV_cotal_workflow_main", subject))!.headers?.get("Nats-TTL") ?? "";
+    expect(await stored()).toBe(ttl);
+    expect(await pruneRuns(host, 0)).toMatchObject({ pruned: 1 });
+    expect(await stored()).toBe(ttl);
   });
 
   test("removes what an earlier version's prune left", async () => {

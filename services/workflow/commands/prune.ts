@@ -5,6 +5,7 @@
  * 1. Whatever names other data is removed after that data, and the run's row last. A prune that was interrupted is
  *    therefore completed by the next one.
  * 2. The run's idempotency key stays bound, so that repeating its start cannot run it again.
+ * 3. The first run of a chain is removed no sooner than the others, because callers read the result under its id.
  */
 import { administer } from "../../../shared/core/broker/admin.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
@@ -65,11 +66,15 @@ async function findOldRuns({ table }: HostContext, cutoff: number, limit: number
   // A budget is stored with the run that was started with it.
   const needed = new Set(table.open().flatMap((row) => [chainOf(row.runId), row.tree?.root, row.budget?.id]));
   const old: FinishedRun[] = [];
+  const firsts: FinishedRun[] = [];
   for await (const run of table.finished()) {
-    if (run.endedAt > cutoff || needed.has(run.runId)) continue;
-    if (old.push(run) === limit) break;
+    const chain = chainOf(run.runId);
+    if (run.endedAt > cutoff || needed.has(run.runId)) {
+      if (chain !== run.runId) needed.add(chain);
+    } else if (chain === run.runId && run.row?.end?.continuedAs !== undefined) firsts.push(run);
+    else if (old.push(run) === limit) return old;
   }
-  return old;
+  return [...old, ...firsts.filter(({ runId }) => !needed.has(runId))];
 }
 
 async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]): Promise<void> {
@@ -120,7 +125,14 @@ async function removeRows({ store, table, now }: HostContext, { runId, row }: Fi
   const start = startKey === undefined ? undefined : await workflow.read(startKey, StartRow);
   if (startKey !== undefined && start?.value.runId === runId && start.value.pruned === undefined) {
     if (row?.schedule !== undefined && row.createdAt < now() - TICK_RETRY_MS) await workflow.prune(startKey);
-    else await workflow.tryPut(startKey, { ...start.value, pruned: true }, { ifRevision: start.revision });
+    else {
+      const { value, revision } = start;
+      await workflow.tryPut(
+        startKey,
+        { ...value, pruned: true },
+        { ifRevision: revision, ttlSeconds: value.ttlSeconds },
+      );
+    }
   }
   for (const kind of RUN_RECORD_KINDS) await records.pruneMatching(runRecordKey(kind, runId, ">"));
   for (const key of admissionKeys(runId)) await admission.prune(key);

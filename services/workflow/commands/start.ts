@@ -21,6 +21,7 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contrac
 import { dotForm, encodeToken, type Caller } from "../../../shared/core/contract/principals.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
 import type { Budget } from "../../../shared/workflows/contract/budget.ts";
+import { keyTtlSeconds } from "../../../shared/workflows/contract/start-key.ts";
 import type { RunSpec } from "../../../shared/workflows/rows/records.ts";
 import {
   type PostsRow,
@@ -77,7 +78,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
       ...(language === LANGUAGE_VERSION ? [] : [language]),
       ...(budget === undefined ? [] : [budget]),
     ];
-    runId = await bindKey(host, startId, runId, derivedId(content));
+    runId = await bindKey(host, startId, { runId, fingerprint: derivedId(content), ttlSeconds: keyTtlSeconds(key) });
     const existing = await host.table.read(runId);
     if (existing !== undefined) {
       return { ...summariseChain(host.table, existing, await latestRun(host.table, runId)), created: false };
@@ -134,8 +135,10 @@ export function checkInput(input: unknown): void {
 }
 
 /** Binds the idempotency key (as `startId`) to `runId` unless it is bound already. Returns the run id that it has. */
-async function bindKey({ store }: HostContext, startId: string, runId: string, fingerprint: string): Promise<string> {
-  if ((await store.workflow.tryCreate(workflowKey.start(startId), { runId, fingerprint })) !== undefined) return runId;
+async function bindKey({ store }: HostContext, startId: string, row: StartRow): Promise<string> {
+  const { runId, fingerprint, ttlSeconds } = row;
+  if ((await store.workflow.tryPut(workflowKey.start(startId), row, { ifRevision: 0, ttlSeconds })) !== undefined)
+    return runId;
   const bound = (await store.workflow.require(workflowKey.start(startId), StartRow)).value;
   if (bound.pruned === true) {
     const message = `the key belongs to run ${bound.runId}, which has already finished and was pruned`;

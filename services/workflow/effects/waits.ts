@@ -8,9 +8,11 @@ import { areConcurrent } from "../../../shared/workflows/language/engine/journal
 import { z } from "zod";
 import { watchRows } from "../store/store.ts";
 import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { LIMITS } from "../../../shared/workflows/language/limits.ts";
+import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { concreteChannel } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
@@ -26,9 +28,6 @@ import { ignoreRejection } from "./failures.ts";
 import { type Loss, findLoss } from "./lost-posts.ts";
 import { branchCursor, inheritedPosts, isTaken, lastPost, lastSeenAt, parentOf, queueCursor } from "./post-cursors.ts";
 import { channelDenied } from "./post.ts";
-
-/** Longer posts are cut, so that a peer cannot make a step's result too large. */
-const MAX_TEXT_CHARACTERS = 32_768;
 
 /**
  * Recorded as the `external` of a wait, turn or ask. `after` is the chat stream's sequence after which posts count.
@@ -99,10 +98,17 @@ async function checkWait(run: EffectContext, request: EffectRequest<"wait">): Pr
   if ("result" in seen && seen.result.at <= dueAt) {
     const { result, matched } = seen;
     const external = matched !== undefined && { external: { ...(request.external as object), matched } };
-    return { ...succeeded(result, Math.max(startedAt, result.at)), ...external };
+    return { ...outcomeOf(result, Math.max(startedAt, result.at)), ...external };
   }
   if ("result" in seen || now >= dueAt) return succeeded(null, dueAt);
   return waiting({ ...seen, at: seen.at === undefined ? request.dueAt : Math.min(seen.at, dueAt) });
+}
+
+/** A post can be larger than a step's result only if it bypassed the SDK. The next wait continues after it. */
+function outcomeOf(result: Readonly<Record<string, unknown>>, endedAt: number): EffectOutcome {
+  if (Buffer.byteLength(JSON.stringify(result)) <= LIMITS.valueBytes) return succeeded(result, endedAt);
+  const message = `the post from ${String(result["from"])} is larger than ${LIMITS.valueBytes / 1024} KiB`;
+  return { status: "failed", error: { code: "L4000", kind: ErrorCode.ResourceExhausted, message }, endedAt };
 }
 
 async function observe(run: EffectContext, request: EffectRequest<"wait">, now: number): Promise<Observation> {
@@ -173,7 +179,7 @@ async function observePost(
     const isInTime = entry.timeMs <= (request.dueAt ?? Infinity);
     if (queue !== undefined && isInTime && !claim(run, request, queue, entry.seq)) continue;
     const from = subject.owner === run.admission.identity.owner ? subject.actor : subject.sender;
-    const text = textOf(message).slice(0, MAX_TEXT_CHARACTERS).toWellFormed();
+    const text = textOf(message).toWellFormed();
     return { result: { from, text, channel, at: entry.timeMs }, matched: entry.seq };
   }
 }

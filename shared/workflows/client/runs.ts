@@ -13,9 +13,12 @@ import * as shape from "../contract/shapes.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
 import { mayRetryCall } from "../../endpoints/client/retry.ts";
+import { startOnce } from "./start-once.ts";
 import type { FollowOptions, RunEvent, Runs } from "./types.ts";
 
 const DEADLINE_MS = 30_000;
+/** A lost reply is noticed only at the deadline, so the first attempt of a start has a shorter one. */
+const FIRST_START_MS = 10_000;
 const WAIT_MS = 3000;
 const FOLLOW_MS = 250;
 const RETRY_MS = 500;
@@ -39,8 +42,9 @@ export function runsOf(session: { readonly call: Call }): Runs {
   };
   const sendProgram = async <S extends z.ZodType>(
     command: "run-start" | "schedule-set",
-    { language = "1", budget, ...args }: LanguageOption & BudgetOption,
+    { language = "1", budget, ...args }: LanguageOption & BudgetOption & Partial<shape.StartArgs>,
     reply: S,
+    deadlineMs?: number,
   ): Promise<z.output<S>> => {
     if (language !== "1" && language !== "2")
       throw badRequest(`the language ${JSON.stringify(language)} is unknown`, 'use "1" or "2"');
@@ -49,10 +53,13 @@ export function runsOf(session: { readonly call: Call }): Runs {
       ...(language !== "1" && { language }),
       ...(budget !== undefined && { budget: typeof budget === "string" ? parseBudget(budget) : checkBudget(budget) }),
     };
-    return call(command, { ...args, ...options }, reply);
+    return call(command, { ...args, ...options }, reply, deadlineMs);
   };
   const runs: Runs = {
-    start: (args) => sendProgram("run-start", args, shape.Started),
+    start: (args) =>
+      startOnce(args.key, (key, retries) =>
+        sendProgram("run-start", { ...args, key }, shape.Started, retries === 0 ? FIRST_START_MS : DEADLINE_MS),
+      ),
     list: (filter = {}) => call("run-list", filter, shape.RunPage),
     get: (runId, options) => call("run-show", { ...options, runId }, shape.Run, (options?.waitMs ?? 0) + 5000),
     steps: (runId, options) => call("run-steps", { ...options, runId }, shape.StepPage),
@@ -67,7 +74,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     cancel: (runId, reason) => call("run-cancel", { runId, reason }, shape.RunSummary),
     resume: (runId) => call("run-resume", { runId }, shape.RunSummary),
     migrate: (runId, args) => call("run-migrate", { ...args, runId }, shape.Migrated),
-    fork: (runId, args) => call("run-fork", { ...args, runId }, shape.Started),
+    fork: (runId, args) => startOnce(args.key, (key) => call("run-fork", { ...args, runId, key }, shape.Started)),
     prune: async (olderThanMs) => {
       for (let total = 0; ;) {
         const { pruned, remaining } = await call("run-prune", { olderThanMs }, shape.Pruned);

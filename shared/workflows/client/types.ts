@@ -22,7 +22,10 @@ export type RunEvent =
 
 /** Starts and controls your workflow runs. Requires the capability `run`. */
 export type Runs = {
-  /** Validates a program and starts a run. Resolves once the run is stored. With a `key`, it is safe to repeat. */
+  /**
+   * Validates a program and starts a run. Resolves once the run is stored. If the reply is lost, it asks again for about
+   * a minute, and starts no second run. With a `key`, the call itself is safe to repeat.
+   */
   readonly start: (args: shape.StartArgs & LanguageOption & BudgetOption) => Promise<shape.Started>;
   /** Lists one page of runs, newest first. */
   readonly list: (filter?: shape.ListArgs) => Promise<shape.RunPage>;
@@ -45,7 +48,7 @@ export type Runs = {
   readonly resume: (runId: string) => Promise<shape.RunSummary>;
   /** Replaces the program of an unfinished run, if the new one agrees with the recorded steps. */
   readonly migrate: (runId: string, args: Omit<shape.MigrateArgs, "runId">) => Promise<shape.Migrated>;
-  /** Starts a new run that reuses this run's results from before a step. */
+  /** Starts a new run that reuses this run's results from before a step. It handles a lost reply as `start` does. */
   readonly fork: (runId: string, args: Omit<shape.ForkArgs, "runId">) => Promise<shape.Started>;
   /** Deletes runs that ended more than this long ago, and returns their number. Only the operator may call it. */
   readonly prune: (olderThanMs: number) => Promise<number>;

@@ -186,7 +186,7 @@ function toRespawn({ result = null, requestId: _id, external: _external, ...entr
   return {
     ...entry,
     status: "refused",
-    inherited: entry.inherited ?? { result, endedAt: entry.endedAt ?? entry.startedAt },
+    inherited: entry.inherited ?? { result, endedAt: entry.endedAt ?? entry.startedAt, wokeAt: entry.wokeAt },
   };
 }
 

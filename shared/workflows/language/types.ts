@@ -258,8 +258,10 @@ export type JournalEntry = StepNotes & {
   readonly endedAt?: number;
   /** The source line. This and the following fields extend the specification's format; other readers ignore them. */
   readonly line?: number;
+  /** When the run continued after the step, if that was after `endedAt`. The program's time then, but not a race's. */
+  readonly wokeAt?: number;
   /** On a spawn that a fork repeats: the original run's handle and time, which the program continues to see. */
-  readonly inherited?: { readonly result: Json; readonly endedAt: number };
+  readonly inherited?: { readonly result: Json; readonly endedAt: number; readonly wokeAt?: number | undefined };
   /** When the step was cancelled, if it then stayed pending until its work had stopped. */
   readonly cancelledAt?: number;
   /** Marks a step of a `catch` or `finally` block, which may undo an earlier step. */

@@ -175,7 +175,14 @@ export const OutputRow = z.object({ output: z.unknown() });
 export const LogRow = z.object({ lines: z.array(RunLogLine) });
 
 /** Binds a caller's start key to one run and to the digest of what was requested. It outlives the run. */
-export const StartRow = z.object({ runId: z.string(), fingerprint: z.string(), pruned: z.literal(true).optional() });
+export const StartRow = z.object({
+  runId: z.string(),
+  fingerprint: z.string(),
+  pruned: z.literal(true).optional(),
+  /** Set for a key that the SDK generated. Other keys never expire. */
+  ttlSeconds: count.optional(),
+});
+export type StartRow = z.infer<typeof StartRow>;
 
 export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, starterUid: z.string() });
 export type ScheduleRow = z.infer<typeof ScheduleRow>;

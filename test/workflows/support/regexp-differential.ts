@@ -62,7 +62,7 @@ export function assertPatternsMatchNode(count: number, seed: number): number {
   const meter = new Meter(resolvePins("run", 0, { stepBudget: Infinity }));
   // One run shares its character classes, so its memory limit must not apply.
   meter.allocate = () => undefined;
-  const context: Context = { meter, depth: 0, calls: 0, at: START, standard: false, legacy: false };
+  const context: Context = { meter, depth: 0, calls: 0, at: START, standard: false, legacy: false, revision: 2 };
   const inEngine: Call = (self, method, ...args) => {
     const result = (getMethod(self, method, context) as Fn).call(args as Value[], context) as Value;
     return method === "matchAll" ? elementsOf(result, context) : result;

@@ -30,6 +30,9 @@ export type UncheckedRow = TimedRow<unknown> & { readonly deleted: boolean };
 /** The revision to replace. If it is `undefined` or 0, the key must have neither a row nor a delete marker. */
 export type Condition = { readonly ifRevision: number | undefined };
 
+/** With `ttlSeconds`, the broker removes the row after that time. The bucket must allow message TTLs. */
+type PutOptions = Condition & { readonly ttlSeconds?: number | undefined };
+
 const UPDATE_ATTEMPTS = 8;
 const LIST_PAGE = 100;
 
@@ -111,13 +114,14 @@ export class Bucket {
   }
 
   /** Returns the new revision. Throws `conflict` if the condition does not hold. */
-  put(key: string, value: object, { ifRevision }: Condition): Promise<number> {
-    return putMessage(this.#writer, this.stream, this.subject(key), encodeJson(value), ifRevision);
+  put(key: string, value: object, { ifRevision, ttlSeconds }: PutOptions): Promise<number> {
+    const options = ttlSeconds === undefined ? undefined : { headers: { [Header.Ttl]: String(ttlSeconds) } };
+    return putMessage(this.#writer, this.stream, this.subject(key), encodeJson(value), ifRevision, options);
   }
 
   /** Like `put`, but returns `undefined` if another writer got there first. */
-  tryPut(key: string, value: object, condition: Condition): Promise<number | undefined> {
-    return unlessConflict(this.put(key, value, condition));
+  tryPut(key: string, value: object, options: PutOptions): Promise<number | undefined> {
+    return unlessConflict(this.put(key, value, options));
   }
 
   /** Returns `undefined` if the key is taken. */

@@ -1,6 +1,6 @@
 /** Parses the arguments of a step or event at run time, before anything is recorded. */
 import type { Json } from "../../../core/contract/canonical.ts";
-import { DURATION_HINT, durationsIn } from "../library/duration.ts";
+import { DURATION_HINT, durationsIn, hasElapsed } from "../library/duration.ts";
 import {
   type Field,
   type Signature,
@@ -62,7 +62,7 @@ export function parseArguments(callee: string, base: Signature, args: Value[], c
         fieldCode(signature, key, field, false),
         `invalid ${key}: ${key === "name" ? NAME_HINT : DURATION_HINT}`,
       );
-    const result = field.schema.safeParse(json);
+    const result = field.schema.safeParse(context.revision >= 2 && hasElapsed(key, json) ? 0 : json);
     if (!result.success) throw fault(fieldCode(signature, key, field, false), describeInvalid(key, result.error));
     if (key === "name") parsed.name = result.data as string;
     else parsed.input[key] = result.data as Json;

@@ -43,6 +43,7 @@ export class Branch implements Context {
   readonly meter: Meter;
   readonly standard: boolean;
   readonly legacy: boolean;
+  readonly revision: number;
   /** Identifies the branch within the run: its scope's step key plus its own key. Empty for the root branch. */
   readonly path: string;
   /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
@@ -75,12 +76,14 @@ export class Branch implements Context {
   /** How many scopes enclose this branch. */
   #nesting = 0;
   #parent: Branch | undefined;
+  #wokeAt = -Infinity;
 
   constructor(walk: Walk, path = "") {
     this.walk = walk;
     this.meter = walk.meter;
     this.standard = walk.run.pins.languageVersion === STANDARD_LANGUAGE;
-    this.legacy = walk.run.pins.revision === 0;
+    this.revision = walk.run.pins.revision;
+    this.legacy = this.revision === 0;
     this.path = path;
     this.clock = walk.run.pins.startedAt;
   }
@@ -93,6 +96,7 @@ export class Branch implements Context {
     child.cancelledInQueue = this.cancelledInQueue;
     child.inHandler = this.inHandler;
     child.#parent = this;
+    child.#wokeAt = this.#wokeAt;
     child.#nesting = this.#nesting + 1;
     return Object.assign(child, { calls, at, clock, replaying, cancelled, depth: ++branchesStarted });
   }
@@ -114,7 +118,13 @@ export class Branch implements Context {
     return ran?.status === "ok" ? ran.value : undefined;
   }
 
-  advanceClock(time: number | undefined): void {
+  /** The time that the program reads. It is later than `clock` if the host was late for a step, as after an outage. */
+  get time(): number {
+    return Math.max(this.clock, this.#wokeAt);
+  }
+
+  advanceClock(time: number | undefined, wokeAt = -Infinity): void {
+    this.#wokeAt = Math.max(this.#wokeAt, wokeAt);
     if (time !== undefined && time > this.clock) this.clock = time;
   }
 

@@ -59,7 +59,7 @@ async function runBody(step: Step, body: Value): Promise<BranchOutcome<Value>> {
   );
   if (outcome.status !== "cancelled") freezeArguments(child.passed, branch);
   passOnCleanUps([child], branch);
-  branch.advanceClock(child.clock);
+  branch.advanceClock(child.clock, child.time);
   return outcome;
 }
 

@@ -34,8 +34,9 @@ export function runDefer(args: Arguments, branch: Branch): undefined {
     hasStarted: external !== undefined && (external as Started).ending !== "cancelled",
     run: async (ending, owner) => {
       if (step.settled) branch.walk.trace?.skipped.add(step.key);
-      const { error, endedAt } = step.settled ?? (await perform(step, args, ending === "ok" ? "completed" : ending));
-      owner.advanceClock(endedAt);
+      const { error, endedAt, wokeAt } =
+        step.settled ?? (await perform(step, args, ending === "ok" ? "completed" : ending));
+      owner.advanceClock(endedAt, wokeAt);
       return error && step.errorFrom(error);
     },
   });
@@ -65,6 +66,7 @@ async function perform(step: Step, { local }: Arguments, ending: string) {
   const [body, timer] = [step.child("body"), step.child("timeout")];
   body.cancelled = timer.cancelled = false;
   if (step.input["until"] === "run") body.advanceClock(step.entry?.startedAt);
+  if (body.revision >= 2 && !body.standard) body.advanceClock(undefined, step.entry?.startedAt);
   const pause = { name: "", input: { duration: started.timeout }, local: {} };
   const runBody = async () => {
     const outcome = await body.run(() => callable(local["body"], "the clean-up").call([started.ending], body));

@@ -71,7 +71,7 @@ const print = builtin((args, branch) =>
 export const GLOBALS: ValueRecord = {
   ...LIBRARY,
   log: builtin(log),
-  now: builtin((_args, branch) => branch.clock, 0),
+  now: builtin((_args, branch) => branch.time, 0),
   random: builtin((_args, branch) => random(branch), 0),
   randomInt: builtin(([first, second], branch) => {
     const start = second === undefined ? 0 : asInteger(first);
@@ -90,6 +90,6 @@ export const JAVASCRIPT_GLOBALS: ValueRecord = {
   RegExp: REGEXP,
   JSON: JAVASCRIPT_JSON,
   Math: mathWith(builtin((_args, branch) => random(branch))),
-  Date: dateType((context) => (context as Branch).clock),
+  Date: dateType((context) => (context as Branch).time),
   console: namespace(tableOf("log info warn error debug trace dir table", () => print)),
 };

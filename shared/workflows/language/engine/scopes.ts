@@ -151,7 +151,7 @@ export async function runScope(
     const withdrawn = branch.standard ? await withdraw(step, all, first) : [];
     ended = decide(step, arms, all, first, withdrawn.length > 0 ? { withdrawn } : {});
   }
-  branch.advanceClock(step.entry?.endedAt);
+  branch.advanceClock(step.entry?.endedAt, step.entry?.wokeAt);
   passOnCleanUps(
     ended.map(({ child }) => child),
     branch,

@@ -99,9 +99,9 @@ export class Step {
     return this.scope !== "" && walk.recorded.size > 0 ? walk.replayed() : undefined;
   }
 
-  /** The later of the host's time and the run's clock, because the clock of a new host may be behind. */
+  /** The later of the host's time and the branch's, because the clock of a new host may be behind. */
   now(): number {
-    return Math.max(this.branch.walk.host.now(), this.branch.clock);
+    return Math.max(this.branch.walk.host.now(), this.branch.time);
   }
 
   /** Appends a new pending entry. */
@@ -138,7 +138,9 @@ export class Step {
   }
 
   settle(fields: Partial<JournalEntry>, endedAt: number): JournalEntry {
-    const entry = this.update({ state: "settled", ...fields, endedAt });
+    // The standard defines `now()` by `endedAt` alone.
+    const wokeAt = this.branch.revision >= 2 && !this.branch.standard ? this.now() : endedAt;
+    const entry = this.update({ state: "settled", ...fields, endedAt, ...(wokeAt > endedAt && { wokeAt }) });
     this.branch.walk.open.delete(this.key);
     this.branch.walk.agents.register(entry);
     return entry;
@@ -148,9 +150,9 @@ export class Step {
    * Returns or throws what an entry records. Live and replayed steps both end here, so they cannot differ. For a spawn
    * that a fork repeated, the program sees the parent run's result and time (`inherited`).
    */
-  deliver({ status, result, error, endedAt, inherited }: JournalEntry): Value {
+  deliver({ status, result, error, endedAt, wokeAt, inherited }: JournalEntry): Value {
     if (status === "cancelled") throw CANCELLED;
-    this.branch.advanceClock(inherited?.endedAt ?? endedAt);
+    this.branch.advanceClock(inherited?.endedAt ?? endedAt, inherited ? inherited.wokeAt : wokeAt);
     if (status === "failed") throw this.errorFrom(error);
     return this.receive(inherited?.result ?? result ?? null);
   }

@@ -11,12 +11,12 @@ const MAX_LEVELS = 32;
 const MAX_FIELDS = 100;
 const UNITS_PER_FIELD = 10_000;
 
-export function copyThrown(thrown: Value, { walk, standard, legacy, depth, calls, at }: Branch): Thrown {
+export function copyThrown(thrown: Value, { walk, standard, legacy, revision, depth, calls, at }: Branch): Thrown {
   let bytesLeft = MAX_BYTES;
   const copy = (value: Value, name = ""): Json | undefined => {
     // The run's own meter could replace its error with that of a limit.
     const meter = new Meter({ ...walk.run.pins, stepBudget: UNITS_PER_FIELD });
-    const json = tryToJson(value, { meter, standard, legacy, depth, calls, at });
+    const json = tryToJson(value, { meter, standard, legacy, revision, depth, calls, at });
     if (json === undefined || !name.isWellFormed() || !isBounded(json, MAX_DEPTH - MAX_LEVELS)) return undefined;
     const bytes = Buffer.byteLength(name + JSON.stringify(json));
     if (bytes > bytesLeft) return undefined;

@@ -65,7 +65,7 @@ function timeOf(value: Value, context: Context): number {
   return typeof converted === "string" ? parse(converted, context) : Number(converted);
 }
 
-/** `now` reads the run clock. */
+/** `now` reads the time of the current branch. */
 export function dateType(now: (context: Context) => number): Fn {
   return defineType("Date", {
     call: (_args, context) => charged(format(now(context), "date", "time"), context),

@@ -32,3 +32,10 @@ export function durationsIn(key: string, value: unknown): unknown[] {
   if (!isObject(value) || (key !== "permits" && key !== "retry")) return [];
   return [value["wallClock"], value["backoff"]].filter((duration) => duration !== undefined);
 }
+
+/** Whether the argument is a pause or time limit that is already over, as `target - Date.now()` can be. */
+export function hasElapsed(key: string, value: unknown): boolean {
+  if (key !== "duration" && key !== "timeout" && key !== "deadline") return false;
+  if (typeof value === "number") return value < 0;
+  return typeof value === "string" && value.startsWith("-") && parseDuration(value.slice(1)) >= 0;
+}

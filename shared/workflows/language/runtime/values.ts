@@ -26,6 +26,8 @@ export type Context = {
   readonly standard: boolean;
   /** Whether the run started before revision 1 (see `pins.ts`), and so must compute and be charged as it was then. */
   readonly legacy: boolean;
+  /** The revision with which the run started. Later corrections do not apply to it. */
+  readonly revision: number;
   /** The number of enclosing concurrent scopes. */
   readonly depth: number;
   /** The number of unfinished function calls. */

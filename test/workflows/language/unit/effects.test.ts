@@ -77,7 +77,7 @@ test("F2.09 the run clock decides a race, whichever result arrives first", async
   };
   const source = `const { winner } = await race({ late: () => sleep("2s"), first: () => sleep("1s"), tied: () => sleep("1s") });
     cotal.output([winner, now()]);`;
-  expect(outcomeOf(await host.finish(source))).toEqual(["first", 1000]);
+  expect(outcomeOf(await host.finish(source))).toEqual(["first", 9000]);
 });
 
 test("F2.09 fanOut limits its concurrency, and starts no branch after a failure", async () => {

@@ -196,7 +196,7 @@ test("F2.07 a resumed pause keeps its request id, deadline and prepared data, an
   host.intercept = () => Promise.reject(new Error("stopped"));
   await host.finish(source);
   Object.assign(host, { intercept: undefined, time: 60_000 });
-  expect(outcomeOf(await host.finish(source))).toBe(8000);
+  expect(outcomeOf(await host.finish(source))).toBe(60_000);
   expect(host.performed[1]).toEqual({ ...host.performed[0], resumed: true, dueAt: 8000, external: 1 });
   expect(host.logs.map(({ replayed }) => replayed)).toEqual([false, true, false]);
 });

@@ -327,7 +327,7 @@ test.each([
 });
 
 test.each([
-  ["1", 1000],
+  ["1", 9000],
   ["2", 2000],
 ])("in language %s, now() after a race is %i", async (language, expected) => {
   const host = hostFor(language);
