@@ -29,6 +29,7 @@ import { repeated } from "./rounds.ts";
 import { serving } from "./serving.ts";
 import { storage, storageRun } from "./storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
+import { workflowStall } from "./workflow/stall.ts";
 import { workflow } from "./workflow/workflow.ts";
 import { pool } from "./pool/pool.ts";
 
@@ -56,6 +57,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   workflow,
   "workflow-replay": workflowReplay,
   "workflow-memory": workflowMemory,
+  "workflow-stall": workflowStall,
   serving,
   storage,
   "storage-run": storageRun,

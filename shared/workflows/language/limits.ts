@@ -16,6 +16,8 @@ export const LIMITS = {
   stringLength: 4 * 1024 * 1024,
   /** V8 hashes much longer strings by their length only, which would make field lookups slow. */
   fieldNameLength: 8192,
+  /** A `URL` or `URLSearchParams` as text. The host parses it without pauses. */
+  urlLength: 256 * 1024,
   arrayLength: 1_000_000,
   /** The estimated size of all values that a run creates, including those that it no longer uses. */
   memoryBytes: 128 * 1024 * 1024,

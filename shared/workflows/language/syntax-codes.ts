@@ -15,7 +15,7 @@ export const SYNTAX_CODES = {
   L1011: ["the standard language has no computed property keys", "create the record, then use `record[key]`"],
   L1012: ["arrays cannot have holes", "write `null` for the missing element"],
   L1013: ["`with` is not supported", "name the record in each access"],
-  L1015: ["setters, and getters outside a class, are not supported", "use a field, or write a method and call it"],
+  L1015: ["setters, and getters in language 2, are not supported", "use a field, or write a method and call it"],
   L1016: ["the standard language has no `instanceof`", "use `typeof`, or compare a field such as `error.code`"],
   L1017: ["the standard language has no labels", "move the loop into a function and use `return`"],
   L1018: ["tagged templates are not supported", "call the function with a string"],

@@ -59,7 +59,7 @@ function observe(pattern, text: string, start: number, template: string, call: C
 /** Returns how many patterns were accepted. */
 export function assertPatternsMatchNode(count: number, seed: number): number {
   const random = seeded(seed);
-  const meter = new Meter(resolvePins("run", 0, { stepBudget: Infinity }));
+  const meter = new Meter(resolvePins("run", 0, { stepBudget: Infinity, yieldEvery: Infinity }));
   // One run shares its character classes, so its memory limit must not apply.
   meter.allocate = () => undefined;
   const context: Context = { meter, depth: 0, calls: 0, at: START, standard: false, legacy: false, revision: 2 };

@@ -9,6 +9,7 @@ import { DateValue } from "../../../shared/workflows/language/library/dates.ts";
 import { IteratorValue } from "../../../shared/workflows/language/library/iterators.ts";
 import { METHODS, getMember, getMethod, staticNamesOf } from "../../../shared/workflows/language/library/members.ts";
 import { RegExpValue } from "../../../shared/workflows/language/library/regexps.ts";
+import { ParamsValue, UrlValue } from "../../../shared/workflows/language/library/urls.ts";
 import { construct, invoke } from "../../../shared/workflows/language/runtime/operators.ts";
 import { type Context, Fn, elementsOf, errorTypeOf } from "../../../shared/workflows/language/runtime/values.ts";
 import { TestHost } from "./workflow-engine.ts";
@@ -44,7 +45,7 @@ function globalBuiltins([name, value], context: Context): Builtin[] {
 
 /** The root branch of a new run. Release `walk.memory` after using much of it. */
 export function newBranch(): Branch {
-  const testHost = new TestHost();
+  const testHost = new TestHost({}, { yieldEvery: Infinity });
   return new Branch(new Walk(testHost.run, testHost));
 }
 
@@ -79,6 +80,7 @@ export function snapshotOfEngine(value, context: Context): unknown {
     if (object instanceof Collection) return [object.kind, [...object.entries]];
     if (object instanceof DateValue) return ["Date", object.time];
     if (object instanceof RegExpValue) return ["RegExp", object.source, object.flags, object.lastIndex];
+    if (object instanceof UrlValue || object instanceof ParamsValue) return [object.kind, object.toPrimitive()];
     if (object instanceof IteratorValue) return ["Iterator", elementsOf(object, context)];
     const isPlain = Object.getPrototypeOf(object) === (Array.isArray(object) ? Array.prototype : Object.prototype);
     if (!isPlain || object === Object.prototype) throw new Error(`a value of the host was reached: ${typeof object}`);
@@ -94,6 +96,7 @@ export function snapshotOfNode(value): unknown {
     if (object instanceof Map) return ["Map", [...object]];
     if (object instanceof Date) return ["Date", object.getTime()];
     if (object instanceof RegExp) return ["RegExp", object.source, object.flags, object.lastIndex];
+    if (object instanceof URL || object instanceof URLSearchParams) return [object.constructor.name, String(object)];
     if (typeof object.next === "function") return ["Iterator", [...object]];
     if (!(object instanceof Error)) return undefined;
     const { message, cause, errors } = object as AggregateError;

@@ -13,7 +13,7 @@ import {
   toText,
 } from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
-import { readMember, writeMember } from "./classes.ts";
+import { readMember, readerOf, writeMember } from "./classes.ts";
 import { BINARY, EVALUATES_RIGHT_OPERAND, operatorFrom } from "./operators.ts";
 import { type Closure, type Env, type Scope, type Variable, chain, chainBoth, variable } from "./scope.ts";
 
@@ -85,12 +85,12 @@ export function compileElements(
     (node) => node && compilePattern(node.type === "RestElement" ? node.argument : node, scope, mode),
   );
   const restIndex = elements.findIndex((node) => node?.type === "RestElement");
-  return (value, env) => {
-    const items = elementsOf(value, env.context, restIndex < 0 ? elements.length : Infinity);
-    return iterate<never>(binders, (index) =>
-      binders[index]?.(() => (index === restIndex ? created(items.slice(index), env.context) : items[index]), env),
+  return (value, env) =>
+    after(elementsOf(value, env.context, restIndex < 0 ? elements.length : Infinity), (items) =>
+      iterate<never>(binders, (index) =>
+        binders[index]?.(() => (index === restIndex ? created(items.slice(index), env.context) : items[index]), env),
+      ),
     );
-  };
 }
 
 function compileFields(
@@ -110,14 +110,14 @@ function compileFields(
     if (isNullish(value)) throw fault("L4010", `cannot destructure ${value}`);
     const { context } = env;
     const named = hasComputed ? new Set(fixed) : fixed;
-    const rest = (): Value => {
+    const rest = (): Eventual<Value> => {
       const record = created({}, context);
-      copyFields(record, value, context, named);
-      return record;
+      return after(copyFields(record, value, context, named), () => record);
     };
     return iterate<never>(fields, (index) => {
       const { name, computed, bind } = fields[index] as (typeof fields)[number];
-      if (computed === undefined) return bind(name === undefined ? rest : () => readMember(value, name, context), env);
+      if (computed === undefined)
+        return bind(name === undefined ? rest : () => readerOf(name)(value, name, context), env);
       return after(computed(env), (key) => {
         const text = toText(key, context);
         named.add(text);

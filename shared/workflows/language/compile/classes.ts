@@ -3,7 +3,7 @@
  * found through `classes`, as are its getters. Its private members are in a record of their own. A class extends another class or an error type.
  */
 import type * as ast from "acorn";
-import { getMember, getMethod, hasMember, setMember } from "../library/members.ts";
+import { constructorOf, getMember, getMethod, hasMember, setMember } from "../library/members.ts";
 import { type Eventual, after, iterate } from "../runtime/eventual.ts";
 import { Halt, SIZE } from "../runtime/meter.ts";
 import { construct } from "../runtime/operators.ts";
@@ -188,10 +188,18 @@ export function readMember(self: Value, key: Value, context: Context): Eventual<
   return getMember(self, key, context);
 }
 
+const readConstructor: typeof readMember = (self, key, context) =>
+  (classOf(self) ? undefined : constructorOf(self, context)) ?? readMember(self, key, context);
+
+/** A computed key never finds a built-in `constructor`, so that a record stays safe to use as a dictionary. */
+export const readerOf = (writtenKey: string | undefined): typeof readMember =>
+  writtenKey === "constructor" ? readConstructor : readMember;
+
 /** Returns what `self[key](...)` calls, with `this` bound. */
 export function readMethod(self: Value, key: Value, context: Context): Eventual<Value> {
   const member = classMember(self, key);
-  if (member === undefined && !(key instanceof PrivateName)) return bind(getMethod(self, key, context), self);
+  if (member === undefined && !(key instanceof PrivateName))
+    return after(getMethod(self, key, context), (method) => bind(method, self));
   return after(valueOf(member, self, context), (method) => bind(method, self));
 }
 

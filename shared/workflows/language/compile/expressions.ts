@@ -20,14 +20,24 @@ import {
   appendAll,
   copyFields,
   created,
+  defineGetter,
   elementsOf,
+  getters,
   isNullish,
   setField,
   toText,
 } from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
 import { compileAssignment, compileKey, compileUpdate } from "./assignments.ts";
-import { PrivateName, compileClass, compileSuper, compileThis, readMember, readMethod } from "./classes.ts";
+import {
+  PrivateName,
+  compileClass,
+  compileSuper,
+  compileThis,
+  type readMember,
+  readMethod,
+  readerOf,
+} from "./classes.ts";
 import { BINARY, EVALUATES_RIGHT_OPERAND, UNARY, operatorFrom } from "./operators.ts";
 import { type Closure, type Scope, chain, chainBoth, isDeclared, sourceOf, variable } from "./scope.ts";
 
@@ -85,7 +95,7 @@ export function compileExpression(node: Node, scope: Scope): Closure {
     case "ObjectExpression":
       return compileRecord(node, scope);
     case "MemberExpression":
-      return compileMember(node, scope, readMember);
+      return compileMember(node, scope, readerOf(keyName(node)));
     case "CallExpression":
       return compileCall(node, scope);
     case "ChainExpression":
@@ -155,9 +165,11 @@ function compileContainer<T>(
     const { context } = env;
     const container = create(context);
     const done = iterate(operands, (index) =>
-      after(operands[index]?.(env), (value): undefined => {
+      after(operands[index]?.(env), (value): Eventual<undefined> => {
         context.at = positions[index] ?? context.at;
-        add(container, value, index, context);
+        const added = add(container, value, index, context);
+        if (added instanceof Promise) return added.then(() => undefined);
+        return context.meter.isDue() ? context.meter.pause("last").then(() => undefined) : undefined;
       }),
     );
     return after(done, () => container);
@@ -171,16 +183,18 @@ function compileList(nodes: readonly Node[], scope: Scope): Closure<Value[]> {
     scope,
     () => [],
     (items, value, index, context) =>
-      spreads[index] ? appendAll(items, elementsOf(value, context), context) : items.push(value),
+      spreads[index]
+        ? after(elementsOf(value, context), (elements) => appendAll(items, elements, context))
+        : items.push(value),
   );
 }
 
 function compileRecord({ properties }: ast.ObjectExpression, scope: Scope): Closure {
   // A computed key is an operand of its own, just before its value.
   const operands = properties.flatMap(
-    (node): { node: Node; role: "spread" | "key" | "value"; name?: string | undefined }[] => {
+    (node): { node: Node; role: "spread" | "key" | "value" | "getter"; name?: string | undefined }[] => {
       if (node.type !== "Property") return [{ node, role: "spread" }];
-      const value = { node: node.value, role: "value", name: keyName(node) } as const;
+      const value = { node: node.value, role: node.kind === "get" ? "getter" : "value", name: keyName(node) } as const;
       return value.name === undefined ? [{ node: node.key, role: "key" }, value] : [value];
     },
   );
@@ -190,10 +204,13 @@ function compileRecord({ properties }: ast.ObjectExpression, scope: Scope): Clos
     (context) => ({ record: created({}, context) }),
     (state, value, index, context) => {
       const { role, name } = operands[index] as (typeof operands)[number];
-      if (role === "spread") copyFields(state.record, value, context);
-      else if (role === "key") state.key = value;
-      else if (name === undefined) setMember(state.record, state.key, value, context);
-      else setField(state.record, name, value, context);
+      const { record, key } = state;
+      if (role === "spread") return copyFields(record, value, context);
+      if (role === "key") state.key = value;
+      else if (role === "getter") defineGetter(record, name ?? toText(key, context), value as Fn, context);
+      else if (name === undefined && !getters.has(record)) setMember(record, key, value, context);
+      else setField(record, name ?? toText(key, context), value, context);
+      return undefined;
     },
   );
   return chain(build, ({ record }) => record);

@@ -183,10 +183,9 @@ function compileForEach(
   return (env) =>
     after(list(createEnv(scope, env)), (value) => {
       const next = (node.type === "ForOfStatement" ? cursorOf : keyCursor)(value, env.context);
-      const jump = iterate<Jump>(FOREVER, () => {
-        const item = next(env.context);
-        return item === END ? "break" : iteration(createEnv(scope, env), item);
-      });
+      const visit = (item: Value | typeof END): Eventual<Jump | undefined> =>
+        item === END ? "break" : iteration(createEnv(scope, env), item);
+      const jump = iterate<Jump>(FOREVER, () => after(next(env.context), visit));
       return after(jump, absorbBreak);
     });
 }

@@ -11,7 +11,19 @@ import {
 } from "../library/signatures.ts";
 import { NAME_HINT, isReleasedName } from "../library/step-name.ts";
 import { toJson } from "../runtime/data.ts";
-import { type Context, Fn, type Value, type ValueRecord, describe, fault, isRecord } from "../runtime/values.ts";
+import {
+  type Context,
+  Fn,
+  type Value,
+  type ValueRecord,
+  describe,
+  fault,
+  getterOf,
+  isRecord,
+  readField,
+  withoutGetters,
+} from "../runtime/values.ts";
+import { type Work, awaited } from "../runtime/work.ts";
 import type { JsonRecord } from "../types.ts";
 
 export type Arguments = {
@@ -43,31 +55,45 @@ function wasRefused(key: string, field: Field, value: Json): boolean {
   return durationsIn(key, value).some((duration) => typeof duration === "number");
 }
 
-export function parseArguments(callee: string, base: Signature, args: Value[], context: Context): Arguments {
+type Call = {
+  readonly callee: string;
+  readonly signature: Signature;
+  readonly parsed: Arguments;
+  readonly context: Context;
+};
+
+function* addArgument(
+  { callee, signature, parsed, context }: Call,
+  key: string,
+  declared: Field,
+  value: Value,
+): Work<void> {
+  const field = declared.formOf?.(isRecord(value) ? withoutGetters(value) : value) ?? declared;
+  if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);
+  // Without a schema, the value is local. If such a field has an error `code`, the value must be a function.
+  if (field.schema === undefined) {
+    if (field.code && !(value instanceof Fn)) throw fault(field.code, `\`${key}\` must be a function`);
+    parsed.local[key] = value;
+    return;
+  }
+  const json = yield* toJson(value, key, context);
+  if (context.legacy && wasRefused(key, field, json))
+    throw fault(
+      fieldCode(signature, key, field, false),
+      `invalid ${key}: ${key === "name" ? NAME_HINT : DURATION_HINT}`,
+    );
+  const result = field.schema.safeParse(context.revision >= 2 && hasElapsed(key, json) ? 0 : json);
+  if (!result.success) throw fault(fieldCode(signature, key, field, false), describeInvalid(key, result.error));
+  if (key === "name") parsed.name = result.data as string;
+  else parsed.input[key] = result.data as Json;
+}
+
+export function* parseArguments(callee: string, base: Signature, args: Value[], context: Context): Work<Arguments> {
   const signature = signatureFor(base, context);
   if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L4016", describeExtra(callee, signature));
   const parsed: Arguments = { name: "", input: {}, local: {} };
-  const addArgument = (key: string, declared: Field, value: Value): void => {
-    const field = declared.formOf?.(value) ?? declared;
-    if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);
-    // Without a schema, the value is local. If such a field has an error `code`, the value must be a function.
-    if (field.schema === undefined) {
-      if (field.code && !(value instanceof Fn)) throw fault(field.code, `\`${key}\` must be a function`);
-      parsed.local[key] = value;
-      return;
-    }
-    const json = toJson(value, key, context);
-    if (context.legacy && wasRefused(key, field, json))
-      throw fault(
-        fieldCode(signature, key, field, false),
-        `invalid ${key}: ${key === "name" ? NAME_HINT : DURATION_HINT}`,
-      );
-    const result = field.schema.safeParse(context.revision >= 2 && hasElapsed(key, json) ? 0 : json);
-    if (!result.success) throw fault(fieldCode(signature, key, field, false), describeInvalid(key, result.error));
-    if (key === "name") parsed.name = result.data as string;
-    else parsed.input[key] = result.data as Json;
-  };
-  signature.params.forEach(([key, field], index) => addArgument(key, field, args[index]));
+  const call = { callee, signature, parsed, context };
+  for (const [index, [key, field]] of signature.params.entries()) yield* addArgument(call, key, field, args[index]);
   if (signature.options.size === 0) return parsed;
   const options = args[signature.params.length] ?? {};
   if (!isRecord(options)) throw fault("L3011", `the options of ${callee} must be a record, not ${describe(options)}`);
@@ -75,8 +101,9 @@ export function parseArguments(callee: string, base: Signature, args: Value[], c
     if (!signature.options.has(key)) throw fault("L3011", describeUnknown(key, signature));
     if (context.standard && options[key] === undefined) throw fault("L3041", `${key} is undefined, which is not JSON`);
   }
-  signature.options.forEach((field, key) => {
-    if (field.required || options[key] !== undefined) addArgument(key, field, options[key]);
-  });
+  for (const [key, field] of signature.options) {
+    const value = getterOf(options, key) ? yield* awaited(readField(options, key, context)) : options[key];
+    if (field.required || value !== undefined) yield* addArgument(call, key, field, value);
+  }
   return parsed;
 }

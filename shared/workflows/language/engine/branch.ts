@@ -9,7 +9,16 @@ import { LIMITS } from "../limits.ts";
 import { STANDARD_LANGUAGE } from "../pins.ts";
 import { type Eventual, after, recover } from "../runtime/eventual.ts";
 import { Halt, type Meter } from "../runtime/meter.ts";
-import { type Context, ProgramError, type Value, describe, isFatal, isPrimitive, isRecord } from "../runtime/values.ts";
+import {
+  type Context,
+  ProgramError,
+  type Value,
+  describe,
+  isFatal,
+  isPrimitive,
+  isRecord,
+  withoutGetters,
+} from "../runtime/values.ts";
 import { START } from "../syntax/tree.ts";
 import type { StepError } from "../types.ts";
 import type { Walk } from "./walk.ts";
@@ -201,7 +210,9 @@ export const hasFailedFatally = (outcome: BranchOutcome<unknown>, branch: Branch
 
 /** Summarises a thrown value, which can be anything, for the journal and for people. */
 export function toStepError({ value }: ProgramError): StepError {
-  const { code, kind, message } = isRecord(value) ? value : { code: undefined, kind: undefined, message: value };
+  const { code, kind, message } = isRecord(value)
+    ? withoutGetters(value)
+    : { code: undefined, kind: undefined, message: value };
   const fallback = `the program threw ${isPrimitive(value) ? String(value) : `${describe(value)} without a message`}`;
   return {
     code: isCode(code) ? code : "L4000",

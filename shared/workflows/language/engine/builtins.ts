@@ -2,8 +2,9 @@
 import type { Json } from "../../../core/contract/canonical.ts";
 import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES, type Signature } from "../library/signatures.ts";
 import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
-import type { Eventual } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { type Fn, type Value, unsupported } from "../runtime/values.ts";
+import { type Work, atOnce, paced } from "../runtime/work.ts";
 import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
 import { freezeArguments } from "./boundary.ts";
@@ -19,15 +20,19 @@ const arity = ({ params, options }: Signature): number => params.length + (optio
 
 function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual<Value>): Fn {
   const signature = STEP_SIGNATURES[kind];
-  return builtin((args, branch) => {
-    const parsed = parseArguments(kind, signature, args, branch);
+  function* parse(args: Value[], branch: Branch): Work<Arguments> {
+    const parsed = yield* parseArguments(kind, signature, args, branch);
     if (branch.standard)
-      freezeArguments(
+      yield* freezeArguments(
         args.filter((arg) => !Object.values(parsed.local).includes(arg)),
         branch,
       );
-    return run(parsed, branch);
-  }, arity(signature));
+    return parsed;
+  }
+  return builtin(
+    (args, branch) => after(paced(parse(args, branch), branch), (parsed) => run(parsed, branch)),
+    arity(signature),
+  );
 }
 
 const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
@@ -35,8 +40,8 @@ const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(
 /** Functions such as `replied` and `channel`, which only build a record that describes an event or a channel. */
 const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
   builtin((args, branch) => {
-    const { input } = parseArguments(name, signature, args, branch);
-    return Object.freeze(name === "channel" ? input : { event: name, ...input });
+    const parsed = paced(parseArguments(name, signature, args, branch), branch);
+    return after(parsed, ({ input }) => Object.freeze(name === "channel" ? input : { event: name, ...input }));
   }, arity(signature)),
 );
 
@@ -67,8 +72,8 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
   }),
 );
 
-function recordableJson(value: Value, name: string, branch: Branch, copy = toJson): Json {
-  const json = copy(value, name, branch);
+function* recordableJson(value: Value, name: string, branch: Branch, copy = toJson): Work<Json> {
+  const json = yield* copy(value, name, branch);
   assertRecordable(json, `the run's ${name}`, branch);
   return json;
 }
@@ -85,21 +90,22 @@ const COTAL_FUNCTIONS = {
   continueAsNew: builtin(([input = null], branch) => {
     if (branch.path !== "") throw unsupported("L2032", "a branch cannot continue the run; return from the scope first");
     if (branch.fatal) throw branch.fatal;
-    branch.walk.continued = { input: recordableJson(input, "input", branch) };
-    // Unwinds the program without running its `catch` and `finally` blocks.
-    throw CANCELLED;
+    return after(paced(recordableJson(input, "input", branch), branch), (json) => {
+      branch.walk.continued = { input: json };
+      // Unwinds the program without running its `catch` and `finally` blocks.
+      throw CANCELLED;
+    });
   }, 1),
   output: builtin(([value], branch) => {
     if (branch.depth > 0) throw unsupported("L2032", "a branch cannot set the run's output");
-    branch.walk.output = recordableJson(value, "output", branch);
-    return undefined;
+    return after(paced(recordableJson(value, "output", branch), branch), (json) => void (branch.walk.output = json));
   }, 1),
 };
 
 /** Returns the value of `cotal` for one run. */
 export function cotalRecord(root: Branch): Value {
   return Object.freeze({
-    input: recordableJson(root.walk.run.input ?? null, "input", root, toResult),
+    input: atOnce(recordableJson(root.walk.run.input ?? null, "input", root, toResult)),
     ...COTAL_FUNCTIONS,
   });
 }

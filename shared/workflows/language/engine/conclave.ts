@@ -4,6 +4,7 @@
  * again. The `0` passed to `dispatch` and `requestFor` is the attempt number.
  */
 import { type Value, callable } from "../runtime/values.ts";
+import { paced } from "../runtime/work.ts";
 import type { Arguments } from "./arguments.ts";
 import { copyResult, freezeArguments } from "./boundary.ts";
 import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
@@ -57,7 +58,7 @@ async function runBody(step: Step, body: Value): Promise<BranchOutcome<Value>> {
   const outcome = await child.run(() =>
     copyResult(() => callable(body, "the body").call([channel], child), "the result of conclave", child),
   );
-  if (outcome.status !== "cancelled") freezeArguments(child.passed, branch);
+  if (outcome.status !== "cancelled") await paced(freezeArguments(child.passed, branch), branch);
   passOnCleanUps([child], branch);
   branch.advanceClock(child.clock, child.time);
   return outcome;

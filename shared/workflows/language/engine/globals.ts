@@ -11,9 +11,20 @@ import { NUMBER_GLOBALS, mathWith } from "../library/numbers.ts";
 import { OBJECT_GLOBALS } from "../library/objects.ts";
 import { REGEXP } from "../library/regexps.ts";
 import { STRING_GLOBALS } from "../library/strings.ts";
+import { URL_GLOBALS } from "../library/urls.ts";
 import type { Eventual } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
-import { Fn, type Native, type Value, type ValueRecord, fault, isPrimitive, toText } from "../runtime/values.ts";
+import {
+  Fn,
+  type Native,
+  type Value,
+  type ValueRecord,
+  fault,
+  isPrimitive,
+  joining,
+  toText,
+} from "../runtime/values.ts";
+import { type Work, awaited, paced } from "../runtime/work.ts";
 import type { Branch } from "./branch.ts";
 import { seededRandom } from "./journal.ts";
 
@@ -34,43 +45,44 @@ function randomBelow(count: number, branch: Branch): number {
   return Math.floor(random(branch) * count);
 }
 
-function log(args: Value[], branch: Branch): undefined {
+function* log(args: Value[], branch: Branch): Work<undefined> {
   const { walk, path, lastSeq } = branch;
-  const parts = args.map((arg) => display(arg, branch));
-  const text = truncate(join(parts, [" "], branch));
+  const parts: string[] = [];
+  for (const arg of args) {
+    parts.push(yield* display(arg, branch));
+    yield;
+  }
+  const text = truncate(yield* awaited(join(parts, [" "], branch)));
   // If the journal already has a later step of this branch, an earlier execution has passed this line.
   const replayed = branch.replaying || lastSeq < (walk.lastSeqByPath.get(path) ?? -1);
   walk.host.log?.({ text, line: branch.at.line, at: branch.clock, replayed });
 }
 
 /** Like `log`, but first fills in placeholders such as `%s` in the first argument. */
-function logFormatted([first, ...others]: Value[], branch: Branch): undefined {
+function* logFormatted([first, ...others]: Value[], branch: Branch): Work<undefined> {
   let used = 0;
-  const fill = (placeholder: string): string => {
+  function* fill(placeholder: string): Work<string> {
+    yield;
     if (placeholder === "%%") return "%";
     if (used === others.length) return placeholder;
     const arg = others[used++];
     if (placeholder === "%c") return "";
-    if (!/[dif]/.test(placeholder)) return display(arg, branch);
+    if (!/[dif]/.test(placeholder)) return yield* display(arg, branch);
     const text = isPrimitive(arg) ? toText(arg, branch) : "NaN";
     return String(placeholder === "%d" ? Number(text) : placeholder === "%i" ? parseInt(text) : parseFloat(text));
-  };
+  }
   const parts = toText(first, branch).split(/(%[%sdifjoOc])/);
-  const text = join(
-    parts.map((part, index) => (index % 2 === 0 ? part : fill(part))),
-    [""],
-    branch,
-  );
-  return log([text, ...others.slice(used)], branch);
+  for (let index = 1; index < parts.length; index += 2) parts[index] = yield* fill(parts[index] as string);
+  return yield* log([yield* joining(parts, "", branch), ...others.slice(used)], branch);
 }
 
 const print = builtin((args, branch) =>
-  (typeof args[0] === "string" && args.length > 1 ? logFormatted : log)(args, branch),
+  paced((typeof args[0] === "string" && args.length > 1 ? logFormatted : log)(args, branch), branch),
 );
 
 export const GLOBALS: ValueRecord = {
   ...LIBRARY,
-  log: builtin(log),
+  log: builtin((args, branch) => paced(log(args, branch), branch)),
   now: builtin((_args, branch) => branch.time, 0),
   random: builtin((_args, branch) => random(branch), 0),
   randomInt: builtin(([first, second], branch) => {
@@ -87,6 +99,7 @@ export const JAVASCRIPT_GLOBALS: ValueRecord = {
   ...STRING_GLOBALS,
   ...NUMBER_GLOBALS,
   ...COLLECTIONS,
+  ...URL_GLOBALS,
   RegExp: REGEXP,
   JSON: JAVASCRIPT_JSON,
   Math: mathWith(builtin((_args, branch) => random(branch))),

@@ -31,7 +31,7 @@ import { builtin } from "./globals.ts";
 import { type Arm, runScope } from "./scopes.ts";
 
 /** Each source is `[function]`, or `[list, callback]`. */
-function armsOf(sources: Value[], branch: Branch, wrap: (body: Fn) => Fn = (body) => body): Arm[] {
+async function armsOf(sources: Value[], branch: Branch, wrap: (body: Fn) => Fn = (body) => body): Promise<Arm[]> {
   const arms: Arm[] = [];
   const add = (body: Fn, args: Value[]): unknown => arms.push({ key: String(arms.length), body, args });
   for (const source of sources as Value[][]) {
@@ -45,7 +45,7 @@ function armsOf(sources: Value[], branch: Branch, wrap: (body: Fn) => Fn = (body
     if (isRecord(list) && fieldOrMethod(list, "map"))
       throw unsupported("L4014", "the list of a `Promise` call cannot come from a record's own `map`");
     if (isPrimitive(list) || isRecord(list)) throw fault("L4014", `${describe(list)} has no member "map"`);
-    const items = elementsOf(list, branch);
+    const items = await elementsOf(list, branch);
     branch.meter.spend(items.length);
     // `map` does not call its callback for a hole.
     for (const [index, item] of items.entries()) add(index in items ? body : wrap(NOTHING), [item, index, list]);
@@ -97,13 +97,19 @@ async function run(
 }
 
 async function race(sources: Value[], branch: Branch): Promise<Value> {
-  const arms = armsOf(sources, branch);
+  const arms = await armsOf(sources, branch);
   if (arms.length === 0) throw unsupported("L4016", "`Promise.race` of an empty list would never finish");
   return (await run("race", "first", arms, branch))[0];
 }
 
 async function any(sources: Value[], branch: Branch): Promise<Value> {
-  const results = (await run("race", "any", armsOf(sources, branch, settling), branch, isFulfilled)) as ValueRecord[];
+  const results = (await run(
+    "race",
+    "any",
+    await armsOf(sources, branch, settling),
+    branch,
+    isFulfilled,
+  )) as ValueRecord[];
   const winner = results.find(isFulfilled);
   if (winner) return winner["value"];
   const errors = created(
@@ -157,8 +163,11 @@ function timer([callback, delay, ...args]: Value[], branch: Branch): Eventual<Va
 }
 
 const FUNCTIONS: readonly (readonly [string, (args: Value[], branch: Branch) => Eventual<Value>])[] = [
-  ["all", (sources, branch) => run("parallel", "all", armsOf(sources, branch), branch)],
-  ["allSettled", (sources, branch) => run("parallel", "all-settled", armsOf(sources, branch, settling), branch)],
+  ["all", async (sources, branch) => run("parallel", "all", await armsOf(sources, branch), branch)],
+  [
+    "allSettled",
+    async (sources, branch) => run("parallel", "all-settled", await armsOf(sources, branch, settling), branch),
+  ],
   ["race", race],
   ["any", any],
   ["resolve", ([value]) => value],

@@ -15,6 +15,7 @@ import { asArray } from "../library/functions.ts";
 import { isBranchKey } from "../library/signatures.ts";
 import { LIMITS } from "../limits.ts";
 import { assertRecordable, delivered } from "../runtime/data.ts";
+import { after } from "../runtime/eventual.ts";
 import { Halt } from "../runtime/meter.ts";
 import {
   Fn,
@@ -25,8 +26,10 @@ import {
   fault,
   isExtended,
   isRecord,
+  readField,
   transferToParent,
 } from "../runtime/values.ts";
+import { type Work, paced } from "../runtime/work.ts";
 import type { JournalEntry } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { copyResult, freezeArguments } from "./boundary.ts";
@@ -83,13 +86,15 @@ export async function runOnce(args: Arguments, branch: Branch): Promise<Value> {
  * not a valid key, such as a path, is shortened and made unique by a hash. The standard language takes only an
  * `id` that is text, as it is.
  */
-const defaultKey = new Fn(([item], { meter, standard }) => {
-  const id = isRecord(item) ? item["id"] : item;
-  if (standard) return isRecord(item) && typeof id === "string" ? id : undefined;
-  if (typeof id !== "string" || isBranchKey(id, LIMITS.keptBranchKeyLength)) return id;
-  meter.allocateString(id.length);
-  return `${id.slice(0, 48).replace(/[^\w.]/g, "-")}~${digest(id).slice(-12)}`;
-});
+const defaultKey = new Fn(([item], context) =>
+  after(isRecord(item) ? readField(item, "id", context) : item, (id) => {
+    const { meter, standard } = context;
+    if (standard) return isRecord(item) && typeof id === "string" ? id : undefined;
+    if (typeof id !== "string" || isBranchKey(id, LIMITS.keptBranchKeyLength)) return id;
+    meter.allocateString(id.length);
+    return `${id.slice(0, 48).replace(/[^\w.]/g, "-")}~${digest(id).slice(-12)}`;
+  }),
+);
 
 export async function runFanOut(args: Arguments, branch: Branch): Promise<Value> {
   const items = [...asArray(args.local["items"])];
@@ -156,16 +161,22 @@ export async function runScope(
     ended.map(({ child }) => child),
     branch,
   );
-  return ended.map(({ key, outcome, child }) => {
-    freezeArguments(child.passed, branch);
-    if (outcome.status === "ok") {
-      if (rules.uncopied || isExtended(branch)) transferToParent(outcome.value, branch);
-      return [key, outcome.value];
-    }
+  return paced(resultsOf(ended, branch, rules), branch);
+}
+
+function* resultsOf(ended: readonly Ended[], branch: Branch, rules: Rules): Work<Results> {
+  const results: Results = [];
+  for (const { key, outcome, child } of ended) {
+    yield* freezeArguments(child.passed, branch);
     if (outcome.status === "cancelled") throw CANCELLED;
-    transferToParent(outcome.error.value, branch);
-    throw outcome.error;
-  });
+    if (outcome.status === "failed") {
+      yield* transferToParent(outcome.error.value, branch);
+      throw outcome.error;
+    }
+    if (rules.uncopied || isExtended(branch)) yield* transferToParent(outcome.value, branch);
+    results.push([key, outcome.value]);
+  }
+  return results;
 }
 
 async function runArm({ key, body, args }: Arm, child: Branch, { uncopied }: Rules): Promise<Ended> {

@@ -9,6 +9,7 @@ import { STEP_SIGNATURES } from "../library/signatures.ts";
 import { assertRecordable, canonicalFields, measure, toResult } from "../runtime/data.ts";
 import { Halt, SIZE } from "../runtime/meter.ts";
 import { ProgramError, type Value, type ValueRecord, fault } from "../runtime/values.ts";
+import { atOnce } from "../runtime/work.ts";
 import type { JournalEntry, JsonRecord, StepKind } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, CANCELLED, FATAL_KIND } from "./branch.ts";
@@ -25,7 +26,7 @@ function hashInput(kind: StepKind, name: string, input: JsonRecord): string {
   if (hashed.includes("kind")) fields = { ...input, kind, name };
   // "fail" and "proceed" only decide how the program reads an expiry, so a migration may swap them.
   else if (kind === "checkpoint" && input["onExpiry"] !== "escalate") fields = { ...input, onExpiry: undefined };
-  return digest(canonicalFields(fields, hashed));
+  return digest(atOnce(canonicalFields(fields, hashed)));
 }
 
 export class Step {
@@ -167,8 +168,8 @@ export class Step {
   /** Returns the program's own copy of a recorded value. */
   receive(value: Json): Json {
     try {
-      const copy = toResult(value, "result", this.branch);
-      this.branch.meter.allocate(measure(copy, this.branch) * SIZE.character);
+      const copy = atOnce(toResult(value, "result", this.branch));
+      this.branch.meter.allocate(atOnce(measure(copy, this.branch)) * SIZE.character);
       return copy;
     } catch (thrown) {
       throw thrown instanceof ProgramError ? new Halt("L5024", undefined, { step: this.key }) : thrown;

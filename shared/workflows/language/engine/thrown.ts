@@ -1,8 +1,10 @@
 /** Copies the value that failed a run, so that its parent can read the fields. */
 import { type Json, MAX_DEPTH, isBounded } from "../../../core/contract/canonical.ts";
+import { LIMITS } from "../limits.ts";
 import { toJson, withErrorFields } from "../runtime/data.ts";
 import { Halt, Meter } from "../runtime/meter.ts";
-import { type Context, ProgramError, type Value, isRecord } from "../runtime/values.ts";
+import { type Context, ProgramError, type Value, isRecord, withoutGetters } from "../runtime/values.ts";
+import { atOnce } from "../runtime/work.ts";
 import type { Thrown } from "../types.ts";
 import type { Branch } from "./branch.ts";
 
@@ -11,11 +13,13 @@ const MAX_LEVELS = 32;
 const MAX_FIELDS = 100;
 const UNITS_PER_FIELD = 10_000;
 
-export function copyThrown(thrown: Value, { walk, standard, legacy, revision, depth, calls, at }: Branch): Thrown {
+export function copyThrown(thrown: Value, { walk, standard, legacy, revision, depth, at }: Branch): Thrown {
   let bytesLeft = MAX_BYTES;
   const copy = (value: Value, name = ""): Json | undefined => {
     // The run's own meter could replace its error with that of a limit.
     const meter = new Meter({ ...walk.run.pins, stepBudget: UNITS_PER_FIELD });
+    // The program has ended. At this call depth, none of its getters can run.
+    const calls = LIMITS.callDepth;
     const json = tryToJson(value, { meter, standard, legacy, revision, depth, calls, at });
     if (json === undefined || !name.isWellFormed() || !isBounded(json, MAX_DEPTH - MAX_LEVELS)) return undefined;
     const bytes = Buffer.byteLength(name + JSON.stringify(json));
@@ -27,7 +31,7 @@ export function copyThrown(thrown: Value, { walk, standard, legacy, revision, de
     const value = copy(thrown);
     return { value: value ?? null, incomplete: value === undefined };
   }
-  const fields = Object.entries(withErrorFields(thrown)).filter(([, value]) => value !== undefined);
+  const fields = Object.entries(withErrorFields(withoutGetters(thrown))).filter(([, value]) => value !== undefined);
   const copied = fields.slice(0, MAX_FIELDS).flatMap(([name, value]) => {
     const json = copy(value, name);
     return json === undefined ? [] : [[name, json] as const];
@@ -37,7 +41,7 @@ export function copyThrown(thrown: Value, { walk, standard, legacy, revision, de
 
 function tryToJson(value: Value, context: Context): Json | undefined {
   try {
-    return toJson(value, "the error", context);
+    return atOnce(toJson(value, "the error", context));
   } catch (error) {
     if (error instanceof ProgramError || error instanceof Halt) return undefined;
     throw error;

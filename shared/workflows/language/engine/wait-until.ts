@@ -7,6 +7,7 @@
 import type { Json } from "../../../core/contract/canonical.ts";
 import { assertRecordable, toJson } from "../runtime/data.ts";
 import { ProgramError, type Value, callable, describe, fault } from "../runtime/values.ts";
+import { type Work, paced } from "../runtime/work.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, FATAL_KIND, hasFailedFatally, toStepError } from "./branch.ts";
 import { recordCancelled } from "./dispatch.ts";
@@ -51,9 +52,9 @@ export async function runWaitUntil(args: Arguments, branch: Branch): Promise<Val
   return record(step, failure("L4023", `the condition of ${step.name} was not met before its deadline`), last.at);
 }
 
-function toObservation(value: Value, child: Branch): Json {
+function* toObservation(value: Value, child: Branch): Work<Json> {
   try {
-    return toJson(child.standard ? value : (value ?? null), "the observation", child);
+    return yield* toJson(child.standard ? value : (value ?? null), "the observation", child);
   } catch (thrown) {
     throw child.standard && thrown instanceof ProgramError ? fault("L4024", toStepError(thrown).message) : thrown;
   }
@@ -65,7 +66,7 @@ async function observe(
   child: Branch,
 ): Promise<{ value: Json; final: boolean }> {
   if (pause > 0) await runEffect("sleep", { name: "interval", input: { duration: pause }, local: {} }, child);
-  const value = toObservation(await callable(probe, "the probe").call([], child), child);
+  const value = await paced(toObservation(await callable(probe, "the probe").call([], child), child), child);
   assertRecordable(value, "the observation", child);
   const byDefault = child.standard ? value !== null : Boolean(value);
   const final = terminal === undefined ? byDefault : await callable(terminal, "terminal").call([value], child);

@@ -4,22 +4,24 @@
  * An `Eventual` is a value or a promise of one, and `after` is its `then`.
  */
 import { LIMITS } from "../limits.ts";
-import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
   type Value,
   appendAll,
+  arrayText,
   assertWritable,
   callbackOf,
   created,
   fault,
   isExtended,
-  joinTexts,
+  joining,
   toNumber,
   toText,
   tooDeep,
 } from "../runtime/values.ts";
+import { type Work, each, paced } from "../runtime/work.ts";
 import { iteratorMethods } from "./iterators.ts";
 import { type Method, type Methods, callHost } from "./native.ts";
 
@@ -38,7 +40,7 @@ function scan(
 ): Eventual<Match | undefined> {
   const call = callbackOf(callback, "the callback", thisArg);
   const { length } = self;
-  return iterate<Match>({ length }, (count) => {
+  return each<Match>({ length }, context, (count) => {
     const index = order === "backward" ? length - 1 - count : count;
     if (order === "existing" && index >= self.length) return undefined;
     const item = self[index];
@@ -116,7 +118,7 @@ function reducing(name: "reduce" | "reduceRight"): Method<Value[]> {
     const call = callbackOf(args[0]);
     const { length } = self;
     let [hasTotal, total] = [args.length > 1, args[1]];
-    const done = iterate({ length }, (count) => {
+    const done = each({ length }, context, (count) => {
       const index = name === "reduce" ? count : length - 1 - count;
       if (index >= self.length) return undefined;
       if (!hasTotal && index in self) return void ([hasTotal, total] = [true, self[index]]);
@@ -132,24 +134,24 @@ function reducing(name: "reduce" | "reduceRight"): Method<Value[]> {
 }
 
 /** `concat` keeps holes, and `flat` removes them. */
-function flatten(source: Value[], levels: number, holes: "keep" | "remove", context: Context): Value[] {
+function flatten(source: Value[], levels: number, holes: "keep" | "remove", context: Context): Eventual<Value[]> {
   const result = created<Value[]>([], context);
-  const add = (items: Value[], depth: number): void => {
+  function* add(items: Value[], depth: number): Work<void> {
     if (depth > LIMITS.valueDepth) throw tooDeep("the array");
     context.meter.spend(1);
     for (const [index, item] of items.entries()) {
-      if (Array.isArray(item) && depth <= levels) add(item, depth + 1);
+      yield;
+      if (Array.isArray(item) && depth <= levels) yield* add(item, depth + 1);
       else if (index in items) appendAll(result, [item], context);
       else if (holes === "keep") extend(result, result.length + 1, context);
       else context.meter.read(SIZE.element);
     }
-  };
-  add(source, 1);
-  return result;
+  }
+  return after(paced(add(source, 1), context), () => result);
 }
 
-export const join = (self: Value[], [separator = ","]: Value[], context: Context): string =>
-  joinTexts(self, toText(separator, context), context);
+export const join = (self: Value[], [separator = ","]: Value[], context: Context): Eventual<string> =>
+  paced(joining(self, toText(separator, context), context), context);
 
 function splice(self: Value[], args: Value[], context: Context): Value[] {
   const count = args.length === 1 ? Infinity : toNumber(args[1], context);
@@ -242,5 +244,5 @@ export const EXTENDED_ARRAY_METHODS: Methods<Value[]> = {
       context,
     );
   },
-  toString: (self: Value[], _args: Value[], context: Context) => toText(self, context),
+  toString: (self: Value[], _args: Value[], context: Context) => paced(arrayText(self, context), context),
 };

@@ -1,6 +1,6 @@
 /** `Set` and `Map`. A set is stored as a map from each element to itself. */
 import { LIMITS } from "../limits.ts";
-import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -19,6 +19,7 @@ import {
   isRecord,
   unsupported,
 } from "../runtime/values.ts";
+import { each } from "../runtime/work.ts";
 import { cursorOver, iteratorMethods } from "./iterators.ts";
 import { type Method, type Methods, defineType, wrongType } from "./native.ts";
 
@@ -90,12 +91,13 @@ export function forEachOf(
   visit: (item: Value, index: number) => Eventual<unknown>,
 ): Eventual<unknown> {
   const next = cursorOf(source, context);
-  return iterate<true>({ length: Infinity }, (index) => {
-    const item = next(context);
-    if (item === END) return true;
-    context.meter.read(SIZE.field);
-    return after(visit(item, index), () => undefined);
-  });
+  return each<true>({ length: Infinity }, context, (index) =>
+    after(next(context), (item) => {
+      if (item === END) return true;
+      context.meter.read(SIZE.field);
+      return after(visit(item, index), () => undefined);
+    }),
+  );
 }
 
 export function asEntry(entry: Value): Value[] {
@@ -136,7 +138,7 @@ const COMMON_METHODS: Methods<Collection> = {
   forEach: (self, [callback, thisArg], context) => {
     const call = callbackOf(callback, "the callback", thisArg);
     const entries = self.entries.entries();
-    const done = iterate<true>({ length: Infinity }, () => {
+    const done = each<true>({ length: Infinity }, context, () => {
       const next = entries.next();
       if (next.done) return true;
       context.meter.read(SIZE.field);
@@ -153,18 +155,27 @@ export const MAP_METHODS: Methods<Collection> = {
 };
 
 /** Returns the keys of `from` that `other` has, or else those that it lacks. */
-type Select = (from: Collection, other: Collection, shared: boolean) => Value[];
+type Select = (from: Collection, other: Collection, shared: boolean) => Eventual<Value[]>;
+
+const isEmpty = (keys: Eventual<Value[]>): Eventual<boolean> => after(keys, ({ length }) => length === 0);
 
 function combining(
-  combine: (self: Collection, other: Collection, select: Select) => Value[] | boolean,
+  combine: (self: Collection, other: Collection, select: Select) => Eventual<Value[] | boolean>,
 ): Method<Collection> {
   return (self, [other], context) => {
     if (!(other instanceof Collection)) throw wrongType("a Set", other, isRecord(other) ? unsupported : fault);
     context.meter.read((self.entries.size + other.entries.size) * SIZE.element);
-    const result = combine(self, other, (from, against, shared) =>
-      [...from.entries.keys()].filter((key) => against.has(key, context) === shared),
+    const select: Select = (from, against, shared) => {
+      const keys = [...from.entries.keys()];
+      const selected: Value[] = [];
+      const done = each(keys, context, (index): undefined => {
+        if (against.has(keys[index], context) === shared) selected.push(keys[index]);
+      });
+      return after(done, () => selected);
+    };
+    return after(combine(self, other, select), (result): Eventual<Value> =>
+      Array.isArray(result) ? collect("Set", result, context) : result,
     );
-    return Array.isArray(result) ? collect("Set", result, context) : result;
   };
 }
 
@@ -177,10 +188,12 @@ export const SET_METHODS: Methods<Collection> = {
     a.entries.size <= b.entries.size ? select(a, b, true) : select(b, a, true),
   ),
   difference: combining((a, b, select) => select(a, b, false)),
-  symmetricDifference: combining((a, b, select) => [...select(a, b, false), ...select(b, a, false)]),
-  isSubsetOf: combining((a, b, select) => select(a, b, false).length === 0),
-  isSupersetOf: combining((a, b, select) => select(b, a, false).length === 0),
-  isDisjointFrom: combining((a, b, select) => select(a, b, true).length === 0),
+  symmetricDifference: combining((a, b, select) =>
+    after(select(a, b, false), (left) => after(select(b, a, false), (right) => left.concat(right))),
+  ),
+  isSubsetOf: combining((a, b, select) => isEmpty(select(a, b, false))),
+  isSupersetOf: combining((a, b, select) => isEmpty(select(b, a, false))),
+  isDisjointFrom: combining((a, b, select) => isEmpty(select(a, b, true))),
 };
 
 function collect(kind: "Set" | "Map", source: Value, context: Context): Eventual<Collection> {

@@ -1,8 +1,9 @@
 /** `Error` and its kinds. An error is a record whose `message` and `cause`, as in JavaScript, are not enumerable. */
+import { after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
-  Fn,
+  type Fn,
   type Native,
   type Value,
   type ValueRecord,
@@ -13,6 +14,7 @@ import {
   markAsError,
   toText,
 } from "../runtime/values.ts";
+import { registerType } from "./native.ts";
 
 const TYPES = "Error AggregateError EvalError RangeError ReferenceError SyntaxError TypeError URIError".split(" ");
 
@@ -32,12 +34,14 @@ function errorConstructor(type: string): Fn {
     const [message = "", options] = args.slice(isAggregate ? 1 : 0);
     const fields: ValueRecord = { message: toText(message, context) };
     if (isRecord(options) && Object.hasOwn(options, "cause")) fields["cause"] = options["cause"];
-    if (isAggregate) fields["errors"] = created([...elementsOf(args[0], context)], context);
-    return createError(type, fields, context);
+    if (!isAggregate) return createError(type, fields, context);
+    return after(elementsOf(args[0], context), (errors) =>
+      createError(type, { ...fields, errors: created([...errors], context) }, context),
+    );
   };
   const hasInstance = (value: Value): boolean =>
     type === "Error" ? errorTypeOf(value) !== undefined : errorTypeOf(value) === type;
-  return new Fn(construct, "", { construct, hasInstance, members: {} });
+  return registerType(type, construct, { construct, hasInstance, members: {} });
 }
 
 export const ERRORS: ValueRecord = Object.fromEntries(TYPES.map((type) => [type, errorConstructor(type)]));

@@ -3,7 +3,7 @@
  * their work and memory to the run's budgets, and `created` registers a new array or record.
  */
 import { mapFields } from "../runtime/data.ts";
-import { after } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -21,11 +21,13 @@ import {
   toNumber,
   toText,
 } from "../runtime/values.ts";
+import { each, paced } from "../runtime/work.ts";
 import { ARRAY_METHODS, join } from "./arrays.ts";
 import { DURATION_HINT, parseDuration } from "./duration.ts";
 import { STANDARD_JSON } from "./json.ts";
-import { methodOf } from "./members.ts";
+import { type SelectField, listFields, methodOf } from "./members.ts";
 import { wrongType } from "./native.ts";
+import { folding } from "./numbers.ts";
 import { sortByKey, unique } from "./sorting.ts";
 import { STRING_METHODS } from "./strings.ts";
 
@@ -100,7 +102,7 @@ function aggregate(combine: (a: number, b: number) => number, initial: number): 
   const asCallback: Native = (args, context) => {
     const items = Array.isArray(args[0]) ? args[0] : args;
     context.meter.read(items.length * SIZE.element);
-    return items.reduce<number>((total, item) => combine(total, toNumber(item, context)), initial);
+    return folding(combine, initial)(items, context);
   };
   const call: Native = (args, context) => {
     if (!context.legacy && Array.isArray(args[0]) && args.slice(1).some((arg) => arg !== undefined)) {
@@ -124,19 +126,15 @@ function fieldNames(value: Value, context: Context): string[] {
   return names;
 }
 
-function listFields(select: (key: string, value: Value, context: Context) => Value): Fn {
-  return taking(1, ([record], context) =>
-    created(
-      fieldNames(record, context).map((key) => select(key, asRecord(record)[key], context)),
-      context,
-    ),
-  );
-}
+const listing = (select?: SelectField): Fn =>
+  taking(1, ([record], context) => listFields(asRecord(record), fieldNames(record, context), context, select));
 
-function merge(records: Value[], context: Context): Value {
+function merge(records: Value[], context: Context): Eventual<Value> {
   const merged = created({}, context);
-  for (const record of records) copyFields(merged, asRecord(record), context);
-  return merged;
+  return after(
+    each(records, context, (index) => copyFields(merged, asRecord(records[index]), context)),
+    () => merged,
+  );
 }
 
 function len([value]: Value[], context: Context): number {
@@ -146,10 +144,10 @@ function len([value]: Value[], context: Context): number {
   throw wrongType("an array, a string or a record", value);
 }
 
-function replace([text, search, replacement]: Value[], context: Context): string {
+function replace([text, search, replacement]: Value[], context: Context): Eventual<string> {
   if (context.standard) primitive(replacement, context);
   const parts = STRING_METHODS.split(asString(text, context), [asString(search, context)], context);
-  return join(asArray(parts), [asString(replacement, context)], context);
+  return after(parts, (list) => join(asArray(list), [asString(replacement, context)], context));
 }
 
 function range([first, second]: Value[], context: Context): Value {
@@ -162,9 +160,9 @@ function range([first, second]: Value[], context: Context): Value {
 }
 
 export const LIBRARY: ValueRecord = {
-  keys: listFields((key) => key),
-  values: listFields((_key, value) => value),
-  entries: listFields((key, value, context) => created([key, value], context)),
+  keys: listing(),
+  values: listing((_key, value) => value),
+  entries: listing((key, value, context) => created([key, value], context)),
   has: taking(2, ([record, key], context) => Object.hasOwn(asRecord(record), toText(key, context))),
   merge: restricted(new Fn(merge), ([first, second]) => [asRecord(first), asRecord(second)]),
   len: taking(1, len),
@@ -178,7 +176,7 @@ export const LIBRARY: ValueRecord = {
   concat: onArrays(fromMethod("concat", "an array or a string", Infinity)),
   join: fromMethod("join", "an array", 1),
   reverse: fromMethod("toReversed", "an array", 0),
-  unique: taking(1, ([list], context) => unique(asArray(list), context)),
+  unique: taking(1, ([list], context) => paced(unique(asArray(list), context), context)),
   range: taking(2, range),
   sum: onArrays(aggregate((a, b) => a + b, 0)),
   split,

@@ -1,4 +1,5 @@
 /** The iterators that methods such as `keys` and `matchAll` return. Advancing one changes it. */
+import { after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -32,9 +33,10 @@ export class IteratorValue extends Instance {
   override cursor(): Cursor {
     return (context) => {
       assertWritable(this, context);
-      const item = this.#isDone ? END : this.#next(context);
-      this.#isDone = item === END;
-      return item;
+      return after(this.#isDone ? END : this.#next(context), (item) => {
+        this.#isDone = item === END;
+        return item;
+      });
     };
   }
 }
@@ -62,9 +64,9 @@ export function cursorOver(entries: Iterator<Entry>, select: (entry: Entry, cont
 }
 
 export const ITERATOR_METHODS: Methods<IteratorValue> = {
-  next: (self, _args, context) => {
-    const item = self.cursor()(context);
-    return recordOf({ value: item === END ? undefined : item, done: item === END }, context);
-  },
-  toArray: (self, _args, context) => created(elementsOf(self, context), context),
+  next: (self, _args, context) =>
+    after(self.cursor()(context), (item) =>
+      recordOf({ value: item === END ? undefined : item, done: item === END }, context),
+    ),
+  toArray: (self, _args, context) => after(elementsOf(self, context), (items) => created(items, context)),
 };

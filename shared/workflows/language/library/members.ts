@@ -2,6 +2,7 @@
  * Implements `a.b`, `a[b]`, `in` and `delete`: a record's own fields, and other values' indexes, properties and
  * built-in methods.
  */
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -10,29 +11,35 @@ import {
   type Value,
   type ValueRecord,
   assertWritable,
+  created,
   describe,
   errorTypeOf,
   fault,
   fieldsOf,
+  getterOf,
+  getters,
   isExtended,
   isNullish,
   isPrimitive,
   isRecord,
+  readField,
   setField,
   toText,
   unsupported,
   withFix,
 } from "../runtime/values.ts";
+import { each } from "../runtime/work.ts";
 import { adviceForMethod } from "../syntax/advice.ts";
 import { ARRAY_METHODS, EXTENDED_ARRAY_METHODS } from "./arrays.ts";
 import { MAP_METHODS, SET_METHODS } from "./collections.ts";
 import { DATE_METHODS } from "./dates.ts";
 import { ITERATOR_METHODS } from "./iterators.ts";
-import type { Methods } from "./native.ts";
+import { type Methods, TYPES, bareRecords } from "./native.ts";
 import { BOOLEAN_METHODS, EXTENDED_NUMBER_METHODS, NUMBER_METHODS } from "./numbers.ts";
 import { REGEXP_METHODS, RegExpValue, assignLastIndex } from "./regexps.ts";
 import { SORTING_METHODS } from "./sorting.ts";
 import { EXTENDED_STRING_METHODS, STRING_METHODS, toExplicitText } from "./strings.ts";
+import { PARAMS_METHODS, URL_METHODS, UrlValue, isUrlPart } from "./urls.ts";
 
 type Kind = Instance["kind"] | "array" | "string" | "number" | "boolean" | "record" | "function";
 
@@ -67,6 +74,8 @@ export const METHODS: Readonly<Record<Kind, Methods<never>>> = {
   Date: DATE_METHODS,
   RegExp: REGEXP_METHODS,
   Iterator: ITERATOR_METHODS,
+  URL: URL_METHODS,
+  URLSearchParams: PARAMS_METHODS,
 };
 
 const namesIn = (tables: Partial<Record<Kind, Methods<never>>>): ReadonlySet<string> =>
@@ -89,7 +98,18 @@ const JAVASCRIPT_PROTOTYPES: Readonly<Record<Kind, object>> = {
   Date: Date.prototype,
   RegExp: RegExp.prototype,
   Iterator: Object.getPrototypeOf([].keys()) as object,
+  URL: URL.prototype,
+  URLSearchParams: URLSearchParams.prototype,
 };
+
+/** Returns the global that a value inherits as its `constructor` in JavaScript, if a workflow has it. */
+export function constructorOf(self: Value, context: Context): Fn | undefined {
+  if (isNullish(self) || !isExtended(context) || context.revision < 2) return undefined;
+  if (isRecord(self) && (Object.hasOwn(self, "constructor") || bareRecords.has(self))) return undefined;
+  const errorType = errorTypeOf(self);
+  if (errorType !== undefined) return TYPES.get(errorType) ?? TYPES.get("Error");
+  return kindOf(self) === "Iterator" ? undefined : TYPES.get(JAVASCRIPT_PROTOTYPES[kindOf(self)].constructor.name);
+}
 
 /** The members of a global such as `Math` or `Array`, or undefined if the value is not such a global. */
 export function staticNamesOf(value: Value): string[] | undefined {
@@ -113,7 +133,7 @@ export function methodOf(self: Value, name: Value, context?: Context): Fn | unde
 }
 
 /** Returns what `self[key](...)` calls. */
-export function getMethod(self: Value, key: Value, context: Context): Value {
+export function getMethod(self: Value, key: Value, context: Context): Eventual<Value> {
   const method = methodOf(self, key, context) ?? getMember(self, key, context);
   if (method === undefined && isExtended(context) && isRecord(self) && typeof key === "string")
     if (key in Object.prototype && !Object.hasOwn(self, key))
@@ -143,10 +163,10 @@ function propertyOf(self: Value, name: string): Value {
   return fields && Object.hasOwn(fields, name) ? (fields as ValueRecord)[name] : undefined;
 }
 
-export function getMember(self: Value, key: Value, context: Context): Value {
+export function getMember(self: Value, key: Value, context: Context): Eventual<Value> {
   if (isRecord(self)) {
     const field = toText(key, context);
-    return Object.hasOwn(self, field) ? self[field] : errorMember(self, field, context);
+    return Object.hasOwn(self, field) ? readField(self, field, context) : errorMember(self, field, context);
   }
   const name = toIndexOrName(key, context);
   if (isNullish(self)) throw fault("L4010", `cannot read "${name}" of ${self}`);
@@ -155,6 +175,7 @@ export function getMember(self: Value, key: Value, context: Context): Value {
     if (typeof self === "string") context.meter.flatten(self);
     if (typeof name === "number") return self[name];
   }
+  if (name === "name" && self instanceof Fn && self.traits?.name && context.revision >= 2) return self.traits.name;
   const property = propertyOf(self, String(name));
   if (property !== undefined) return property;
   if (methodOf(self, name, context)) throw unsupported("L4020", `the method ${name} is used as a value`);
@@ -169,9 +190,11 @@ export function setMember(self: Value, key: Value, value: Value, context: Contex
   if (name === "__proto__") throw context.standard ? fault("L4014", 'cannot set "__proto__"') : unsupported("L1028");
   if (isRecord(self)) {
     assertWritable(self, context);
+    if (getterOf(self, String(name))) throw fault("L4014", "cannot set a member that has only a getter");
     return setField(self, String(name), value, context);
   }
   if (self instanceof RegExpValue && name === "lastIndex") return assignLastIndex(self, value, context);
+  if (self instanceof UrlValue && isUrlPart(name)) return self.assign(name, value, context);
   if (!Array.isArray(self) || (typeof name === "string" && name !== "length")) {
     const raise = isPrimitive(self) ? fault : unsupported;
     throw raise(isNullish(self) ? "L4010" : "L4014", `cannot set "${name}" on ${describe(self)}`);
@@ -216,9 +239,28 @@ export function deleteMember(self: Value, key: Value, context: Context): true {
   }
   if (!Object.hasOwn(self, name)) return true;
   assertWritable(self, context);
+  getters.get(self)?.delete(name);
   delete self[name];
   return true;
 }
+
+/** Returns an array with what `select` makes of each of these fields. Without `select`, it lists the keys. */
+export function listFields(
+  fields: Readonly<ValueRecord>,
+  keys: string[],
+  context: Context,
+  select?: SelectField,
+): Eventual<Value> {
+  if (select === undefined) return created(keys, context);
+  const items: Value[] = [];
+  const done = each(keys, context, (index) => {
+    const key = keys[index] as string;
+    return after(readField(fields, key, context), (value) => void items.push(select(key, value, context)));
+  });
+  return after(done, () => created(items, context));
+}
+
+export type SelectField = (key: string, value: Value, context: Context) => Value;
 
 /** The keys that `for...in` and `Object.keys` list. */
 export function keysOf(self: Value, context: Context): string[] {

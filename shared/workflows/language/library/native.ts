@@ -70,6 +70,23 @@ export function namespace(members: Members): ValueRecord {
   return Object.freeze(record);
 }
 
+/** The globals such as `Array` and `Error`, by name. */
+export const TYPES = new Map<string, Fn>();
+
+export function registerType(name: string, call: Native, traits: Traits): Fn {
+  const type = new Fn(call, "", { ...traits, name });
+  TYPES.set(name, type);
+  return type;
+}
+
+/** The records that have no prototype in JavaScript either, and so no `constructor`. */
+export const bareRecords = new WeakSet<object>();
+
+export function bare(record: ValueRecord): ValueRecord {
+  bareRecords.add(record);
+  return record;
+}
+
 /** Builds a global such as `Array`. Without `call`, it can be used only with `new`. */
 export function defineType(
   name: string,
@@ -79,7 +96,7 @@ export function defineType(
     throw fault("L4011", `${name} must be called with \`new\``);
   };
   const { call = needsNew, construct, hasInstance, members = {} } = type;
-  return new Fn(metered(call), "", {
+  return registerType(name, metered(call), {
     members: namespace(members),
     ...(construct && { construct: metered(construct) }),
     ...(hasInstance && { hasInstance }),

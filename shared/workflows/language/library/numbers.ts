@@ -1,4 +1,5 @@
 /** `Math`, `Number`, `Boolean`, and the methods of numbers and booleans. */
+import { after } from "../runtime/eventual.ts";
 import {
   type Context,
   type Native,
@@ -8,6 +9,7 @@ import {
   toNumber,
   unsupported,
 } from "../runtime/values.ts";
+import { each } from "../runtime/work.ts";
 import { LOCALE_UNITS, withLocale } from "./locale.ts";
 import {
   type Members,
@@ -25,10 +27,16 @@ import {
 /** More would overflow the host's stack. */
 const MAX_HOST_ARGUMENTS = 10_000;
 
-const folding =
-  (combine: (a: number, b: number) => number, initial: number): Native =>
-  (args, context) =>
-    args.reduce<number>((total, arg) => combine(total, toNumber(arg, context)), initial);
+/** Combines the arguments as numbers, and skips holes. */
+export function folding(combine: (a: number, b: number) => number, initial: number): Native {
+  return (args, context) => {
+    let total = initial;
+    const done = each(args, context, (index): undefined => {
+      if (index in args) total = combine(total, toNumber(args[index], context));
+    });
+    return after(done, () => total);
+  };
+}
 
 function hypot(args: Value[], context: Context): number {
   if (args.length > MAX_HOST_ARGUMENTS)

@@ -1,6 +1,6 @@
 /** `Object`, `Array` and `structuredClone`. */
 import { LIMITS } from "../limits.ts";
-import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -23,6 +23,7 @@ import {
   isNullish,
   isPrimitive,
   isRecord,
+  readField,
   recordOf,
   setField,
   toNumber,
@@ -30,11 +31,12 @@ import {
   tooDeep,
   unsupported,
 } from "../runtime/values.ts";
+import { type Work, awaited, each, paced } from "../runtime/work.ts";
 import { Collection, asEntry, createCollection, forEachOf, groupBy } from "./collections.ts";
 import { DateValue } from "./dates.ts";
 import { createError } from "./errors.ts";
-import { hasOwnMember, keysOf, setMember } from "./members.ts";
-import { defineType, toFunction, wrongType } from "./native.ts";
+import { type SelectField, hasOwnMember, keysOf, listFields, setMember } from "./members.ts";
+import { bare, defineType, toFunction, wrongType } from "./native.ts";
 import { RegExpValue, createRegExp } from "./regexps.ts";
 
 function present(value: Value): Value {
@@ -42,17 +44,12 @@ function present(value: Value): Value {
   return value;
 }
 
-function listing(select: (key: string, value: Value, context: Context) => Value): Native {
-  return ([source], context) => {
-    const fields = fieldsOf(present(source), context);
-    return created(
-      keysOf(source, context).map((key) => select(key, fields[key], context)),
-      context,
-    );
-  };
+function listing(select?: SelectField): Native {
+  return ([source], context) =>
+    listFields(fieldsOf(present(source), context), keysOf(source, context), context, select);
 }
 
-function fromEntries([entries]: Value[], context: Context): Eventual<Value> {
+function fromEntries([entries]: Value[], context: Context): Eventual<ValueRecord> {
   const record = created({}, context);
   const done = forEachOf(entries, context, (entry) =>
     setField(record, toText(asEntry(entry)[0], context), asEntry(entry)[1], context),
@@ -60,11 +57,15 @@ function fromEntries([entries]: Value[], context: Context): Eventual<Value> {
   return after(done, () => record);
 }
 
-function assign([target, ...sources]: Value[], context: Context): Value {
+function* assign([target, ...sources]: Value[], context: Context): Work<Value> {
   if (isPrimitive(target)) throw wrongType("a record", target, isNullish(target) ? fault : unsupported);
   for (const source of sources) {
     const fields = fieldsOf(source, context);
-    for (const key of keysOf(source, context)) setMember(target, key, fields[key], context);
+    for (const key of keysOf(source, context)) {
+      setMember(target, key, yield* awaited(readField(fields, key, context)), context);
+      yield;
+    }
+    yield;
   }
   return target;
 }
@@ -89,11 +90,11 @@ const OBJECT = defineType("Object", {
   construct: emptyRecord,
   hasInstance: (value) => !isPrimitive(value),
   members: {
-    keys: listing((key) => key),
+    keys: listing(),
     values: listing((_key, value) => value),
     entries: listing((key, value, context) => created([key, value], context)),
     fromEntries,
-    assign,
+    assign: (args, context) => paced(assign(args, context), context),
     freeze,
     isFrozen: ([value]) => {
       if (value instanceof Instance || value instanceof Fn) throw wrongType("a record or an array", value, unsupported);
@@ -101,9 +102,10 @@ const OBJECT = defineType("Object", {
     },
     hasOwn: ([value, key], context) => hasOwnMember(present(value), key, context),
     is: ([a, b], context) => (typeof a === "string" ? equals(a, b, context) : Object.is(a, b)),
-    groupBy: (args, context) => after(groupBy(args, context, toText), (groups) => fromEntries([groups], context)),
+    groupBy: (args, context) =>
+      after(groupBy(args, context, toText), (groups) => after(fromEntries([groups], context), bare)),
     create: ([prototype, fields], context) => {
-      if (prototype === null && fields === undefined) return created({}, context);
+      if (prototype === null && fields === undefined) return bare(created({}, context));
       throw unsupported("L4016", "records have no prototype, so only `Object.create(null)` is supported");
     },
   },
@@ -131,7 +133,7 @@ function from([source, callback, thisArg]: Value[], context: Context): Eventual<
   // Above the limit, `allocateElements` throws.
   if (length > LIMITS.arrayLength) context.meter.allocateElements(length);
   return after(
-    iterate({ length }, (index) => add(source[index], index)),
+    each({ length }, context, (index) => add(source[index], index)),
     () => result,
   );
 }
@@ -155,11 +157,12 @@ function emptyCopy(value: Value & object, context: Context): Value & object {
   return createError(type, { message: value["message"], ...("cause" in value && { cause: undefined }) }, context);
 }
 
-function structuredClone(args: Value[], context: Context): Value {
+function structuredClone(args: Value[], context: Context): Eventual<Value> {
   if (args.length === 0 || args[1] !== undefined)
     throw (args.length === 0 ? fault : unsupported)("L4016", "structuredClone takes one argument");
   const copies = new Map<Value, Value>();
-  const clone = (value: Value, depth: number): Value => {
+  function* clone(value: Value, depth: number): Work<Value> {
+    yield;
     context.meter.read(SIZE.field);
     if (isPrimitive(value)) return value;
     if (copies.has(value)) return copies.get(value);
@@ -168,19 +171,19 @@ function structuredClone(args: Value[], context: Context): Value {
     copies.set(value, copy);
     if (value instanceof Collection) {
       for (const [key, member] of value.entries) {
-        (copy as Collection).set(clone(key, depth + 1), clone(member, depth + 1), context);
+        (copy as Collection).set(yield* clone(key, depth + 1), yield* clone(member, depth + 1), context);
       }
     } else if (!(value instanceof Instance)) {
       // As in JavaScript, an error loses its other fields.
       for (const key of errorTypeOf(value) ? Object.getOwnPropertyNames(copy) : Object.keys(value)) {
-        const member = clone((value as ValueRecord)[key], depth + 1);
+        const member = yield* clone(yield* awaited(readField(value as ValueRecord, key, context)), depth + 1);
         if (isRecord(copy)) setField(copy, key, member, context);
         else (copy as unknown as ValueRecord)[key] = member;
       }
     }
     return copy;
-  };
-  return clone(args[0], 0);
+  }
+  return paced(clone(args[0], 0), context);
 }
 
 export const OBJECT_GLOBALS: ValueRecord = {

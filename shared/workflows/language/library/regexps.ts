@@ -1,7 +1,9 @@
 /** `RegExp`, and the parts of the string methods that search with one. */
 import { truncate } from "../diagnostics.ts";
+import { after } from "../runtime/eventual.ts";
 import {
   type Context,
+  type Cursor,
   END,
   Instance,
   type Native,
@@ -15,6 +17,7 @@ import {
   toText,
   unsupported,
 } from "../runtime/values.ts";
+import { type Work, paced } from "../runtime/work.ts";
 import { createIterator } from "./iterators.ts";
 import { type Methods, charged, defineType } from "./native.ts";
 import { type Pattern, type Spans, compilePattern } from "./regexp/pattern.ts";
@@ -144,15 +147,15 @@ function toArray({ index, texts, groups }: Match, input: string, context: Contex
 const startOf = ({ lastIndex }: RegExpValue): number => Math.max(0, Math.trunc(lastIndex) || 0);
 
 /** Searches once. With the flag `g` or `y`, it starts at `lastIndex` and updates it. */
-function searchOnce(self: RegExpValue, text: string, context: Context): Spans | undefined {
+function* searchOnce(self: RegExpValue, text: string, context: Context): Work<Spans | undefined> {
   const isStateful = /[gy]/.test(self.flags);
-  const spans = self.pattern.search(text, isStateful ? startOf(self) : 0, context.meter);
+  const spans = yield* self.pattern.search(text, isStateful ? startOf(self) : 0, context.meter);
   if (isStateful) self.setLastIndex(spans?.[0][1] ?? 0, context);
   return spans;
 }
 
-function exec(self: RegExpValue, text: string, context: Context): Value {
-  const spans = searchOnce(self, text, context);
+function* exec(self: RegExpValue, text: string, context: Context): Work<Value> {
+  const spans = yield* searchOnce(self, text, context);
   return spans ? toArray(toMatch(spans, self.pattern, text, context), text, context) : null;
 }
 
@@ -160,10 +163,10 @@ const nextIndex = ({ flags }: RegExpValue, text: string, index: number): number 
   index + (flags.includes("u") && (text.codePointAt(index) ?? 0) > 0xffff ? 2 : 1);
 
 /** Returns a function that finds each match in turn. */
-function matcher(self: RegExpValue, text: string, from: number): (context: Context) => Match | undefined {
+function matcher(self: RegExpValue, text: string, from: number): (context: Context) => Work<Match | undefined> {
   let position = from;
-  return (context) => {
-    const spans = self.pattern.search(text, position, context.meter);
+  return function* (context) {
+    const spans = yield* self.pattern.search(text, position, context.meter);
     if (spans === undefined) return undefined;
     const [start, end] = spans[0];
     position = end > start ? end : nextIndex(self, text, end);
@@ -172,15 +175,15 @@ function matcher(self: RegExpValue, text: string, from: number): (context: Conte
 }
 
 /** Returns every match if the pattern has the flag `g`, and otherwise at most one. */
-export function matchesOf(self: RegExpValue, text: string, context: Context): Match[] {
+export function* matchesOf(self: RegExpValue, text: string, context: Context): Work<Match[]> {
   if (!self.flags.includes("g")) {
-    const spans = searchOnce(self, text, context);
+    const spans = yield* searchOnce(self, text, context);
     return spans ? [toMatch(spans, self.pattern, text, context)] : [];
   }
   self.setLastIndex(0, context);
   const next = matcher(self, text, 0);
   const matches: Match[] = [];
-  for (let match = next(context); match; match = next(context)) matches.push(match);
+  for (let match = yield* next(context); match; match = yield* next(context)) matches.push(match);
   return matches;
 }
 
@@ -188,14 +191,14 @@ export function assertGlobal({ flags }: RegExpValue, method: string): void {
   if (!flags.includes("g")) throw fault("L4016", `${method} needs a regular expression with the flag g`);
 }
 
-export function splitAt(self: RegExpValue, text: string, limit: number, context: Context): Value[] {
+export function* splitAt(self: RegExpValue, text: string, limit: number, context: Context): Work<Value[]> {
   const pattern = compilePattern(self.source, self.flags.replace("y", ""), context.meter);
   const parts = created<Value[]>([], context);
-  if (text === "" && pattern.search(text, 0, context.meter)) return parts;
+  if (text === "" && (yield* pattern.search(text, 0, context.meter))) return parts;
   context.meter.allocateString(text.length);
   let partStart = 0;
   for (let position = 0; position < text.length && parts.length < limit;) {
-    const spans = pattern.search(text, position, context.meter);
+    const spans = yield* pattern.search(text, position, context.meter);
     if (spans === undefined || spans[0][0] === text.length) break;
     const [start, end] = spans[0];
     if (end === partStart) position = nextIndex(self, text, position);
@@ -218,27 +221,34 @@ const toRegExp = (value: Value, flags: string, context: Context): RegExpValue =>
 export const MATCHING_METHODS: Methods<string> = {
   match: (self, [pattern], context) => {
     const regExp = toRegExp(pattern, "", context);
-    if (!regExp.flags.includes("g")) return exec(regExp, self, context);
-    const texts = matchesOf(regExp, self, context).map((match) => match.texts[0]);
-    return texts.length > 0 ? created(texts, context) : null;
+    if (!regExp.flags.includes("g")) return paced(exec(regExp, self, context), context);
+    return after(paced(matchesOf(regExp, self, context), context), (matches) =>
+      matches.length > 0
+        ? created(
+            matches.map(({ texts }) => texts[0]),
+            context,
+          )
+        : null,
+    );
   },
   matchAll: (self, [pattern], context) => {
     const regExp = toRegExp(pattern, "g", context);
     assertGlobal(regExp, "matchAll");
     const next = matcher(regExp, self, startOf(regExp));
-    const cursor = (reader: Context): Value | typeof END => {
-      const match = next(reader);
-      return match ? toArray(match, self, reader) : END;
-    };
+    const cursor: Cursor = (reader) =>
+      after(paced(next(reader), reader), (match) => (match ? toArray(match, self, reader) : END));
     return createIterator(self, cursor, context);
   },
   search: (self, [pattern], context) =>
-    toRegExp(pattern, "", context).pattern.search(self, 0, context.meter)?.[0][0] ?? -1,
+    after(
+      paced(toRegExp(pattern, "", context).pattern.search(self, 0, context.meter), context),
+      (spans) => spans?.[0][0] ?? -1,
+    ),
 };
 
 export const REGEXP_METHODS: Methods<RegExpValue> = {
-  exec: (self, [text], context) => exec(self, toText(text, context), context),
-  test: (self, [text], context) => searchOnce(self, toText(text, context), context) !== undefined,
+  exec: (self, [text], context) => paced(exec(self, toText(text, context), context), context),
+  test: (self, [text], context) => after(paced(searchOnce(self, toText(text, context), context), context), Boolean),
   toString: (self: RegExpValue, _args: Value[], context: Context) => toText(self, context),
 };
 

@@ -2,7 +2,7 @@
 import { digestOf } from "../../../core/contract/canonical.ts";
 import { LIMITS } from "../limits.ts";
 import { canonical, serialize } from "../runtime/data.ts";
-import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -17,23 +17,27 @@ import {
   toNumber,
   toText,
 } from "../runtime/values.ts";
+import { type Work, awaited, each, paced } from "../runtime/work.ts";
 import { ARRAY_METHODS } from "./arrays.ts";
 import type { Methods } from "./native.ts";
 
 const compareKeys = <T>(a: T, b: T): number => (a < b ? -1 : Number(a > b));
 
-/** A stable merge sort. The host's own cannot wait for a comparison that contains a step. */
-function mergeSort(items: Value[], compare: (a: Value, b: Value) => Eventual<number>): Eventual<Value[]> {
+/** A stable merge sort. The host's own cannot pause, or wait for a comparison that contains a step. */
+function mergeSort<T>(items: T[], context: Context, compare: (a: T, b: T) => Eventual<number>): Eventual<T[]> {
   if (items.length < 2) return items;
   const middle = items.length >> 1;
-  return after(mergeSort(items.slice(0, middle), compare), (left) =>
-    after(mergeSort(items.slice(middle), compare), (right) => {
-      const merged: Value[] = [];
+  return after(mergeSort(items.slice(0, middle), context, compare), (left) =>
+    after(mergeSort(items.slice(middle), context, compare), (right) => {
+      const merged: T[] = [];
       let [l, r] = [0, 0];
-      const done = iterate<true>(items, () => {
+      const done = each<true>(items, context, () => {
         if (l === left.length || r === right.length) return true;
         // V8 also passes the later element first, which matters to a comparator that never returns 0.
-        return after(compare(right[r], left[l]), (order) => void merged.push(order < 0 ? right[r++] : left[l++]));
+        return after(
+          compare(right[r] as T, left[l] as T),
+          (order) => void merged.push((order < 0 ? right[r++] : left[l++]) as T),
+        );
       });
       return after(done, () => merged.concat(left.slice(l), right.slice(r)));
     }),
@@ -46,7 +50,7 @@ function sorted(self: Value[], comparator: Value, context: Context): Eventual<Va
   context.meter.allocateElements(self.length);
   const items = self.filter((item) => item !== undefined);
   const missing = self.filter((item) => item === undefined);
-  const result = mergeSort(items, (a, b) => {
+  const result = mergeSort(items, context, (a, b) => {
     context.meter.read(SIZE.field);
     if (call === undefined) return compareKeys(toText(a, context), toText(b, context));
     return after(call([a, b], context), (order) => toNumber(order, context));
@@ -70,12 +74,15 @@ export const SORTING_METHODS: Methods<Value[]> = {
     after(sorted(created([...self], context), comparator, context), (items) => own(items, context)),
 };
 
+type SortKey = { readonly rank: number; readonly key: number | string };
+
 /** Places a value in the total order: first by rank, then by the key within that rank. */
-function sortKey(value: Value, context: Context): { rank: number; key: number | string } {
+function* sortKey(value: Value, context: Context): Work<SortKey> {
+  yield;
   if (typeof value === "number") return Number.isNaN(value) ? { rank: 2, key: 0 } : { rank: 1, key: value };
   if (typeof value === "string") return { rank: 3, key: toText(value, context) };
   if (isPrimitive(value)) return { rank: 0, key: [undefined, null, false, true].indexOf(value) };
-  return { rank: 4, key: serialize(value, context, canonical) };
+  return { rank: 4, key: yield* serialize(value, context, canonical) };
 }
 
 export function sortByKey(list: Value[], by: Value, context: Context): Eventual<Value> {
@@ -91,24 +98,36 @@ export function sortByKey(list: Value[], by: Value, context: Context): Eventual<
   const keyOf = new Fn((args) =>
     by === undefined ? args[0] : callbackOf(by, "the sort key")(args.slice(0, standard ? 2 : 1), context),
   );
-  return after(ARRAY_METHODS.map(items, [keyOf], context), (keys) => {
-    const rows = (keys as Value[]).map((key, index) => ({ index, ...sortKey(key, context) }));
-    const texts: string[] = [];
-    const textOf = (index: number): string => (texts[index] ??= serialize(items[index], context, canonical));
-    const breakTie = (a: number, b: number): number => (standard ? compareKeys(textOf(a), textOf(b)) : 0);
-    rows.sort((a, b) => a.rank - b.rank || compareKeys(a.key, b.key) || breakTie(a.index, b.index));
-    return created(
-      rows.map(({ index }) => items[index]),
-      context,
-    );
-  });
+  return after(ARRAY_METHODS.map(items, [keyOf], context), (keys) =>
+    paced(inKeyOrder(items, keys as Value[], context), context),
+  );
 }
 
-export function unique(list: Value[], context: Context): Value {
+function* inKeyOrder(items: Value[], keys: Value[], context: Context): Work<Value> {
+  type Row = SortKey & { readonly item: Value; text?: string };
+  const rows: Row[] = [];
+  for (const [index, item] of items.entries()) {
+    const { rank, key } = yield* sortKey(keys[index], context);
+    rows.push({ rank, key, item });
+  }
+  const textOf = (row: Row): Eventual<string> =>
+    row.text ?? after(paced(serialize(row.item, context, canonical), context), (text) => (row.text = text));
+  const breakTie = (a: Row, b: Row): Eventual<number> =>
+    context.standard ? after(textOf(a), (left) => after(textOf(b), (right) => compareKeys(left, right))) : 0;
+  const ordered = yield* awaited(
+    mergeSort(rows, context, (a, b) => a.rank - b.rank || compareKeys(a.key, b.key) || breakTie(a, b)),
+  );
+  return created(
+    ordered.map(({ item }) => item),
+    context,
+  );
+}
+
+export function* unique(list: Value[], context: Context): Work<Value> {
   const firsts = new Map<string, Value>();
   context.meter.spend(list.length);
   for (const item of list) {
-    const { rank, key } = sortKey(item, context);
+    const { rank, key } = yield* sortKey(item, context);
     const text = `${rank}${key}`;
     // Long keys are hashed, because V8 looks up very long strings slowly.
     const id = text.length > LIMITS.fieldNameLength ? digestOf(text) : text;

@@ -1,6 +1,6 @@
 /** `String` and the methods of strings. A result that could be huge is checked against the limits before it is built. */
 import { LIMITS } from "../limits.ts";
-import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
 import {
   type Context,
   Fn,
@@ -9,20 +9,23 @@ import {
   type Primitive,
   type Value,
   type ValueRecord,
+  arrayText,
   callbackOf,
   created,
   errorTypeOf,
   fault,
   fieldOrMethod,
   hasOwnConversion,
+  isExtended,
   isPrimitive,
   isRecord,
-  joinTexts,
+  joining,
   primitive,
   toNumber,
   toText,
   unsupported,
 } from "../runtime/values.ts";
+import { type Work, awaited, paced } from "../runtime/work.ts";
 import { LOCALE_UNITS, withLocale } from "./locale.ts";
 import {
   type Hint,
@@ -36,6 +39,7 @@ import {
   toFunction,
 } from "./native.ts";
 import { MATCHING_METHODS, type Match, RegExpValue, assertGlobal, matchesOf, splitAt } from "./regexps.ts";
+import { findText, isLongSearch, splitText } from "./text-search.ts";
 
 type NativeMethods = Record<string, (...args: Primitive[]) => Primitive>;
 
@@ -68,6 +72,21 @@ function scanning(name: string): Method<string> {
   };
 }
 
+function searching(name: string): Method<string> {
+  const whole = scanning(name);
+  const method = name === "lastIndexOf" ? name : "indexOf";
+  return (self, args, context) => {
+    const [pattern, position] = args;
+    if (typeof pattern !== "string" || !isLongSearch(self, pattern)) return whole(self, args, context);
+    // `whole` also charges twice for reading the pattern.
+    chargeSearch(self, toText(toText(pattern, context), context), context);
+    const wanted = Math.trunc(toNumber(position, context));
+    const from = Number.isNaN(wanted) && method === "lastIndexOf" ? Infinity : Math.max(0, wanted || 0);
+    const found = paced(findText(self, method, pattern, from, context.meter), context);
+    return after(found, (index) => (name === "includes" ? index >= 0 : index));
+  };
+}
+
 function growing(name: string, resultLength: (self: string, count: number) => number): Method<string> {
   const method = native(name, "number", "string");
   return (self, args, context) => {
@@ -78,15 +97,15 @@ function growing(name: string, resultLength: (self: string, count: number) => nu
   };
 }
 
-function split(self: string, [separator, limit = -1]: Value[], context: Context): Value {
+function split(self: string, [separator, limit = -1]: Value[], context: Context): Eventual<Value> {
   // As in JavaScript, the limit is an unsigned 32-bit number, so -1 means no limit.
   const count = Math.min(toNumber(limit, context) >>> 0, LIMITS.arrayLength + 1);
   if (separator === undefined) return created([self].slice(0, count), context);
-  if (separator instanceof RegExpValue) return splitAt(separator, self, count, context);
+  if (separator instanceof RegExpValue) return paced(splitAt(separator, self, count, context), context);
   const pattern = toText(separator, context);
   chargeSearch(self, pattern, context);
   context.meter.allocateString(self.length);
-  return created(self.split(pattern, count), context);
+  return after(paced(splitText(self, pattern, count, context.meter), context), (parts) => created(parts, context));
 }
 
 /** Returns what a reference such as `$&`, `$1` or `$<name>` stands for. */
@@ -103,74 +122,65 @@ function resolve(reference: string, { index, texts, groups }: Match, text: strin
   return (texts[Number(digits)] ?? "") + reference.slice(1 + digits.length);
 }
 
-function expand(template: string, match: Match, text: string, context: Context): string {
+function* expand(template: string, match: Match, text: string, context: Context): Work<string> {
   if (!template.includes("$")) return template;
   // Each `$<` without an end is searched to the end of the template.
   if (match.groups) context.meter.read(template.length * (template.split("$<").length - 1));
   const numbered = match.texts.length > 1 ? /(\$(?:[$&`']|\d\d?))/ : /(\$[$&`'])/;
   const parts = template.split(match.groups ? /(\$(?:[$&`']|\d\d?|<[^>]*>))/ : numbered);
-  return joinTexts(
+  return yield* joining(
     parts.map((part, index) => (index % 2 === 0 ? part : resolve(part, match, text))),
     "",
     context,
   );
 }
 
-/** Returns a function that gives the next match, given how many there were and where the last one ended. */
-function finder(
-  self: string,
-  search: Value,
-  all: boolean,
-  context: Context,
-): (count: number, end: number) => Match | undefined {
+function* replace(self: string, [search, replacement]: Value[], all: boolean, context: Context): Work<string> {
+  if (context.standard) primitive(replacement, context);
+  const { meter } = context;
+  const parts: string[] = [];
+  let end = 0;
+  function* replaceMatch(match: Match): Work<void> {
+    const { index, texts, groups } = match;
+    meter.allocateElements(2);
+    const value =
+      replacement instanceof Fn
+        ? yield* awaited(callbackOf(replacement)([...texts, index, self, ...(groups ? [groups] : [])], context))
+        : yield* expand(toText(replacement, context), match, self, context);
+    parts.push(self.slice(end, index), toText(value, context));
+    end = index + texts[0].length;
+    yield;
+  }
   if (search instanceof RegExpValue) {
     if (all) assertGlobal(search, "replaceAll");
-    const matches = matchesOf(search, self, context);
-    return (count) => matches[count];
+    for (const match of yield* matchesOf(search, self, context)) yield* replaceMatch(match);
+  } else {
+    const pattern = toText(search, context);
+    chargeSearch(self, pattern, context);
+    for (let count = 0; count <= (all ? self.length : 0); count += 1) {
+      const index = pattern === "" ? count : yield* findText(self, "indexOf", pattern, end, meter);
+      if (index < 0) break;
+      yield* replaceMatch({ index, texts: [pattern], groups: undefined });
+    }
   }
-  const pattern = toText(search, context);
-  chargeSearch(self, pattern, context);
-  return (count, end) => {
-    if (count > (all ? self.length : 0)) return undefined;
-    const index = pattern === "" ? count : self.indexOf(pattern, end);
-    return index < 0 ? undefined : { index, texts: [pattern], groups: undefined };
-  };
-}
-
-function replacing(all: boolean): Method<string> {
-  return (self, [search, replacement], context) => {
-    if (context.standard) primitive(replacement, context);
-    const find = finder(self, search, all, context);
-    const replace = (match: Match): Eventual<Value> =>
-      replacement instanceof Fn
-        ? callbackOf(replacement)([...match.texts, match.index, self, ...(match.groups ? [match.groups] : [])], context)
-        : expand(toText(replacement, context), match, self, context);
-    const parts: string[] = [];
-    let end = 0;
-    const done = iterate<true>({ length: Infinity }, (count) => {
-      const match = find(count, end);
-      if (match === undefined) return true;
-      context.meter.allocateElements(2);
-      parts.push(self.slice(end, match.index));
-      end = match.index + match.texts[0].length;
-      return after(replace(match), (value) => void parts.push(toText(value, context)));
-    });
-    return after(done, () => joinTexts([...parts, self.slice(end)], "", context));
-  };
+  parts.push(self.slice(end));
+  return yield* joining(parts, "", context);
 }
 
 /** The methods of the standard language. */
 export const STRING_METHODS = {
-  ...tableOf("trim trimStart trimEnd includes indexOf lastIndexOf", scanning),
+  ...tableOf("trim trimStart trimEnd", scanning),
+  ...tableOf("includes indexOf lastIndexOf", searching),
   ...tableOf("toLowerCase toUpperCase slice substring at charAt", native),
   ...tableOf("startsWith endsWith", (name) => native(name, "string")),
   split,
-  replace: replacing(false),
-  replaceAll: replacing(true),
+  replace: (self, args, context) => paced(replace(self, args, false, context), context),
+  replaceAll: (self, args, context) => paced(replace(self, args, true, context), context),
   repeat: growing("repeat", (self, count) => self.length * count),
   padStart: growing("padStart", (_self, length) => length),
   padEnd: growing("padEnd", (_self, length) => length),
-  concat: (self, args, context) => joinTexts([self, ...args.map((arg) => toText(arg, context))], "", context),
+  concat: (self, args, context) =>
+    paced(joining([self, ...args.map((arg) => toText(arg, context))], "", context), context),
 } satisfies Methods<string>;
 
 /** Accounts for Unicode normalisation, which sorts each run of combining marks in quadratic time. */
@@ -219,6 +229,7 @@ export const EXTENDED_STRING_METHODS: Methods<string> = {
 
 /** Like `String(value)`. Unlike an implicit conversion, it also gives text such as "[object Object]". */
 export function toExplicitText(value: Value, context: Context): Eventual<string> {
+  if (Array.isArray(value) && isExtended(context)) return paced(arrayText(value, context), context);
   const method = isRecord(value) ? fieldOrMethod(value, "toString") : undefined;
   if (method instanceof Fn) {
     return after(callbackOf(method, "toString", value)([], context), (text) => {

@@ -6,6 +6,7 @@ import {
   ProgramError,
   type ValueRecord,
   errorTypeOf,
+  getterOf,
   isExtended,
   isFatal,
   isRecord,
@@ -85,7 +86,7 @@ function intercept<T>(
     context.meter.spend(EXCEPTION_UNITS);
     // The engine's error messages are not charged to the run's memory when they are created. The program can now
     // keep this one, so charge it here.
-    const message = isRecord(thrown.value) ? thrown.value["message"] : undefined;
+    const message = isRecord(thrown.value) && !getterOf(thrown.value, "message") ? thrown.value["message"] : undefined;
     if (typeof message === "string") context.meter.allocateString(message.length);
     return handle(thrown);
   });

@@ -9,6 +9,7 @@ import {
   type Context,
   Fn,
   Instance,
+  type Primitive,
   type Value,
   type ValueRecord,
   defineField,
@@ -16,12 +17,15 @@ import {
   errorTypeOf,
   fault,
   fieldOrMethod,
+  getters,
   isExtended,
   isOwned,
   isPrimitive,
   own,
+  readField,
   tooDeep,
 } from "./values.ts";
+import { type Work, awaited } from "./work.ts";
 
 /**
  * Returns a frozen JSON copy of a value. A date becomes its ISO text, and an error a record with its name and message.
@@ -30,12 +34,12 @@ import {
  * Unless the run is extended, this also freezes the parts of the original that the current branch created. Freezing
  * other parts would be visible to concurrent branches.
  */
-export function toJson(value: Value, name: string, context: Context): Json {
+export function toJson(value: Value, name: string, context: Context): Work<Json> {
   return copyAsJson(value, [name], context, Object.freeze);
 }
 
 /** Like `toJson`, for a copy that the program receives. See `delivered`. */
-export function toResult(value: Value, name: string, context: Context): Json {
+export function toResult(value: Value, name: string, context: Context): Work<Json> {
   return copyAsJson(value, [name], context, (copy) => delivered(copy, context));
 }
 
@@ -49,9 +53,11 @@ const CONVERSIONS = {
   Map: "`Object.fromEntries(map)`",
   Iterator: "`[...iterator]`",
   RegExp: "`String(pattern)`",
+  URLSearchParams: "`String(params)`",
 };
 
 function instanceAsJson(value: Instance, path: string): string {
+  if (value.kind === "URL") return String(value.toPrimitive?.("string"));
   if (value.kind !== "Date") {
     throw fault("L3041", `${path} is ${describe(value)}, which is not JSON; use ${CONVERSIONS[value.kind]}`);
   }
@@ -76,7 +82,7 @@ function assertFieldName(key: string, path: (string | number)[], context: Contex
   throw fault("L3041", `${path.join(".")} ${context.legacy ? "" : "has a field name that "}is not valid Unicode`);
 }
 
-function copyAsJson(value: Value, path: (string | number)[], context: Context, finish: (copy: object) => void): Json {
+function primitiveAsJson(value: Primitive, path: (string | number)[], context: Context): Json {
   if (typeof value === "string") {
     context.meter.flatten(value);
     context.meter.read(value.length);
@@ -90,24 +96,40 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context, f
   if (value === null || typeof value === "boolean") return value;
   // Adding 0 turns -0 into 0, which is what a replay would read from the journal.
   if (typeof value === "number" && Number.isFinite(value)) return value + 0;
-  if (isPrimitive(value)) throw fault("L3041", `${path.join(".")} is ${value}, which is not JSON`);
+  throw fault("L3041", `${path.join(".")} is ${value}, which is not JSON`);
+}
+
+function* copyAsJson(
+  value: Value,
+  path: (string | number)[],
+  context: Context,
+  finish: (copy: object) => void,
+): Work<Json> {
+  if (isPrimitive(value)) return primitiveAsJson(value, path, context);
   if (value instanceof Fn) throw fault("L3042", `${path.join(".")} is a function, which is not JSON`);
   if (path.length > LIMITS.valueDepth) throw tooDeep(String(path[0]), fault);
-  const copyMember = (member: Value, key: string | number): Json => {
-    context.meter.allocate(typeof key === "number" ? SIZE.element : SIZE.field);
-    if (typeof key === "string") assertFieldName(key, path, context);
-    path.push(key);
-    const copy = copyAsJson(member, path, context, finish);
-    path.pop();
-    return copy;
-  };
   context.meter.spend(1);
   context.meter.allocate(SIZE.object);
   if (value instanceof Instance) return instanceAsJson(value, path.join("."));
   if (!Array.isArray(value) && !Object.hasOwn(value, "toJSON") && fieldOrMethod(value, "toJSON")) {
     throw fault("L3041", `${path.join(".")} has a toJSON method; call it, and pass its result`);
   }
-  const copy = Array.isArray(value) ? Array.from(value, copyMember) : mapFields(withErrorFields(value), copyMember);
+  const source = Array.isArray(value) ? value : withErrorFields(value);
+  const copy: Json[] | Record<string, Json> = Array.isArray(source) ? [] : {};
+  for (const key of Array.isArray(source) ? source.keys() : Object.keys(source)) {
+    context.meter.allocate(typeof key === "number" ? SIZE.element : SIZE.field);
+    if (typeof key === "string") assertFieldName(key, path, context);
+    const fields = source as ValueRecord;
+    const member = getters.has(source) ? yield* awaited(readField(fields, String(key), context)) : fields[key];
+    path.push(key);
+    const json = isPrimitive(member)
+      ? primitiveAsJson(member, path, context)
+      : yield* copyAsJson(member, path, context, finish);
+    path.pop();
+    if (Array.isArray(copy)) copy.push(json);
+    else defineField(copy, String(key), json);
+    yield;
+  }
   if (!isExtended(context) && isOwned(value, context)) Object.freeze(value);
   finish(copy);
   return copy;
@@ -120,7 +142,8 @@ export function mapFields<T, R>(record: Record<string, T>, map: (value: T, key: 
 }
 
 /** Returns a lower bound for the length of a value's JSON text. */
-export function measure(value: Value, context: Context, depth = 0): number {
+export function* measure(value: Value, context: Context, depth = 0): Work<number> {
+  yield;
   context.meter.read(SIZE.field);
   if (typeof value === "string") context.meter.flatten(value);
   if (isPrimitive(value)) return typeof value === "string" ? value.length + 2 : 1;
@@ -129,20 +152,20 @@ export function measure(value: Value, context: Context, depth = 0): number {
   if (depth > LIMITS.valueDepth) throw tooDeep("the value", fault);
   context.meter.read(SIZE.object * 2);
   let length = 1;
-  if (Array.isArray(value)) for (const item of value) length += measure(item, context, depth + 1) + 1;
+  if (Array.isArray(value)) for (const item of value) length += (yield* measure(item, context, depth + 1)) + 1;
   else {
     const record = withErrorFields(value);
-    for (const key of Object.keys(record)) length += key.length + measure(record[key], context, depth + 1) + 4;
+    for (const key of Object.keys(record)) length += key.length + (yield* measure(record[key], context, depth + 1)) + 4;
   }
   return length;
 }
 
-/** Returns `write(value)`, after checking that the text will fit in a string. */
-export function serialize(value: Value, context: Context, write: (value: Value) => string = JSON.stringify): string {
-  const minimum = measure(value, context);
+/** Returns the JSON text, or that of `write`, after checking that it will fit in a string. */
+export function* serialize(value: Value, context: Context, write?: (value: Value) => Work<string>): Work<string> {
+  const minimum = yield* measure(value, context);
   // Above the limit, `allocateString` throws before the text is built.
   if (minimum > LIMITS.stringLength) context.meter.allocateString(minimum);
-  const text = write(value);
+  const text = write ? yield* write(value) : JSON.stringify(value);
   context.meter.allocateString(text.length);
   return text;
 }
@@ -150,27 +173,36 @@ export function serialize(value: Value, context: Context, write: (value: Value) 
 /** A number that `measure` counts as one character can take this many bytes. */
 const MAX_EXPANSION = 25;
 
-/** Stops the run if a value is too large for the journal. Returns its approximate length. */
-export function assertRecordable(value: Json, name: string, context: Context): number {
-  const minimum = measure(value, context);
-  if (minimum * MAX_EXPANSION <= LIMITS.valueBytes) return minimum;
-  if (minimum <= LIMITS.valueBytes && Buffer.byteLength(JSON.stringify(value)) <= LIMITS.valueBytes) return minimum;
+/** Stops the run if a value is too large for the journal. */
+export function assertRecordable(value: Json, name: string, context: Context): void {
+  const measuring = measure(value, context);
+  let next = measuring.next();
+  // It yields once for each value, and each takes at least a byte.
+  for (let count = 0; !next.done && count < LIMITS.valueBytes; count += 1) next = measuring.next();
+  const minimum = next.done ? next.value : Infinity;
+  if (minimum * MAX_EXPANSION <= LIMITS.valueBytes) return;
+  if (minimum <= LIMITS.valueBytes && Buffer.byteLength(JSON.stringify(value)) <= LIMITS.valueBytes) return;
   throw new Halt("L5006", `${name} is larger than ${LIMITS.valueBytes / 1024} KiB`);
 }
 
 /** Returns the RFC 8785 text of a value that has been measured. Unlike `canonicalJson`, it does not validate again. */
-export function canonical(value: Value): string {
+export function* canonical(value: Value): Work<string> {
+  yield;
   if (isPrimitive(value)) return JSON.stringify(value ?? null);
-  if (Array.isArray(value)) return `[${Array.from(value, canonical).join(",")}]`;
+  if (Array.isArray(value)) {
+    const items: string[] = [];
+    for (const item of value) items.push(yield* canonical(item));
+    return `[${items.join(",")}]`;
+  }
   const record = withErrorFields(value as ValueRecord);
-  return canonicalFields(record, Object.keys(record).sort());
+  return yield* canonicalFields(record, Object.keys(record).sort());
 }
 
 /** Like `canonical`, for the given fields of a record. Undefined fields are omitted. */
-export function canonicalFields(record: ValueRecord, sortedKeys: readonly string[]): string {
+export function* canonicalFields(record: ValueRecord, sortedKeys: readonly string[]): Work<string> {
   let text = "";
   for (const key of sortedKeys) {
-    if (record[key] !== undefined) text += `${text && ","}${JSON.stringify(key)}:${canonical(record[key])}`;
+    if (record[key] !== undefined) text += `${text && ","}${JSON.stringify(key)}:${yield* canonical(record[key])}`;
   }
   return `{${text}}`;
 }

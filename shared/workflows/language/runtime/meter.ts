@@ -27,15 +27,20 @@ const BYTES_PER_UNIT = 512;
 /** A shorter concatenation is charged in full at once. */
 const MIN_DEFERRED_LENGTH = 256;
 
+/** Each `isDue` brings the next pause this much closer, because some loops are charged little, or in advance. */
+const UNITS_PER_CHECK = 1 / 8;
+const MAX_RESUMED_PER_TURN = 256;
+
 export class Meter {
-  /** The number of branches that have yielded to the event loop and not yet resumed. */
-  yielding = 0;
   /** Once set, the program's next statement throws it. */
   interrupt: Error | undefined;
   readonly #pins: Pins;
   readonly #onGrowth: ((bytes: number) => void) | undefined;
   /** How many concatenations of each length have not been charged for their characters yet. */
   readonly #deferred = new Map<number, number>();
+  /** Resumes each paused branch. */
+  readonly #paused: (() => void)[] = [];
+  #isResuming = false;
   #units = 0;
   #bytes = 0;
   #nextYield: number;
@@ -45,6 +50,11 @@ export class Meter {
     this.#onGrowth = onGrowth;
     this.#pins = pins;
     this.#nextYield = pins.yieldEvery;
+  }
+
+  /** The number of branches that have yielded to the event loop and not yet resumed. */
+  get yielding(): number {
+    return this.#paused.length;
   }
 
   spend(units: number): void {
@@ -58,7 +68,29 @@ export class Meter {
   tick(units: number): Promise<void> | undefined {
     if (this.interrupt) throw this.interrupt;
     this.spend(units);
-    return this.#units < this.#nextYield ? undefined : this.#yield();
+    return this.#units < this.#nextYield ? undefined : this.pause("last");
+  }
+
+  /** Brings the next pause closer as `read` does, for work that has already been charged. */
+  countWork(bytes: number): void {
+    this.#nextYield -= bytes / BYTES_PER_UNIT;
+  }
+
+  /** Whether it is time to `pause`. It charges nothing. */
+  isDue(): boolean {
+    return this.#units >= (this.#nextYield -= UNITS_PER_CHECK);
+  }
+
+  /**
+   * Yields to the event loop. A built-in resumes `first` among the run's branches, so that they do not all hold its
+   * working memory at once.
+   */
+  async pause(place: "first" | "last"): Promise<void> {
+    await new Promise<void>((resume) => {
+      this.#paused[place === "first" ? "unshift" : "push"](resume);
+      if (!this.#isResuming) void this.#resumeAll();
+    });
+    if (this.interrupt) throw this.interrupt;
   }
 
   /** Charges the computation budget for reading this many bytes. */
@@ -108,11 +140,18 @@ export class Meter {
     this.allocate(added * SIZE.element);
   }
 
-  async #yield(): Promise<void> {
-    this.#nextYield = this.#units + this.#pins.yieldEvery;
-    this.yielding += 1;
-    await nextMacrotask();
-    this.yielding -= 1;
-    if (this.interrupt) throw this.interrupt;
+  /** In one turn of the event loop, all branches together get `yieldEvery` units. */
+  async #resumeAll(): Promise<void> {
+    this.#isResuming = true;
+    while (this.#paused.length > 0) {
+      // These come in the same turn, each after the previous branch has done all that it can.
+      const slots = this.#paused.slice(0, MAX_RESUMED_PER_TURN).map(nextMacrotask);
+      for (const [index, slot] of slots.entries()) {
+        await slot;
+        if (index === 0) this.#nextYield = this.#units + this.#pins.yieldEvery;
+        if (index === 0 || this.#units < this.#nextYield) this.#paused.shift()?.();
+      }
+    }
+    this.#isResuming = false;
   }
 }

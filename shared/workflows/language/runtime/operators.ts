@@ -3,8 +3,10 @@ import { type Eventual, after } from "./eventual.ts";
 import {
   type Context,
   Fn,
+  type Native,
   type Primitive,
   type Value,
+  arrayText,
   callable,
   callbackOf,
   describe,
@@ -18,6 +20,11 @@ import {
   primitive,
   unsupported,
 } from "./values.ts";
+import { paced } from "./work.ts";
+
+/** One statement can chain many expensive calls, so each may have to let other runs go first. */
+const inTurn = (call: Native, args: Value[], context: Context): Eventual<Value> =>
+  context.meter.isDue() ? context.meter.pause("last").then(() => call(args, context)) : call(args, context);
 
 /** Makes a call that the program wrote. `name` is the callee's text, for errors. */
 export function invoke(target: Value, name: string, args: Value[], context: Context): Eventual<Value> {
@@ -26,14 +33,14 @@ export function invoke(target: Value, name: string, args: Value[], context: Cont
   if (args.length > max && !context.legacy && args.slice(max).some((arg) => arg !== undefined)) {
     throw fault("L4016", `${name} takes at most ${max} argument${max === 1 ? "" : "s"}, not ${args.length}`);
   }
-  return call(args, context);
+  return inTurn(call, args, context);
 }
 
 export function construct(target: Value, name: string, args: Value[], context: Context): Eventual<Value> {
   const create = target instanceof Fn ? target.traits?.construct : undefined;
   if (create === undefined)
     throw (target instanceof Fn ? unsupported : fault)("L4011", `${name} cannot be used with \`new\``);
-  return create(args, context);
+  return inTurn(create, args, context);
 }
 
 export function instanceOf(value: Value, type: Value): boolean {
@@ -43,6 +50,9 @@ export function instanceOf(value: Value, type: Value): boolean {
 
 /** Calls a record's own `valueOf` or `toString`, as a conversion in JavaScript does. Returns any other value as it is. */
 export function applyConversion(value: Value, hint: "string" | "number", context: Context): Eventual<Value> {
+  // Earlier runs convert an array later, without pauses and for a slightly lower charge.
+  if (Array.isArray(value) && isExtended(context) && context.revision >= 2)
+    return paced(arrayText(value, context), context);
   if (!isRecord(value) || !isExtended(context)) return value;
   const call = (name: string): Eventual<Value> => {
     const method = fieldOrMethod(value, name);

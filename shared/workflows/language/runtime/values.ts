@@ -11,8 +11,10 @@
 import { CODES, type Code } from "../codes.ts";
 import { type Position, truncate } from "../diagnostics.ts";
 import { LIMITS } from "../limits.ts";
-import type { Eventual } from "./eventual.ts";
+import { type Eventual, after } from "./eventual.ts";
 import { Halt, type Meter, SIZE } from "./meter.ts";
+import { TextBuilder } from "./text-builder.ts";
+import { type Work, atOnce, each } from "./work.ts";
 
 export type Primitive = undefined | null | boolean | number | string;
 export type Value = Primitive | Value[] | ValueRecord | Instance | Fn;
@@ -50,6 +52,8 @@ export const isExtended = ({ legacy, standard }: Context): boolean => !legacy &&
 
 /** What a built-in function may have besides its code. */
 export type Traits = {
+  /** The name of a type such as `Array`. */
+  readonly name?: string;
   /** Implements `new`. */
   readonly construct?: Native;
   /** Implements `instanceof`. */
@@ -79,9 +83,9 @@ export class Fn {
   }
 }
 
-/** A `Set`, `Map`, `Date`, `RegExp` or iterator. A program reaches its state only through the library's methods. */
+/** A value such as a `Set`, `Date` or iterator. A program reaches its state only through the library's methods. */
 export abstract class Instance {
-  abstract readonly kind: "Set" | "Map" | "Date" | "RegExp" | "Iterator";
+  abstract readonly kind: "Set" | "Map" | "Date" | "RegExp" | "Iterator" | "URL" | "URLSearchParams";
 
   /** The values that it keeps alive. */
   contents(): Iterable<Value> {
@@ -100,7 +104,7 @@ export abstract class Instance {
 
 export const END = Symbol("end");
 /** Returns the next element of an iteration. */
-export type Cursor = (context: Context) => Value | typeof END;
+export type Cursor = (context: Context) => Eventual<Value | typeof END>;
 
 /** An error is a record that is listed here, with the name of its constructor. */
 const errorTypes = new WeakMap<object, string>();
@@ -125,6 +129,36 @@ export const inherit = (instance: ValueRecord, find: (name: string) => Value): v
 /** Returns a record's own field, or else the method of its class. */
 export const fieldOrMethod = (record: ValueRecord, name: string): Value =>
   Object.hasOwn(record, name) ? record[name] : inheritedMethods.get(record)?.(name);
+
+/** The getters of each record whose literal has any. */
+export const getters = new WeakMap<object, Map<string, Fn>>();
+
+export const getterOf = (record: object, key: string): Fn | undefined => getters.get(record)?.get(key);
+
+/** Only `readField` calls the getter. Code that reads the field directly cannot wait for it, and so gets an error. */
+export function defineGetter(record: ValueRecord, key: string, getter: Fn, context: Context): void {
+  context.meter.allocate(SIZE.object * 4);
+  setField(record, key, getter, context);
+  getters.set(record, (getters.get(record) ?? new Map<string, Fn>()).set(key, getter));
+  Object.defineProperty(record, key, {
+    get: () => {
+      throw unsupported("L4014", `the library cannot call the getter ${key} here; pass a copy, \`{ ...record }\``);
+    },
+  });
+}
+
+/** Reads an own field, or calls its getter. */
+export function readField(record: Readonly<ValueRecord>, key: string, context: Context): Eventual<Value> {
+  const getter = getterOf(record, key);
+  if (getter) return callbackOf(getter, key, record)([], context);
+  return Object.hasOwn(record, key) ? record[key] : undefined;
+}
+
+/** Returns a record's fields with each getter as a function, for code that must neither call the program nor fail. */
+export function withoutGetters(record: ValueRecord): ValueRecord {
+  if (!getters.has(record)) return record;
+  return Object.fromEntries(Object.keys(record).map((key) => [key, getterOf(record, key) ?? record[key]]));
+}
 
 /** Carries a thrown value. The program can catch it, unless it `isFatal`. */
 export class ProgramError extends Error {
@@ -216,13 +250,13 @@ export function primitive(value: Value, context: Context, hint: "string" | "numb
     return converted;
   }
   if (isExtended(context)) {
+    if (Array.isArray(value)) return atOnce(arrayText(value, context, depth));
     if (depth > LIMITS.valueDepth) throw tooDeep("the value");
     context.meter.spend(1);
-    if (Array.isArray(value)) return joinTexts(value, ",", context, depth + 1);
     if (isRecord(value) && errorTypes.has(value) && !hasOwnConversion(value)) {
       const [name = errorTypes.get(value), message] = [fieldOrMethod(value, "name"), value["message"]];
       const parts = [name, message].map((part = "") => String(primitive(part, context, "string", depth + 1)));
-      return joinTexts(parts.filter(Boolean), ": ", context);
+      return atOnce(joining(parts.filter(Boolean), ": ", context));
     }
   }
   const error = unsupported("L4018", `cannot convert ${describe(value)} to a string or number`);
@@ -233,13 +267,26 @@ export function primitive(value: Value, context: Context, hint: "string" | "numb
 export const hasOwnConversion = (record: ValueRecord): boolean =>
   Object.hasOwn(record, "toString") || ["toString", "valueOf"].some((name) => fieldOrMethod(record, name));
 
+/** Like `String(array)`, in an extended run. */
+export function arrayText(array: Value[], context: Context, depth = 0): Work<string> {
+  if (depth > LIMITS.valueDepth) throw tooDeep("the value");
+  context.meter.spend(1);
+  return joining(array, ",", context, depth + 1);
+}
+
 /** Like `items.join(separator)`. */
-export function joinTexts(items: readonly Value[], separator: string, context: Context, depth = 0): string {
+export function* joining(items: readonly Value[], separator: string, context: Context, depth = 0): Work<string> {
   context.meter.read(items.length * SIZE.element);
-  const parts = items.map((item) => String(primitive(item ?? "", context, "string", depth)));
-  const separators = Math.max(0, parts.length - 1) * separator.length;
-  context.meter.allocateString(parts.reduce((length, part) => length + part.length, separators));
-  return parts.join(separator);
+  const text = new TextBuilder();
+  for (let index = 0; index < items.length; index += 1) {
+    const item = items[index] ?? "";
+    if (index > 0) text.add(separator);
+    if (Array.isArray(item) && isExtended(context)) text.add(yield* arrayText(item, context, depth));
+    else text.add(String(primitive(item, context, "string", depth)));
+    yield;
+  }
+  context.meter.allocateString(text.length);
+  return text.toString();
 }
 
 export const toText = (value: Value, context: Context): string => String(primitive(value, context, "string"));
@@ -266,23 +313,27 @@ export function callbackOf(value: Value, name = "the callback", self?: Value): N
   return callOn ? (args, context) => callOn(self, args, context) : asCallback;
 }
 
+function codePointsOf(text: string, { meter }: Context): string[] {
+  meter.flatten(text);
+  meter.allocateElements(text.length);
+  return Array.from(text);
+}
+
 /** Returns an array itself, a string's code points, or up to `count` elements of another iterable value. */
-export function elementsOf(value: Value, context: Context, count = Infinity): Value[] {
+export function elementsOf(value: Value, context: Context, count = Infinity): Eventual<Value[]> {
   if (Array.isArray(value)) return value;
-  if (typeof value === "string") {
-    context.meter.flatten(value);
-    context.meter.allocateElements(value.length);
-    return Array.from(value);
-  }
+  if (typeof value === "string") return codePointsOf(value, context);
   const next = cursorOf(value, context);
   const items: Value[] = [];
-  while (items.length < count) {
-    const item = next(context);
-    if (item === END) break;
+  const add = (item: Value | typeof END): true | undefined => {
+    if (item === END) return true;
     context.meter.allocateElements(1, items.length);
-    items.push(item);
-  }
-  return items;
+    return void items.push(item);
+  };
+  return after(
+    each({ length: count }, context, () => after(next(context), add)),
+    () => items,
+  );
 }
 
 /** Starts an iteration that, as in JavaScript, sees the changes made during it. */
@@ -292,7 +343,7 @@ export function cursorOf(value: Value, context: Context): Cursor {
     const fix = isExtended(context) ? undefined : "use an array or a string; for a record, use `entries(record)`";
     throw withFix(fault("L4015", `cannot iterate over ${describe(value)}`), fix);
   }
-  const items = elementsOf(value, context);
+  const items = Array.isArray(value) ? value : codePointsOf(value, context);
   let index = 0;
   return () => {
     if (index < items.length) return items[index++];
@@ -329,27 +380,32 @@ export const isOwned = (value: object, { depth }: Context): boolean =>
 
 /**
  * Transfers a value that a branch has returned or thrown to the branch's parent, so that later branches cannot change
- * it. Returns whether it holds one of the program's functions, whose variables cannot be transferred.
+ * it.
  */
-export function transferToParent(root: Value, parent: Context): boolean {
+export function* transferToParent(root: Value, parent: Context): Work<void> {
   // The journal records the start of a thrown text.
   if (typeof root === "string") parent.meter.flatten(root);
   const queue = [root];
   for (const value of queue) {
+    yield;
     parent.meter.read(SIZE.field);
     if (isPrimitive(value) || value instanceof Fn || (creationDepth.get(value) ?? 0) <= parent.depth) continue;
     creationDepth.set(value, parent.depth);
-    for (const member of contentsOf(value)) queue.push(member);
+    for (const member of contentsOf(value)) {
+      queue.push(member);
+      yield;
+    }
   }
-  return queue.some((value) => value instanceof Fn && value.source !== "");
 }
 
-function contentsOf(value: Value[] | ValueRecord | Instance): Iterable<Value> {
-  if (value instanceof Instance) return value.contents();
-  if (Array.isArray(value)) return Object.values(value);
-  // An error's `cause` is not enumerable.
-  const fields = Object.getOwnPropertyNames(value).map((key) => value[key]);
-  return privateMembers.has(value) ? [...fields, privateMembers.get(value)] : fields;
+function* contentsOf(value: Value[] | ValueRecord | Instance): Iterable<Value> {
+  if (value instanceof Instance) yield* value.contents();
+  else if (Array.isArray(value)) yield* Object.values(value);
+  else {
+    // An error's `cause` is not enumerable.
+    for (const key of Object.getOwnPropertyNames(value)) yield getterOf(value, key) ?? value[key];
+    if (privateMembers.has(value)) yield privateMembers.get(value);
+  }
 }
 
 /** The values that `Object.freeze` has frozen, as opposed to the engine. */
@@ -373,13 +429,26 @@ export function setField(record: ValueRecord, key: string, value: Value, context
   if (key === "then" && value instanceof Fn) throw unsupported("L4021");
   if (Object.hasOwn(record, key)) context.meter.read(SIZE.field);
   else context.meter.allocate(SIZE.field);
+  if (getters.get(record)?.delete(key)) Object.defineProperty(record, key, { writable: true });
   defineField(record, key, value);
 }
 
 /** Copies fields as `{ ...source }` does. */
-export function copyFields(target: ValueRecord, source: Value, context: Context, except?: ReadonlySet<string>): void {
+export function copyFields(
+  target: ValueRecord,
+  source: Value,
+  context: Context,
+  except?: ReadonlySet<string>,
+): Eventual<undefined> {
   const fields = fieldsOf(source, context);
-  for (const key of Object.keys(fields)) if (!except?.has(key)) setField(target, key, fields[key], context);
+  const keys = Object.keys(fields);
+  return each<never>(keys, context, (index) => {
+    const key = keys[index] as string;
+    if (except?.has(key)) return undefined;
+    return after(readField(fields, key, context), (value): undefined => {
+      setField(target, key, value, context);
+    });
+  });
 }
 
 /** Returns an object whose own fields are those that JavaScript would list for the value. It is not a value itself. */

@@ -10,7 +10,7 @@ const COMMAND = "declare a command that does the work, and run it with `cotal.ex
 
 const GLOBALS = table({
   "fetch XMLHttpRequest WebSocket": "declare a command that makes the request, and run it with `cotal.exec`",
-  "Buffer URL URLSearchParams Intl TextEncoder TextDecoder atob btoa Bun Deno __dirname __filename": COMMAND,
+  "Buffer Intl TextEncoder TextDecoder atob btoa Bun Deno __dirname __filename": COMMAND,
   crypto: `use \`random()\` or \`run().id\` for an id that is not secret, or ${COMMAND}`,
   process:
     "`throw` to fail the run; for anything that needs the environment or a secret, declare a command and run it with `cotal.exec`",
@@ -44,7 +44,7 @@ const NOT_STANDARD = table({
   "Error TypeError RangeError SyntaxError ReferenceError URIError EvalError AggregateError":
     'use a record such as `{ message: "..." }`',
   structuredClone: "use `json.parse(json.stringify(value))`",
-  "encodeURI decodeURI encodeURIComponent decodeURIComponent": COMMAND,
+  "encodeURI decodeURI encodeURIComponent decodeURIComponent URL URLSearchParams": COMMAND,
   "setTimeout setImmediate queueMicrotask setInterval clearInterval clearTimeout AbortController AbortSignal":
     "use `sleep`, `waitUntil` or `race`",
   "require module exports": "use one file",

@@ -37,7 +37,7 @@ export const isStep = (name: string | undefined): boolean => name !== undefined 
 export function propertiesOf(node: Node | undefined): [string, Node][] {
   if (node?.type !== "ObjectExpression") return [];
   return node.properties.flatMap((item) => {
-    const key = item.type === "Property" ? keyName(item) : undefined;
+    const key = item.type === "Property" && item.kind === "init" ? keyName(item) : undefined;
     return item.type === "Property" && key !== undefined ? [[key, item.value]] : [];
   });
 }

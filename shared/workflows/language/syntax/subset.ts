@@ -54,8 +54,7 @@ function refusedByBoth(node: Node): Code | undefined {
   if (isFunction(node) && node.generator) return "L1005";
   if (node.type === "Literal" && node.bigint !== undefined) return "L1030";
   if (node.type === "ArrayExpression" && node.elements.includes(null)) return "L1012";
-  if ("key" in node && "kind" in node && (node.kind === "set" || (node.kind === "get" && node.type === "Property")))
-    return "L1015";
+  if ("key" in node && "kind" in node && node.kind === "set") return "L1015";
   return "computed" in node && keyName(node) === "__proto__" ? "L1028" : undefined;
 }
 
@@ -63,6 +62,7 @@ function refusedByStandard(node: Node): Code | undefined {
   if (node.type === "VariableDeclaration" && node.kind === "var") return "L1003";
   if (node.type === "Literal" && node.regex) return "L1007";
   if (node.type === "ForOfStatement" && node.await) return "L1029";
+  if (node.type === "Property" && node.kind === "get") return "L1015";
   if (node.type === "Property" && node.computed) return "L1011";
   return NOT_STANDARD["operator" in node ? node.operator : node.type];
 }
@@ -86,7 +86,7 @@ function checkExtension(node: Node, { parent, hasThis }: Context, error: Report)
     error("L1002", node, "there is no `this` outside a method", "use a variable");
   else if (
     node.type === "Property" &&
-    node.method &&
+    (node.method || node.kind === "get") &&
     nodesIn(node.value, (inner) => !bindsThis(inner)).some(({ type }) => type === "Super")
   )
     refuse("`super` in a record is", "use a class");

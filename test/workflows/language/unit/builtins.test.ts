@@ -43,6 +43,8 @@ const RECEIVERS = {
   Date: ["new Date(1709202030456)", "new Date(NaN)"],
   RegExp: ["/a/g", "/(?<first>\\w),(x)?/", "/,|/y"],
   Iterator: ["[1, 2].values()"],
+  URL: ["new URL('https://u:p@example.com:8/a b?a=1#h')"],
+  URLSearchParams: ["new URLSearchParams('b=é&a=1&a=2')"],
 } satisfies Record<keyof typeof METHODS, string[]>;
 const ARGUMENTS = [
   ...Object.values(RECEIVERS).flat(),
@@ -114,8 +116,10 @@ test("every built-in of JavaScript gives Node's result or an error, whatever its
     if (successes === 0) neverSucceeded.push(title);
   }
   expect(differences).toEqual([]);
-  // The first two need `new`. The others need two suitable arguments, which few samples have.
-  expect(neverSucceeded.filter((title) => !/^(Set|Map|\w+\.groupBy)$/.test(title))).toEqual([]);
+  // The first four need `new`. The others need two suitable arguments, which few samples have.
+  expect(
+    neverSucceeded.filter((title) => !/^(Set|Map|URL|URLSearchParams(#append|#set)?|\w+\.groupBy)$/.test(title)),
+  ).toEqual([]);
 }, 120_000);
 
 test("every function of the language itself uses all its arguments or refuses the extra ones", async () => {
@@ -214,6 +218,8 @@ const LARGE_VALUES = {
   Date: "new Date(0)",
   RegExp: "/,/g",
   Iterator: `range(${LARGE}).values()`,
+  URL: `new URL('https://example.com/' + 'a'.repeat(${LARGE}))`,
+  URLSearchParams: `new URLSearchParams('a=1&'.repeat(${LARGE}))`,
 } satisfies Record<keyof typeof METHODS, string>;
 
 /** A lower bound for the bytes that a value occupies without its members. */
@@ -224,7 +230,7 @@ function sizeOf(value) {
 }
 
 test("every built-in is charged for what it reads, calls and creates, and stops before it creates too much", async () => {
-  const sources = [...Object.values(LARGE_VALUES).filter((source) => !/Date|true|Map/.test(source)), String(LARGE)];
+  const sources = [...Object.values(LARGE_VALUES).filter((source) => !/Date|true|Map|URL/.test(source)), String(LARGE)];
   const pairs = ["array", "string", "number"].flatMap((first) =>
     ["function", "string"].map((second) => [LARGE_VALUES[first], LARGE_VALUES[second]]),
   );

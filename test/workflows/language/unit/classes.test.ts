@@ -15,10 +15,51 @@ test.each([
   "class A { get #n() { return 2; } get f() { return () => this.#n; } static get s() { return 3; } } return [new A().f(), A.s, 'f' in new A()]",
   "class A { get n() { return 1; } } new A().n = 2",
   "class A { get n() { return 1; } } class B extends A { n = 2; } return new B().n++",
+  "const o = { a: 1, get b() { return this.a++; }, get ['c' + 1]() { return () => this.a; } }; return [o.b, o.b, o['c' + 1](), 'b' in o, Object.keys(o), o.a]",
+  "let n = 0; const o = { get a() { return ++n; }, get b() { return [n]; } }; const { a, ...rest } = o; return [a, rest, { ...o }, Object.entries(o), Object.assign({}, o), JSON.stringify([o]), structuredClone(o)]",
+  "const o = { get a() { return 1; }, get b() { return 1; }, ...{ a: 2 } }; o.a++; delete o.b; o.b = 4; return o",
+  "const o = { get a() { return 1; } }; o.a = 2",
+  "throw { get name() { return 'own'; }, get message() { return 'm'; } }",
+  "return [{}, [], '', 1, true, new Set(), new Date(0), /a/, new TypeError('a'), JSON.parse('{}')].map((x) => [x.constructor === Object, x.constructor.name])",
+  "class A {} const { constructor } = []; return [new A().constructor === A, new constructor(1, 2), ({ constructor: 1 }).constructor, typeof Object.create(null).constructor]",
+  "const u = new URL('../b c?x=1', 'https://EXAMPLE.com:443/a/'); u.searchParams.append('q', 'é &'); u.hash = 'h'; return [`${u}`, u.origin, u.pathname, JSON.stringify({ u }), Object.fromEntries(u.searchParams)]",
+  "const u = new URL('https://example.com'), p = u.searchParams; u.search = new URLSearchParams({ b: 1, a: [2, 3] }); p.set('b', 4); p.sort(); return [[...p], p.size, u.href, u instanceof URL, URL.canParse('a')]",
+  "new URL('no scheme')",
 ])("the result is JavaScript's: %s", async (body) => {
   const expression = `(() => { try { ${body}; } catch (error) { return error.name; } })()`;
   expect(check(expression)).toEqual([]);
   expect(await evaluate(`cotal.output(${expression});`)).toEqual(sampleInNode(expression));
+});
+
+test("a getter is called for a step, a branch's result and the output, also across pauses", async () => {
+  const host = new TestHost({}, { yieldEvery: 1 });
+  const result = await host.finish(`const item = { get id() { return "a"; }, url: new URL("https://example.com") };
+    await cotal.call("e", "c", { get item() { return item; } }, { get name() { return "go"; } });
+    cotal.output([item, ...(await fanOut([item], (each) => each, { name: "all" }))]);`);
+  const item = { id: "a", url: "https://example.com/" };
+  expect([host.performed[0], result]).toMatchObject([
+    { name: "go", input: { args: { item } } },
+    { output: [item, item] },
+  ]);
+  expect(await evaluate("throw { get message() { return 'm'; }, inner: { get a() { return now(); } } };")).toBe(
+    "L4000",
+  );
+  expect(check("log({ get a() { return URL; } });", "a.js", "2")).toMatchObject([{ code: "L1015" }, { code: "L2012" }]);
+});
+
+test("a computed key finds no constructor, nor does a run of an earlier release", async () => {
+  const source = 'const o = {}, word = "constructor"; cotal.output([o.constructor === Object, o[word] ?? 0]);';
+  expect([await evaluate(source), await evaluate(source, {}, { revision: 1 })]).toEqual([
+    [true, 0],
+    [false, 0],
+  ]);
+});
+
+test.each(["url.port = 1", "url.searchParams.sort()"])("only the branch that has a URL can do %s", async (change) => {
+  const prefix = `const [url] = await Promise.all([1].map(async () => new URL("https://example.com")));
+    const change = () => { ${change}; };`;
+  expect(await evaluate(`${prefix} change();`)).toBe(null);
+  expect(await evaluate(`${prefix} await parallel({ a: () => change() });`)).toBe("L2032");
 });
 
 test("a private method may perform steps, and must be awaited", async () => {

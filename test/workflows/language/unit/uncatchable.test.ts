@@ -15,7 +15,7 @@ test.each([
   ["L4014", "const list = []; list.total = 1"],
   ["L4014", "delete [1][0]"],
   ["L4014", "({}).propertyIsEnumerable('a')"],
-  ["L4014", "new Error('a').constructor.name"],
+  ["L4014", "(() => 1).constructor.name"],
   ["L4017", "[].length = 2"],
   ["L4019", "[][2] = 1"],
   ["L4021", "({ then: () => 1 })"],

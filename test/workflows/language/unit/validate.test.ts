@@ -11,7 +11,7 @@ test.each([
   ["L1005", "function* g() { yield 1; }"],
   ["L1012", "log([1, , 2]);"],
   ["L1013", "with (a) {}"],
-  ["L1015", "log({ get x() {} });"],
+  ["L1015", "log({ set x(value) {} });"],
   ["L1018", "a`x`;"],
   ["L1019", "super.x;"],
   ["L1020", "import('b');"],

@@ -1,7 +1,9 @@
 /** Compiles a regular expression and searches with it, charging the run for each character that RE2 reads. */
 import { RE2JS } from "re2js";
 import { type Meter, SIZE } from "../../runtime/meter.ts";
+import type { Work } from "../../runtime/work.ts";
 import { characterClass } from "./characters.ts";
+import { END_OF_TEXT, findMatch } from "./machine.ts";
 import { type Group, parsePattern, startsWithCaret, translate } from "./syntax.ts";
 
 /** Where a group matched, in UTF-16 code units. */
@@ -10,9 +12,6 @@ export type Span = readonly [start: number, end: number];
 export type Spans = [Span, ...(Span | undefined)[]];
 
 /** RE2's constants. */
-const UNANCHORED = 0;
-const ANCHORED = 1;
-const END_OF_TEXT = -8;
 const AT = { lineStart: 1, lineEnd: 2, wordBoundary: 16, noWordBoundary: 32 };
 
 const INSTRUCTION_BYTES = 256;
@@ -68,16 +67,8 @@ class Input {
     );
   }
 
-  endPos(): number {
-    return this.#text.length - this.#offset;
-  }
-
-  canCheckPrefix(): boolean {
-    return true;
-  }
-
   /** Returns the distance to the next place where a pattern that starts with fixed text could match, or -1. */
-  index({ prefix }: { prefix: string }, position: number): number {
+  index(prefix: string, position: number): number {
     const from = position + this.#offset;
     const found = this.#text.indexOf(prefix.charAt(0), from);
     this.#meter.read((found < 0 ? this.#text.length : found) - from);
@@ -114,17 +105,14 @@ export class Pattern {
   }
 
   /** Returns the first match from `from` on, or with the flag `y` only a match at `from`. */
-  search(text: string, from: number, meter: Meter): Spans | undefined {
+  *search(text: string, from: number, meter: Meter): Work<Spans | undefined> {
+    yield;
     if (from > text.length) return undefined;
     meter.spend(1);
     const isInsidePair = this.#flags.includes("u") && (text.codePointAt(from - 1) ?? 0) > 0xffff;
     const start = isInsidePair ? from - 1 : from;
     const input = new Input(text, start, this.#flags, this.#cost, meter);
-    const [position, anchor] = this.#isAnchored ? [0, ANCHORED] : [1, UNANCHORED];
-    // RE2's other matchers bypass parts of `Input`.
-    const found = this.#compiled.re2().doExecuteNFA(input, position, anchor, this.#groups.length * 2 + 2) as
-      | number[]
-      | null;
+    const found = yield* findMatch(this.#compiled, this.#groups.length, input, this.#isAnchored, meter);
     return found ? this.#toSpans(found, start - 1) : undefined;
   }
 
