@@ -34,6 +34,12 @@ export type CodingModel = {
   readonly close: () => void;
 };
 
+/**
+ * Node closes a connection that is idle for about as long as an approval takes on a busy machine. A request that is sent
+ * at that moment fails, and since the programs' retries are off, the whole turn would be repeated.
+ */
+const KEEP_CONNECTIONS = { keepAliveTimeout: 0 };
+
 const WORD = /SCRIPT-\d+/g;
 const flatten = (content) =>
   typeof content === "string" ? content : (content ?? []).map((part) => part.text ?? "").join("\n");
@@ -236,7 +242,9 @@ export async function startCodingModel(socket: string): Promise<CodingModel> {
     response.writeHead(200, { "content-type": streams ? "text/event-stream" : "application/json" });
     response.end(api.reply(step, randomUUID().replaceAll("-", ""), parsed, streams));
   };
-  const [server, onPort] = [1, 2].map(() => createServer((request, response) => void respond(request, response)));
+  const [server, onPort] = [1, 2].map(() =>
+    createServer(KEEP_CONNECTIONS, (request, response) => void respond(request, response)),
+  );
   await once(server.listen(socket), "listening");
   return {
     script: (...steps) => {

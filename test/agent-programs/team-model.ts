@@ -128,7 +128,8 @@ function respond(url: string, request: ModelRequest): { type: string; body: stri
 }
 
 export async function startTeamModel(port = 0): Promise<{ readonly url: string; readonly close: () => void }> {
-  const server = createServer((request, response) => {
+  // A request that is sent just as an idle connection closes would fail.
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     text(request).then(
       (raw) => {
         const { type, body } = respond(request.url ?? "", JSON.parse(raw || "{}") as ModelRequest);
