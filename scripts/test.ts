@@ -24,11 +24,11 @@ const REPORTER = join(import.meta.dirname, "test", "reporter.ts");
 
 let isInterrupted = false;
 
-/** Runs the projects whose temporary files may be in memory, and then the others. */
+/** Runs the projects that need a disk, and then those whose temporary files may be in memory. */
 async function runByDisk(projects: readonly ProjectName[], args: readonly string[]): Promise<Tally> {
   const parts = [...Map.groupBy(projects, (name) => MEMORY_DISK_PROJECTS.includes(name)).values()];
   let total = EMPTY_TALLY;
-  for (const part of parts) {
+  for (const part of parts.toReversed()) {
     total = add(total, await runVitest(part, parts.length > 1 ? [...args, "--passWithNoTests"] : args));
     if (isInterrupted) break;
   }

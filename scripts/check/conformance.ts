@@ -9,7 +9,7 @@
  * 3. Every file that a row names exists.
  * 4. A row has one of the four statuses. A rule that conforms has a test, and any other has a reason in its notes.
  * 5. The totals are those of the rows.
- * 6. If only `.long` tests have a rule's id, its Coverage cell says so, because CI does not run them.
+ * 6. CI does not run `.long` tests. A rule that has no others cannot conform, and its Coverage cell says so.
  */
 import { RULE_ID, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -89,7 +89,9 @@ function checkRow(
     problems.push(`is in no title of ${withoutId.join(", ")}, but in ${[...filesWithId].join(", ")}`);
   }
   const isLongOnly = filesWithId.size > 0 && [...filesWithId].every((file) => file.endsWith(".long.test.ts"));
-  if (isLongOnly && !row.cells[3]?.includes(".long")) problems.push("has only `.long` tests; say so under Coverage");
+  if (isLongOnly && row.cells[1] === "conforms") problems.push("conforms, so it needs a test that is not `.long`");
+  else if (isLongOnly && !row.cells[3]?.includes(".long"))
+    problems.push("has only `.long` tests; say so under Coverage");
   return { untested: false, problems };
 }
 

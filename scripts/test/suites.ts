@@ -7,7 +7,6 @@ import { availableParallelism } from "node:os";
 import type { TestProjectInlineConfiguration } from "vitest/config";
 import { TIMINGS_VARIABLE } from "../../shared/core/async/timings.ts";
 
-/** For the integration project. All other projects run at production values. */
 const SHORT_TIMINGS = { settleMs: 500, leaseTtlMs: 6000, pollSpeedup: 3 };
 
 /** Saves start-up time in the projects that need no outside host. */
@@ -21,7 +20,7 @@ const LOCAL_ENV = {
 };
 
 /** Most tests spend more time waiting for brokers and daemons than computing, so workers outnumber cores. */
-const WORKERS = Math.min(3 * availableParallelism(), 12);
+const WORKERS = Math.min(2 * availableParallelism(), 12);
 
 const SLOW = "**/*.slow.test.ts";
 const LONG = "**/*.long.test.ts";
@@ -30,6 +29,9 @@ const SOLO = "**/*.solo.long.test.ts";
 /** Folders whose tests use the installed package, a release or a real agent program. */
 const RELEASE = "test/{package,agent-programs,compat}";
 const CONTAINER = "test/container";
+const NOT_LOCAL = [`${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`];
+/** Slow files whose subject includes leases, evictions or what a user sees, and which keep production timings. */
+const TIMED = `test/{**/*{crash,cluster,kills,plane,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench,docs,daemon,**/unit}/*}.slow.test.ts`;
 
 const shortTimings = { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV };
 
@@ -41,15 +43,13 @@ const files = (include: string, ...exclude: string[]) => ({
 });
 // Without isolation, a worker imports the source once instead of once per file.
 const quick = { ...group(1, WORKERS), isolate: false };
+const slow = { ...group(2, Math.min(2 * availableParallelism() + 1, 11)), testTimeout: 240_000 };
 
 const PROJECTS = {
   integration: { ...quick, env: shortTimings, ...files("test/**/*.test.ts", "**/unit/**", SLOW, LONG) },
   unit: { ...quick, env: LOCAL_ENV, ...files("test/**/unit/*.test.ts", SLOW, LONG) },
-  slow: {
-    ...group(2, Math.min(2 * availableParallelism(), 11)),
-    env: LOCAL_ENV,
-    ...files(`test/${SLOW}`, `${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`),
-  },
+  slow: { ...slow, env: shortTimings, ...files(`test/${SLOW}`, TIMED, ...NOT_LOCAL) },
+  timed: { ...slow, env: LOCAL_ENV, ...files(TIMED, ...NOT_LOCAL) },
   release: { ...group(3, 4), ...files(`${RELEASE}/${SLOW}`) },
   browser: { ...group(3, 4), env: shortTimings, ...files(`test/browser/${SLOW}`) },
   long: { ...group(4, 3), ...files(`test/${LONG}`, SOLO, `${CONTAINER}/**`) },
@@ -67,18 +67,19 @@ export const projects: TestProjectInlineConfiguration[] = Object.entries(PROJECT
 
 const ALL = Object.keys(PROJECTS) as ProjectName[];
 const QUICK: readonly ProjectName[] = ["integration", "unit"];
+const LOCAL: readonly ProjectName[] = ["slow", "timed"];
 const INSTALLED: readonly ProjectName[] = ["release", "browser", "container"];
 
 /** Projects whose temporary files may be in memory. Their tests kill processes but never the machine. */
-export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [...QUICK, "slow"];
+export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [...QUICK, ...LOCAL];
 
 /** The flags of scripts/test.ts and the projects that each selects. All but the first two serve the older scripts. */
 export const SUITE_FLAGS: ReadonlyMap<string, readonly ProjectName[]> = new Map<string, readonly ProjectName[]>([
-  ["--slow", ["slow", ...INSTALLED]],
+  ["--slow", [...LOCAL, ...INSTALLED]],
   ["--long", ALL],
-  ["--crash", ["slow"]],
-  ["--cluster", ["slow"]],
-  ["--extended", ["slow"]],
+  ["--crash", LOCAL],
+  ["--cluster", LOCAL],
+  ["--extended", LOCAL],
   ["--release", ["release"]],
   ["--browser", ["browser"]],
   ["--container", ["container"]],

@@ -52,7 +52,9 @@ export async function installRelease(commit: string): Promise<Version> {
 /** A version's CLI as a user runs it: in a project directory, with the default state directory under `home`. */
 export function cliAt(version: Version, home: string, project = join(home, "project")) {
   mkdirSync(project, { recursive: true });
-  const options = { cwd: project, env: { HOME: home, XDG_STATE_HOME: "" }, stdin: "ignore", reject: false } as const;
+  // Each process would otherwise parse the machine's certificates.
+  const env = { HOME: home, XDG_STATE_HOME: "", NODE_EXTRA_CA_CERTS: "" };
+  const options = { cwd: project, env, stdin: "ignore", reject: false } as const;
   const run = async (...args: string[]) => {
     const result = await execa(process.execPath, [version.program, ...args], { ...options, timeout: 120_000 });
     printed("cli", result.stdout + result.stderr);
@@ -85,7 +87,7 @@ export function cliAt(version: Version, home: string, project = join(home, "proj
 
 export type Cli = ReturnType<typeof cliAt>;
 
-export const POLL = { timeout: 60_000, interval: 200 };
+export const POLL = { timeout: 60_000, interval: 1000 };
 
 export const last = async (cli: Cli, ...args: string[]) => (await cli.json(...args)).at(-1);
 

@@ -1,9 +1,13 @@
 /** Builds the image. This file starts first, so that compose.slow.test.ts finds every layer in Docker's cache. */
 import { execa } from "execa";
-import { expect, onTestFinished, test } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
+import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
+import { matching } from "../support/cli.ts";
 import { checkout } from "../support/documented.ts";
+import { connectStoreObserver } from "../support/store-observer.ts";
 import { IMAGE } from "./support/compose.ts";
+import { startEnvironmentSpace } from "./support/environments.ts";
 
 test("the image builds, and its CLI runs without a network", { timeout: 1_200_000 }, async () => {
   // The cache depends on file modes, so this needs the same kind of copy as the Compose tests.
@@ -12,4 +16,57 @@ test("the image builds, and its CLI runs without a network", { timeout: 1_200_00
   const run = execa({ cwd: copy.root, env: { COTAL_IMAGE: IMAGE }, stdin: "ignore" });
   await run`docker compose build trust`;
   expect((await run`docker run --rm --network none ${IMAGE} cotal --version`).stdout).toBe(manifest.version);
+});
+
+// These tests must run in order.
+describe("an agent in a container of its own", { timeout: 300_000 }, () => {
+  let space: Awaited<ReturnType<typeof startEnvironmentSpace>>;
+  beforeAll(async () => {
+    space = await startEnvironmentSpace(IMAGE);
+    return space.stop;
+  });
+
+  test("W136R.08 an agent in a container answers messages and takes turns", async () => {
+    expect(await space.create()).toMatchObject({ code: 0, err: matching(/shares this machine/) });
+    expect(await space.listed()).toMatchObject([{ agent: "boxed", state: "running" }]);
+    await space.session.dm("boxed", "hello");
+    await space.untilReceived("I am boxed");
+    expect(await space.agents.turn({ agent: { name: "boxed" }, prompt: "work 0" })).toMatchObject({ status: "done" });
+    // The roster leaves out this field, so read the stored heartbeat.
+    const { nc, close } = await connectStoreObserver(space.state, space.url);
+    onTestFinished(close);
+    const heartbeat = () => new Bucket(nc, "cotal_presence_main").get(`${space.session.me.principal.owner}.boxed`);
+    await expect
+      .poll(heartbeat, { timeout: 20_000 })
+      .toMatchObject({ value: { environment: (await space.listed())[0]?.["id"] } });
+  });
+
+  test("W131M.17 the agent has its own user, and none of its manager's or the host's secrets", async () => {
+    const [{ pid }, container] = [await space.agents.get("boxed"), String((await space.listed())[0]?.["container"])];
+    const run = async (user: string, script: string) =>
+      (await execa`docker exec --user ${user} ${container} sh -c ${script}`).stdout;
+    expect(await run("0", `cat /proc/${pid}/status`)).toMatch(/Uid:\t20000\b.*CapEff:\t0+\n/s);
+    const variables = await run("20000", `cat /proc/${pid}/environ`);
+    expect(variables).toContain("MODEL_KEY=for-the-agent");
+    const stored = JSON.parse(await run("0", "cat /managed/environment.json")) as Record<string, string>;
+    const visible = variables + (await execa`docker inspect ${container}`).stdout;
+    for (const secret of ["for-the-host", stored["secret"], stored["bootstrapSecret"]])
+      expect(visible).not.toContain(secret);
+    const modes = await run("0", "stat -c '%U %a' /run/cotal /managed/environment.json /managed/agents/*/agent.json");
+    expect(modes.split("\n")).toEqual(["root 700", "root 600", "root 600"]);
+    expect(await run("0", "ls /run/cotal")).toBe("boxed.md");
+  });
+
+  test("removing the environment ends its agent, its manager and its container", async () => {
+    await space.json("environment", "remove", "boxed");
+    await space.expectNothingLeft();
+  });
+
+  test("a failed creation says why, and leaves nothing behind", async () => {
+    expect((await space.create("--network", "cotal-no-such-network")).err).toMatch(/docker run failed.*not found/);
+    expect((await space.create("--network", "none")).err).toMatch(
+      /network none cannot reach the broker at 127.*ECONNREFUSED/,
+    );
+    await space.expectNothingLeft();
+  });
 });

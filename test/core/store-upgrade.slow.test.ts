@@ -59,7 +59,7 @@ describe.concurrent("a space of an earlier version", () => {
     expect(space.provisioner.log()).toContain("Upgraded a store from an earlier version");
     expect(space.provisioner.log()).not.toContain("Stream configuration differs");
     await space.stop();
-  }, 60_000);
+  });
 
   test("the auth service upgrades a sign-in space and keeps its actors", async () => {
     const space = await startSpace({ auth: "user" });
@@ -80,7 +80,7 @@ describe.concurrent("a space of an earlier version", () => {
     expect(space.provisioner.log()).not.toContain("Stream configuration differs");
     await again.stop();
     await space.stop();
-  }, 60_000);
+  });
 
   test("W131L.13 PH.02: unrelated drift prevents the upgrade", async () => {
     const space = await startSpace({ auth: "user" });
@@ -90,7 +90,7 @@ describe.concurrent("a space of an earlier version", () => {
     await expect(started).rejects.toThrow("allow_direct");
     expect((await streamState(store, LEDGER)).config["allow_msg_ttl"]).not.toBe(true);
     await space.stop();
-  }, 30_000);
+  });
 
   test("an upgrade only enables two ledger settings", () => {
     const off = { stream: LEDGER, field: "deny_delete", expected: true, found: false };

@@ -1,6 +1,8 @@
 /** Polls for a condition instead of sleeping. */
 
-const LOOK_MS = 20;
+/** Pauses for a tenth of the time waited so far, so that a long wait does not take the processor from what it waits for. */
+const pauseSince = (start: number): Promise<void> =>
+  new Promise((resolve) => setTimeout(resolve, Math.min(Math.max(20, (performance.now() - start) / 10), 250)));
 
 /**
  * Resolves once the condition holds, or fails with its description after a generous timeout. The check may return a
@@ -11,13 +13,13 @@ export async function until(
   look: () => boolean | string | Promise<boolean | string>,
   ms = 25_000,
 ): Promise<void> {
-  const end = performance.now() + ms;
+  const start = performance.now();
   for (;;) {
     const seen = await look();
     if (seen === true) return;
-    if (performance.now() > end) {
+    if (performance.now() > start + ms) {
       throw new Error(`still not so after ${ms} ms: ${what}${seen === false ? "" : `; seen last: ${seen}`}`);
     }
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await pauseSince(start);
   }
 }

@@ -117,8 +117,14 @@ describe("conformance", () => {
     ]);
   });
 
+  test("requires a rule that conforms to have a test that CI runs", () => {
+    const row = "| W99.09 | conforms | asks | all, in a `.long` test only | test/c.long.test.ts | — |";
+    expect(check(row, "").problems).toEqual([expect.stringContaining("needs a test that is not `.long`")]);
+    expect(check(row, `test("W99.09 holds", () => {});`).problems).toEqual([]);
+  });
+
   test("requires a row to say that only long tests cover it", () => {
-    const row = (coverage: string) => `| W99.09 | conforms | asks | ${coverage} | test/c.long.test.ts | — |`;
+    const row = (coverage: string) => `| W99.09 | partial | asks | ${coverage} | test/c.long.test.ts | why |`;
     expect(check(row("all"), "").problems).toEqual([expect.stringContaining("has only `.long` tests")]);
     expect(check(row("all, in a `.long` test only"), "").problems).toEqual([]);
     expect(check(row("all"), `test("W99.09 holds", () => {});`).problems).toEqual([]);

@@ -21,7 +21,10 @@ test("a file's suffix selects its suite", () => {
 
 test.each([
   [["test/pools"], ["integration"]],
-  [["--slow", "test/pools"], ["slow"]],
+  [
+    ["--slow", "test/pools"],
+    ["slow", "timed"],
+  ],
   [["test/container/rules.slow.test.ts"], ["container"]],
   [["--installed"], ["release", "browser", "container"]],
   [["--container"], ["container"]],
