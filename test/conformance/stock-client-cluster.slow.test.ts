@@ -1,2 +1,2 @@
 /** Runs the tests of stock clients on three brokers, with the clients on another server than the daemons. */
-await import("./stock-client.test.ts?cluster");
+await import("./stock-client.slow.test.ts?cluster");

@@ -58,6 +58,7 @@ describe("an agent in a container of its own", { timeout: 300_000 }, () => {
   });
 
   test("removing the environment ends its agent, its manager and its container", async () => {
+    expect(await space.listed()).toHaveLength(1);
     await space.json("environment", "remove", "boxed");
     await space.expectNothingLeft();
   });

@@ -125,7 +125,7 @@ export function standardClientMust(who: Who): Line[] {
 }
 
 /**
- * Leaves out the requests that the broker passes to the delivery service. `test/conformance/stock-client.test.ts` checks
+ * Leaves out the requests that the broker passes to the delivery service. `test/conformance/stock-client.slow.test.ts` checks
  * which of them it refuses.
  */
 export const exceptRedirected = (lines: readonly Line[]): Line[] =>

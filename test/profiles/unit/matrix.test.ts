@@ -1,4 +1,4 @@
-/** Invariants of the permission matrix. ../matrix.test.ts probes each row against a real broker. */
+/** Invariants of the permission matrix. ../matrix.slow.test.ts probes each row against a real broker. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
