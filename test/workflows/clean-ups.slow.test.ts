@@ -193,6 +193,13 @@ describe("a fork", () => {
     expect([(await fork(runId, "charge")).state, shop.finished]).toEqual(["completed", ["charge", "ship"]]);
   });
 
+  test("reuses no charge whose refund was registered several steps later", async () => {
+    const runId = await failedAtShip(`${CHARGE} await ${step("label")}; ${undo("refund")} ${SHIP}`);
+    for (const at of ["ship", "label"]) await expect(fork(runId, at)).rejects.toThrow("reuse the step /call:charge#0");
+    await fork(runId, "charge");
+    expect(shop.finished).toEqual(["charge", "label", "ship"]);
+  });
+
   test("reuses the charge if the caller accepts that", async () => {
     const runId = await failedAtShip(ORDER);
     await expect(fork(runId, "ship", ["/defer:other"])).rejects.toMatchObject({

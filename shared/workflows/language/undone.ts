@@ -6,7 +6,7 @@ import { isObject } from "../../core/contract/json.ts";
 import { areConcurrent, foldJournal, isInside, isWithin, keyOf, withAncestors } from "./engine/journal.ts";
 import type { JournalEntry } from "./types.ts";
 
-/** `cleanUp` is a `defer`, or a step of a `catch` or `finally` block. `step` is the last reused one that it may undo. */
+/** `cleanUp` is a `defer`, or a step of a `catch` or `finally` block. `step` is the first reused one that it may undo. */
 export type Undo = { readonly cleanUp: JournalEntry; readonly step: JournalEntry; readonly hasRun: boolean };
 
 const CHANGING_KINDS: ReadonlySet<string> = new Set(["call", "exec", "land", "child", "turn", "ask", "post"]);
@@ -34,9 +34,8 @@ export function findUndos(journal: readonly JournalEntry[], isOver: boolean, reu
   const steps = [...foldJournal(journal).values()];
   const isCopied = ({ requestId }: JournalEntry): boolean => reuse.copied.has(requestId);
   const changes = steps.filter((step) => mayChange(step) && !isInside("defer", step.scope));
-  const reused = new Set(changes.filter((step) => isCopied(step) && hasChanged(step)));
-  if (reused.size === 0) return [];
-  const newestFirst = [...reused].toReversed();
+  const reused = changes.filter((step) => isCopied(step) && hasChanged(step));
+  if (reused.length === 0) return [];
   // What each clean-up changed that the fork does not know of.
   const actions = new Map<string, JournalEntry[]>();
   for (const step of steps.filter((each) => mayChange(each) && !isCopied(each))) {
@@ -60,11 +59,16 @@ export function findUndos(journal: readonly JournalEntry[], isOver: boolean, reu
     // A post reports what happened. It can take back only another post.
     const onlyPosts = !mayRun && acted?.every((each) => each.kind === "post") === true;
     const isUndoable = (step: JournalEntry): boolean => !onlyPosts || step.kind === "post";
-    // A clean-up that was registered after the fork's step can concern only the change just before it.
-    const step =
-      kind === "defer" && !reuse.earlier.has(keyOf(cleanUp))
-        ? changes.findLast((each) => each.seq < seq && isWithin(each.scope, scope) && isUndoable(each))
-        : newestFirst.find((each) => isUndoable(each) && !areConcurrent(each.scope, scope));
-    return step !== undefined && reused.has(step) ? { cleanUp, step, hasRun: acted !== undefined } : [];
+    // A clean-up that was registered after the fork's step is taken to concern the change just before it, and the
+    // changes of the kinds that it made itself. So releasing a lock does not prevent the reuse of an agent's turn.
+    const isLater = kind === "defer" && !reuse.earlier.has(keyOf(cleanUp));
+    const last =
+      isLater && changes.findLast((each) => each.seq < seq && isWithin(each.scope, scope) && isUndoable(each));
+    const kinds = new Set(acted?.map((each) => each.kind) ?? ["call", "exec"]);
+    const step = reused.find(
+      (each) =>
+        each === last || (isUndoable(each) && !areConcurrent(each.scope, scope) && (!isLater || kinds.has(each.kind))),
+    );
+    return step === undefined ? [] : { cleanUp, step, hasRun: acted !== undefined };
   });
 }
