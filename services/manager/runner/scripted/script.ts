@@ -102,8 +102,9 @@ async function recordTask(agent: Abilities, prompt: string): Promise<string> {
   return `${reply} ${isWritten === true ? "I only noted the task in" : "I was not allowed to write"} ${EDITED_FILE}.`;
 }
 
-/** Repeats the message that `cotal do` offers at the end of its request. */
-const commitMessage = (prompt: string): string => /^\[scripted\] [^]*/m.exec(prompt)?.[0] ?? "[scripted] Note the task";
+/** Repeats the message that `cotal do` offers at the end of its request, after the subjects of earlier commits. */
+const commitMessage = (prompt: string): string =>
+  /^[^]*\n(\[scripted\] [^]*)/.exec(prompt)?.[1] ?? "[scripted] Note the task";
 
 function sampleValue(name: string, type: string): unknown {
   return { string: `[scripted] Looks good to ${name}.`, number: 1, boolean: true, array: [], record: {} }[type] ?? null;

@@ -3,6 +3,7 @@ import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { runnerProgram } from "../../../../services/manager/runner/files.ts";
 import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
+import { respond } from "../../../../services/manager/runner/scripted/script.ts";
 import { matching } from "../../../support/cli.ts";
 
 function startAgent() {
@@ -26,4 +27,12 @@ test("the agent exits with an error on a line that is not JSON", async () => {
   const child = startAgent();
   child.stdin.write("{broken\n");
   expect(await child).toMatchObject({ exitCode: 1, stderr: matching(/SyntaxError/) });
+});
+
+test("its commit message is the offered one, not the subject of an earlier commit", async () => {
+  const text = "Recent commits:\n[scripted] Old\n\nAnswer with this:\n[scripted] New\n\nBody";
+  const line = { kind: "ask", text, schema: { commitMessage: "string" } };
+  const answers = [];
+  await respond({ callTool: (_, { value }) => answers.push(JSON.parse(value)) }, line, false);
+  expect(answers).toEqual([{ commitMessage: "[scripted] New\n\nBody" }]);
 });
