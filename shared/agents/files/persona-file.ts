@@ -81,6 +81,8 @@ export function parsePersonaFields(
     const problem = ruleProblem(rule, rules);
     if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));
   });
+  if (fields.permissions === "allow" && fields.permissionRules?.some(({ decision }) => decision !== "allow") === true)
+    warn("permissionRules", "these may not apply, because under permissions: allow a program need not ask; use ask");
   return { ...fields, metadata: Object.fromEntries(metadata) };
 }
 
