@@ -56,10 +56,10 @@ export async function checkRebased(
   const { status, reason, exitCode, output } = run;
   if (!hasPassed(run)) {
     const how = exitCode === undefined ? `failed: ${reason}` : `exited with ${exitCode}`;
-    return { problem: `the command ${check} ${how}\n${output}`.trim() };
+    return { problem: `the check ${how}\n${output}`.trim() };
   }
   // Whoever accepted the change did so with better evidence than this.
   if (status === "unconfirmed" && (earlier?.status === "passed" || earlier?.status === "flaky"))
-    return { problem: `the result of the command ${check} is not confirmed: ${reason}\n${output}`.trim() };
+    return { problem: `the result of the check is not confirmed: ${reason}\n${output}`.trim() };
   return { tests: status };
 }

@@ -54,8 +54,10 @@ export function checkFact({ status, reason, counts }: CheckRun, command?: string
 /** The facts about the tests, other than their result on the change itself. */
 export function comparisonFacts({ before, changedTests }: TestEvidence): Fact[] {
   const when = before.reused === true ? "Before the change, as recorded earlier" : "Before the change";
-  const tone = ["passed", "failed"].includes(before.status) ? "good" : "warn";
-  const text = `${when}: ${before.status === "failed" ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
+  // A check that was stopped, or never started, does not show that a test failed.
+  const hasFailed = before.status === "failed" && (before.exitCode !== undefined || before.reason === undefined);
+  const tone = hasFailed || before.status === "passed" ? "good" : "warn";
+  const text = `${when}: ${hasFailed ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
   return [{ tone, text }, ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]])];
 }
 
