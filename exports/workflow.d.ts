@@ -257,7 +257,7 @@ declare function spawn(
 /** Lets an agent work until it is done, is blocked or hands off. */
 declare function turn(
   agent: Cotal.Agent,
-  options: Cotal.Named & { prompt?: string; deadline?: Cotal.Duration },
+  options: Cotal.Named & { prompt?: string; deadline?: Cotal.Duration; files?: { name: string; sha256: string }[] },
 ): Promise<Cotal.TurnResult>;
 /** Asks an agent for a record that matches a schema. */
 declare function ask<const S extends Cotal.Schema>(

@@ -1,6 +1,7 @@
 /** What the console server can ask `cotal console` about the space's project. The server never reads its files. */
 import { z } from "zod";
 import { StartArgs } from "../../shared/workflows/contract/shapes.ts";
+import { TurnFiles } from "../../shared/agents/contract/uploads.ts";
 
 export const PROJECT_REQUESTS = {
   describe: {
@@ -18,7 +19,7 @@ export const PROJECT_REQUESTS = {
   },
   /** Does what `cotal do` does before it starts its run. */
   prepareTask: {
-    args: z.strictObject({ task: z.string(), sandbox: z.boolean().optional() }),
+    args: z.strictObject({ task: z.string(), sandbox: z.boolean().optional(), files: TurnFiles.optional() }),
     result: z.object({ args: StartArgs, plan: z.array(z.array(z.string())), notes: z.array(z.string()) }),
   },
 };

@@ -36,12 +36,12 @@ const HANDLERS: Handlers = {
     if (Buffer.byteLength(workflow.source) <= LIMITS.sourceBytes) return workflow;
     throw badRequest(`${file} and its imports have more than ${LIMITS.sourceBytes / 1024} KiB`, "make them smaller");
   },
-  prepareTask: async ({ target, credentials, directory }, { task, sandbox }) => {
+  prepareTask: async ({ target, credentials, directory }, { task, ...options }) => {
     const notes: string[] = [];
     const out = collectInto(notes);
     warnOfUnusedSettings(out, target.state);
     const prepared = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
-      prepareTask({ target, session, project: directory, out }, parseTask(task), { sandbox }),
+      prepareTask({ target, session, project: directory, out }, parseTask(task), options),
     );
     if (prepared === undefined)
       throw notExecuted(ErrorCode.FailedPrecondition, "the project's do.js has errors", notes.join("\n"));

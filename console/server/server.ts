@@ -23,6 +23,7 @@ import { createRateLimiter } from "./rate-limits.ts";
 import { addStreamRoutes, sendLines, trackStream } from "./stream/routes.ts";
 import { type Metrics, createMetrics } from "../../shared/daemon/process/metrics.ts";
 import { CliPath } from "../../cli/console/messages.ts";
+import { MAX_UPLOAD_BYTES } from "../../shared/agents/contract/upload-limits.ts";
 
 export type ConsoleServer = { readonly url: string; readonly close: () => Promise<void> };
 
@@ -130,6 +131,12 @@ function addApi(app: FastifyInstance, logins: Logins, origin: () => string, metr
     const login = loginOf(request);
     return sendLines(reply, await openTerminal(login, request.body, trackStream(login, reply)));
   });
+  // Only a signed-in browser may send this much. Base64 adds a third.
+  app.post(
+    "/api/upload",
+    { bodyLimit: MAX_UPLOAD_BYTES * 1.5, onRequest: async (request) => void loginOf(request) },
+    async (request) => ({ result: await callProcedure(loginOf(request), "upload", request.body) }),
+  );
   app.post<{ Params: { name: string } }>("/api/:name", async (request) => {
     const login = loginOf(request);
     try {

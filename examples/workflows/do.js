@@ -7,13 +7,15 @@
 
 const MAX_ROUNDS = 5;
 const MAX_MESSAGES = 3;
-const WORKTREE = "work";
 
 // `check` is the name of the command that runs the tests, or null. `checkLabel` describes it to people and agents.
 // `earlier` is the task that this one follows up.
 const { task, coder = "coder", reviewer = "reviewer", check = "test", pr = false, earlier = {} } = cotal.input ?? {};
 assert(typeof task === "string", 'the input needs a task, such as {"task":"Add a --verbose flag"}');
 const { checkLabel = check, commitMessage = task, coderName = coder } = cotal.input;
+// `attachedFiles` go with the coder's first turn. `coders` has a `{ coder, coderName }` for each attempt.
+const { attachedFiles = [], coders = [{ coder, coderName }] } = cotal.input;
+const worktreeOf = (index) => (coders.length === 1 ? "work" : `attempt-${index + 1}`);
 const checking = check === null ? {} : { check };
 const fullTask = earlier.change === undefined ? task : `${earlier.task}\n\nFollow-up: ${task}`;
 
@@ -26,6 +28,8 @@ function endOf(text, length) {
 // A round that does not end with a result ends with a setback. `problem` completes "because", and `output` is the detail.
 // The coder gets it, unless `needsYou`.
 const setback = (problem, output, change, needsYou = false) => ({ problem, output, change, needsYou });
+
+const promptFor = ({ problem, output }) => `Your change needs more work, because ${problem}:\n\n${output}`.trim();
 
 const hasFailed = (run) => run.status === "failed" || run.status === "cannot-run";
 
@@ -42,8 +46,8 @@ async function askYou({ problem, output, change }, mayLand = (change?.files.leng
 }
 
 // Moves the work onto the newest commit of your branch. Returns what the coder must know about that.
-async function rebase(options = {}) {
-  const { evidence } = await cotal.diff(WORKTREE, { name: "rebase", rebase: true, ...options });
+async function rebase(worktree, options = {}) {
+  const { evidence } = await cotal.diff(worktree, { name: "rebase", rebase: true, ...options });
   const files = endOf((evidence.conflicts ?? []).join("\n"), 2000);
   return files === "" ? "" : `Your work was moved onto newer commits. Resolve the conflicts in these files:\n${files}`;
 }
@@ -63,7 +67,7 @@ async function writeMessage(agents, request) {
     log(`The coder wrote no commit message, so the task is used: ${error.message}`);
   }
   const message = text === "" || text.length > 10000 ? commitMessage : text;
-  const trailer = `Assisted-by: ${coderName}`;
+  const trailer = `Assisted-by: ${agents.coderName}`;
   const hasTrailers = /\n\n(?:[\w-]+: .+\n?)+$/.test(message);
   return message.endsWith(trailer) ? message : `${message}${hasTrailers ? "\n" : "\n\n"}${trailer}`;
 }
@@ -73,7 +77,7 @@ async function commit(agents, style, firstMessage) {
   let request = `Write the commit message for all your work on this task, as one commit.${style}`;
   for (let attempts = 1; ; attempts += 1) {
     const message = (attempts === 1 && firstMessage) || (await writeMessage(agents, request));
-    const change = await cotal.diff(WORKTREE, { name: "change", message, squash: true });
+    const change = await cotal.diff(agents.coder.worktree, { name: "change", message, squash: true });
     const { refusal } = change.evidence;
     if (refusal?.of !== "message" || refusal.cannotRun || attempts === MAX_MESSAGES) {
       return change;
@@ -121,7 +125,7 @@ async function reviewChange(agents, change, summary) {
     schema: { approved: "boolean", feedback: "string" },
     attempts: 3,
   });
-  await cotal.diff(WORKTREE, { name: "restore", reset: change });
+  await cotal.diff(agents.coder.worktree, { name: "restore", reset: change });
   return { approved: review.approved, feedback: endOf(review.feedback, 8000) };
 }
 
@@ -146,7 +150,7 @@ async function land(change, isChecked) {
       return { result: { ...result, tested: tests !== null, tests } };
     }
     if (reason === "conflict" || reason === "check-failed") {
-      return setback("the change does not work with newer commits", `${detail}\n${await rebase()}`);
+      return setback("the change does not work with newer commits", `${detail}\n${await rebase(change.worktree)}`);
     }
     assert(reason !== "no-changes", detail);
     const problem = reason === "unsigned" ? "the commit can only land unsigned" : "landing failed";
@@ -158,9 +162,11 @@ async function land(change, isChecked) {
   }
 }
 
-// Takes the work in the worktree as far towards landing as it gets.
-async function finishRound(agents, work, style, message) {
-  const summary = endOf(work.note ?? "(no summary)", 4000);
+const summaryOf = (work) => endOf(work.note ?? "(no summary)", 4000);
+
+// Commits and tests the coder's work. Returns a setback, or `{ change }`.
+async function checkWork(agents, work, style, message) {
+  const summary = summaryOf(work);
   let change = null;
   try {
     change = await commit(agents, style, message);
@@ -168,7 +174,7 @@ async function finishRound(agents, work, style, message) {
     return setback("the work cannot be committed", error.message);
   }
   if (change.files.length > 0) {
-    change = await cotal.diff(WORKTREE, { name: "test", reset: change, ...checking });
+    change = await cotal.diff(agents.coder.worktree, { name: "test", reset: change, ...checking });
   }
   if (work.status !== "done") {
     return setback(`the coder did not finish (${work.status})`, summary, change, true);
@@ -176,11 +182,16 @@ async function finishRound(agents, work, style, message) {
   if (change.files.length === 0) {
     return setback("the coder changed nothing", summary, change, true);
   }
-  const objection = objectionTo(change);
-  if (objection !== undefined) {
-    return objection;
+  return objectionTo(change) ?? { change };
+}
+
+// Takes the result of `checkWork` as far towards landing as it gets.
+async function finishRound(agents, work, checked) {
+  const { problem, change } = checked;
+  if (problem !== undefined) {
+    return checked;
   }
-  const review = await reviewChange(agents, change, summary);
+  const review = await reviewChange(agents, change, summaryOf(work));
   if (!review.approved) {
     return setback("the reviewer asks for changes", review.feedback, change);
   }
@@ -194,11 +205,11 @@ async function finishRound(agents, work, style, message) {
 }
 
 // Asks you until the change has landed or the coder has something to do. Returns `{ result }` or `{ prompt }`.
-async function settle(agents, work, style, progress) {
-  let outcome = await finishRound(agents, work, style);
+async function settle(agents, { work, checked }, style, progress) {
+  let outcome = await finishRound(agents, work, checked);
   while (outcome.result === undefined) {
     const { problem, output, change, needsYou } = outcome;
-    const prompt = `Your change needs more work, because ${problem}:\n\n${output}`.trim();
+    const prompt = promptFor(outcome);
     const state = change?.evidence.tree ?? output;
     const isStuck = state === progress.state;
     progress.state = state;
@@ -222,11 +233,11 @@ async function settle(agents, work, style, progress) {
       progress.state = null;
       progress.roundsLeft = MAX_ROUNDS;
       // You may have committed a fix meanwhile.
-      const conflicts = change === undefined ? "" : await rebase();
+      const conflicts = change === undefined ? "" : await rebase(change.worktree);
       if (conflicts !== "" || work.status !== "done" || change?.files.length === 0) {
         return { prompt: `The user asks you to try again: ${task}\n\n${conflicts}`.trim() };
       }
-      outcome = await finishRound(agents, work, style, change?.evidence.message);
+      outcome = await finishRound(agents, work, await checkWork(agents, work, style, change?.evidence.message));
     }
   }
   return { result: outcome.result };
@@ -250,35 +261,143 @@ function firstPrompt(before, conflicts) {
 }
 
 // No agent is paid until the tests are known to run.
-const base = await cotal.diff(WORKTREE, { name: "base", persona: coder, ...checking });
+const base = await cotal.diff(worktreeOf(0), { name: "base", persona: coder, ...checking });
 const { tests: baseTests, recentSubjects } = base.evidence;
 if (baseTests?.before.status === "cannot-run") {
   const { reason, output } = baseTests.before;
   assert(false, `the tests cannot run (${checkLabel}): ${reason}\n${endOf(output, 500)}`);
 }
 const style = ` Follow the repository's conventions. Its latest subjects are:\n${recentSubjects.join("\n")}`;
-const earlierConflicts = earlier.change === undefined ? "" : await rebase({ reset: earlier.change });
 
-const agents = {};
-let hasSucceeded = false;
+async function startCoder(index) {
+  const [{ coder: persona, coderName: name }, worktree] = [coders[index], worktreeOf(index)];
+  if (index > 0) {
+    await cotal.diff(worktree, { name: "prepare", persona });
+  }
+  const conflicts = earlier.change === undefined ? "" : await rebase(worktree, { reset: earlier.change });
+  const agent = await spawn(persona, { name: "coder", worktree, onFork: "adopt" });
+  return { coder: agent, coderName: name, prompt: firstPrompt(baseTests?.before, conflicts), rounds: 0 };
+}
+
+async function takeRound(agents, prompt, isFirst) {
+  const files = isFirst && attachedFiles.length > 0 ? { files: attachedFiles } : {};
+  const work = await turn(agents.coder, { name: "code", prompt, ...files });
+  return { work, checked: await checkWork(agents, work, style) };
+}
+
+// Lets one of several coders work until it succeeds or needs you. Its failure does not stop the others.
+async function runAttempt(start) {
+  let attempt = { ...start, failure: null };
+  try {
+    if (attempt.coder === undefined) {
+      attempt = { ...attempt, ...(await startCoder(attempt.index)) };
+    }
+    for (let left = MAX_ROUNDS; left > 0; left -= 1) {
+      const { work, checked } = await takeRound(attempt, attempt.prompt, attempt.rounds === 0);
+      const isStuck = attempt.rounds > 0 && checked.change?.evidence.tree === attempt.checked.change?.evidence.tree;
+      attempt = { ...attempt, work, checked, rounds: attempt.rounds + 1 };
+      if (checked.problem === undefined || checked.needsYou || isStuck) {
+        break;
+      }
+      attempt = { ...attempt, prompt: promptFor(checked) };
+    }
+    return attempt;
+  } catch (error) {
+    return { ...attempt, failure: endOf(error.message, 200) };
+  }
+}
+
+const isUsable = ({ failure, checked }) => failure === null && checked.change !== undefined;
+
+// Only what Cotal observed counts. Lower is better, and the first difference decides.
+function scoresOf({ checked: { problem, change } }) {
+  const { tests, findings } = change.evidence;
+  return [
+    Number(change.files.length === 0),
+    Number(problem !== undefined),
+    ["passed", "flaky", "unconfirmed", "failed", "cannot-run"].indexOf(tests?.after?.status),
+    findings.length,
+    Number(tests?.changedTests !== "fail"),
+    change.added + change.removed,
+  ];
+}
+
+function describeAttempt(attempt) {
+  const name = `Attempt ${attempt.index + 1} (${coders[attempt.index].coderName})`;
+  if (!isUsable(attempt)) {
+    return `${name} failed: ${attempt.failure ?? endOf(attempt.checked.output, 200)}`;
+  }
+  const { problem, change } = attempt.checked;
+  const { tests, findings } = change.evidence;
+  const result = problem ?? `tests ${tests?.after.status ?? "not run"}`;
+  return `${name}: ${result}; +${change.added} -${change.removed} lines; warnings: ${findings.length}`;
+}
+
+// Shows the attempts, best first, until you pick one. A note goes to the coder of the one that is shown.
+async function pickAttempt(all) {
+  const compare = (a, b) => scoresOf(a).reduce((order, score, at) => order || score - scoresOf(b)[at], 0);
+  const ranked = all.filter(isUsable).sort(compare);
+  const list = [...ranked, ...all.filter((each) => !isUsable(each))].map(describeAttempt).join("\n");
+  assert(ranked.length > 0, `no attempt succeeded.\n${list}`);
+  const choices = ranked.length > 1 ? ["pick this attempt", "view the next"] : ["pick this attempt"];
+  for (let place = 0; ; place = (place + 1) % ranked.length) {
+    const shown = ranked[place];
+    const question = `Pick attempt ${shown.index + 1}, and remove the others? From best to worst:\n${list}`;
+    const { value, note = "" } = await checkpoint("pick", question, { change: shown.checked.change, choices });
+    if (value.approved === false) {
+      assert(note.trim() !== "", "you picked no attempt");
+      const revised = await runAttempt({ ...shown, prompt: `The user writes: ${note}` });
+      return pickAttempt(all.map((each) => (each.index === shown.index ? revised : each)));
+    }
+    if (value.choice !== "view the next") {
+      return shown;
+    }
+  }
+}
+
+async function removeAttempt({ index, coder: agent }) {
+  if (agent !== undefined) {
+    await cotal.despawn(agent);
+  }
+  try {
+    await cotal.call("manager", "worktree-remove", { worktree: worktreeOf(index), run: base.run }, { name: "remove" });
+  } catch (error) {
+    log(`Attempt ${index + 1} was not removed: ${error.message}`);
+  }
+}
+
+let running = [];
 try {
-  agents.coder = await spawn(coder, { name: "coder", worktree: WORKTREE, onFork: "adopt" });
-  agents.reviewer = await spawn(reviewer, { name: "reviewer", worktree: WORKTREE, onFork: "adopt" });
-  const progress = { rounds: 0, roundsLeft: MAX_ROUNDS, state: null };
-  let next = null;
-  let prompt = firstPrompt(baseTests?.before, earlierConflicts);
-  while (next?.result === undefined) {
+  let chosen = null;
+  if (coders.length === 1) {
+    chosen = await startCoder(0);
+  } else {
+    const all = await fanOut(range(coders.length), (index) => runAttempt({ index }), {
+      name: "attempts",
+      key: worktreeOf,
+    });
+    running = all.flatMap((each) => each.coder ?? []);
+    chosen = await pickAttempt(all);
+    for (const other of all.filter(({ index }) => index !== chosen.index)) {
+      await removeAttempt(other);
+    }
+  }
+  running = [chosen.coder];
+  const agents = { coder: chosen.coder, coderName: chosen.coderName };
+  agents.reviewer = await spawn(reviewer, { name: "reviewer", worktree: agents.coder.worktree, onFork: "adopt" });
+  running.push(agents.reviewer);
+  const progress = { rounds: chosen.rounds, roundsLeft: MAX_ROUNDS, state: null };
+  let next = chosen.rounds === 0 ? { prompt: chosen.prompt } : await settle(agents, chosen, style, progress);
+  while (next.result === undefined) {
     progress.rounds += 1;
     progress.roundsLeft -= 1;
-    const work = await turn(agents.coder, { name: "code", prompt });
-    next = await settle(agents, work, style, progress);
-    prompt = next.prompt;
+    next = await settle(agents, await takeRound(agents, next.prompt, progress.rounds === 1), style, progress);
   }
   cotal.output({ ...next.result, rounds: progress.rounds });
-  hasSucceeded = true;
+  running = [];
 } finally {
   // The agents of a failed run would otherwise keep running.
-  for (const agent of hasSucceeded ? [] : values(agents)) {
+  for (const agent of running) {
     await cotal.despawn(agent);
   }
 }

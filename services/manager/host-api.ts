@@ -15,6 +15,7 @@ import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
 import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
 import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/agents/contract/transfer.ts";
 import { AGENT_COMMANDS, type AgentCommand } from "../../shared/agents/contract/manager.ts";
+import { UploadArgs } from "../../shared/agents/contract/uploads.ts";
 
 export const WAIT_MS = 5000;
 
@@ -74,6 +75,18 @@ const AGENT_OPERATIONS = Object.fromEntries(
   [C in AgentCommand as C["name"]]: [z.ZodType<Omit<z.infer<C["input"]>, "agent"> & { agentId: string }>, C["output"]];
 };
 
+/** Returns `null` if the turn has not ended after `waitMs`. */
+const TURN = [
+  Turn.extend({
+    ...shape.AskArgs.pick({ prompt: true, schema: true, attempts: true, files: true }).partial().shape,
+    from: text,
+    traceparent: text.optional(),
+    waitMs: z.number().max(WAIT_MS),
+  }),
+  z.union([shape.TurnResult, shape.AskResult]).nullable(),
+  WAITS,
+] as const;
+
 /** The argument and result schemas of each operation. `by` says who asked for it. */
 const OPERATIONS = {
   /**
@@ -88,17 +101,11 @@ const OPERATIONS = {
   list: [shape.PsArgs.omit({ allOwners: true }).extend({ owner: text.optional() }), z.array(shape.AgentInfo)],
   control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo, WAITS],
   despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo, WAITS],
-  /** Returns `null` if the turn has not ended after `waitMs`. */
-  turn: [
-    Turn.extend({
-      ...shape.AskArgs.pick({ prompt: true, schema: true, attempts: true }).partial().shape,
-      from: text,
-      traceparent: text.optional(),
-      waitMs: z.number().max(WAIT_MS),
-    }),
-    z.union([shape.TurnResult, shape.AskResult]).nullable(),
-    WAITS,
-  ],
+  turn: TURN,
+  /** Has its own name because an older manager would ignore the `files` of `turn`. */
+  turnWithFiles: TURN,
+  /** Returns whether the file is complete. */
+  upload: [UploadArgs.extend({ owner: shape.AgentInfo.shape.owner }), z.boolean()],
   attach: [Agent.extend({ holder: HandleHolder, userKey: text }), AttachAnswer, WAITS],
   /** Stores a piece of a transferred transcript, if one is given. Returns whether the transcript is complete. */
   stage: [

@@ -120,7 +120,10 @@ function startHosting(
   scope.onClose(closed);
   void activateOnDemand(context, agents, () => readPools(callOn(transport)));
   void repeatMaintenance(context, REPAIR_MS, orphanRepair(context, agents, routing));
-  void repeatMaintenance(context, REPAIR_MS, async () => context.transcripts.removeIdle());
+  void repeatMaintenance(context, REPAIR_MS, async () => {
+    context.transcripts.removeIdle();
+    context.uploads.removeIdle();
+  });
   void repeatMaintenance(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),

@@ -32,8 +32,11 @@ function detectEncoding([a, b, c, d]: Uint8Array): string {
   return "utf-8";
 }
 
-/** Reads and decodes a file. It reads in chunks, so that the limit also applies to pipes and devices. */
-export function readTextFile(path: string, maxBytes: number = DEFAULT_MAX_BYTES): string {
+export const readTextFile = (path: string, maxBytes: number = DEFAULT_MAX_BYTES): string =>
+  decodeText(readFileBytes(path, maxBytes), path);
+
+/** Reads in chunks, so that the limit also applies to pipes and devices. */
+export function readFileBytes(path: string, maxBytes: number): Buffer {
   const chunks: Buffer[] = [];
   let file: number | undefined;
   let size = 0;
@@ -52,7 +55,7 @@ export function readTextFile(path: string, maxBytes: number = DEFAULT_MAX_BYTES)
     if (file !== undefined) closeSync(file);
   }
   if (size > maxBytes) throw tooLarge(path, maxBytes);
-  return decodeText(Buffer.concat(chunks), path);
+  return Buffer.concat(chunks);
 }
 
 /** Reads and decodes standard input. */

@@ -118,6 +118,7 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
       ),
     ] as unknown[],
     exitCode: 0,
+    sawImage: true,
     test: { before: 1, after: 0 },
     commits: "Fix add\nFirst commit",
     uncommitted: "",

@@ -1,5 +1,5 @@
 /** What a new user does: runs `cotal do` on a terminal, in a repository whose test fails, and accepts the change. */
-import { globSync } from "node:fs";
+import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { startTerminal } from "../support/terminal.ts";
@@ -8,6 +8,7 @@ import type { OfflineMachine } from "./offline-machine.ts";
 import { worktreesOf } from "../support/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
+const PIXEL = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
 
 export async function doTask(machine: OfflineMachine, cotal: readonly string[]) {
   const cwd = machine.repository("calculator", {
@@ -22,22 +23,29 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
   // Both agents are given the task, and so follow the same script.
   const isReview = (request: string): boolean => request.includes("Review a change for this task");
   const answer = { tool: "cotal_answer", args: { value: JSON.stringify({ approved: true, feedback: "It adds." }) } };
+  let sawImage = false;
   const script = machine.model.script(
     (seen) => messageStep(seen, "Fix add") ?? (isReview(seen.request) ? answer : { read: file() }),
     (seen) =>
       isReview(seen.request) || messageStep(seen, "")
         ? { say: "Done." }
         : { edit: file(), from: BROKEN, to: BROKEN.replace("-", "+") },
-    { shell: "node add.test.js" },
+    ({ request }) => {
+      sawImage = request.includes(PIXEL);
+      return { shell: "node add.test.js" };
+    },
     { say: "Fixed." },
   );
   const before = (await run("node", "add.test.js")).exitCode;
   const command = [...cotal, "do", `Make the test pass ${script}`, "--coder", "claude", "--reviewer", "codex"];
+  writeFileSync(join(machine.home, "shot.png"), PIXEL, "base64");
+  command.push("--attach", join(machine.home, "shot.png"));
   const terminal = startTerminal([...machine.enter, ...command], { cwd, env: machine.env }, 180_000);
   try {
     const questions = [await terminal.answer("y"), await terminal.answer("y")];
     return {
       questions,
+      sawImage,
       exitCode: await terminal.exitCode(),
       test: { before, after: (await run("node", "add.test.js")).exitCode },
       commits: (await run("git", "log", "--format=%s", "main")).stdout,

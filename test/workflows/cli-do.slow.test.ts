@@ -1,4 +1,5 @@
 /** `cotal do` with the scripted agent, and the questions of a run in a real pseudo-terminal. */
+import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -251,9 +252,48 @@ test("a signing error is asked about, and the commit can land unsigned", async (
   expect(await paidSteps(runIdOf(terminal))).toEqual(["code", "message", "review"]);
 });
 
-test("the do.js of the last release still lands a task", async () => {
+test("attempts are ranked by their evidence, and only the picked one lands, with its attached file", async () => {
+  const image = Buffer.concat([Buffer.from("89504e470d0a1a0a", "hex"), randomBytes(300_000)]);
+  writeFileSync(join(home, "Screen shot.png"), image);
+  const script = `case $PWD in
+    *attempt-1) echo 1 > broken.txt ;;
+    *attempt-2) printf '1\\n2\\n' > long.txt; grep -a '' $ATTACHED > copy.png ;;
+    *attempt-3) echo 1 > short.txt ;;
+  esac`;
+  const before = head();
+  const options = ["--attempts", "4", "--attach", join(home, "Screen shot.png"), "--check", "! test -f broken.txt"];
+  const terminal = inTerminal(...plannedTask({ turns: [script] }), ...options);
+  expect(await terminal.answer("v")).toMatch(
+    /short\.txt[^]*Pick attempt 3.*\s+Attempt 3.*passed.*\s+Attempt 2.*passed.*\s+Attempt 1.*tests fail.*\s+Attempt 4.*changed nothing/,
+  );
+  const branches = () => git(cwd, "branch", "--list", "*attempt-*").match(/attempt-\d/g);
+  expect(branches()).toHaveLength(4);
+  expect(await terminal.answer("p")).toMatch(/long\.txt[^]*Pick attempt 2/);
+  expect(await terminal.next("[l] later: ")).toContain("Land this change?");
+  expect([head(), branches()]).toEqual([before, ["attempt-2"]]);
+  terminal.type("y");
+  expect([await terminal.exitCode(), git(cwd, "diff", "--name-only", before)]).toEqual([0, "copy.png\nlong.txt"]);
+  expect(readFileSync(join(cwd, "copy.png")).indexOf(image)).toBe(0);
+});
+
+test("a follow-up continues the attempt that was shown last, after a note has changed the ranking", async () => {
+  const turns = ["echo 1 > ${PWD##*.}.txt", "echo 2 >> ${PWD##*.}.txt"];
+  const terminal = inTerminal(...plannedTask({ turns }), "--coder", "planned,planned", "--check", "true");
+  expect(await terminal.answer("n")).toContain("Pick attempt 1");
+  await terminal.next("Enter to go back");
+  terminal.type("Add a line\r");
+  expect(await terminal.answer("s")).toMatch(/Pick attempt 2[^]*Attempt 1.*\+2 -0/);
+  expect(await terminal.exitCode()).toBe(1);
+  const next = inTerminal("do", "--continue", "Finish\nPLAN {}");
+  await next.answer("y");
+  expect([await next.exitCode(), git(cwd, "diff", "--name-only", "HEAD~")]).toEqual([0, "attempt-2.txt"]);
+});
+
+test("the do.js of the last release still lands a task, and options that it would ignore are refused", async () => {
   writeFiles(cwd, { "do.js": readFileSync(join(import.meta.dirname, "support/released-do.txt")) });
   onTestFinished(() => rmSync(join(cwd, "do.js")));
+  expect((await cotal("do", "x", "--attempts", "2")).err).toContain("cannot make several attempts");
+  expect((await cotal("do", "x", "--attach", "do.js")).err).toContain("cannot attach files");
   const terminal = inTerminal("do", "Add a line", "--check", "true");
   expect(await terminal.answer("y")).toContain("Tests: passed (true)");
   expect([await terminal.exitCode(), git(cwd, "log", "-1", "--format=%s")]).toEqual([0, "[scripted] Add a line"]);

@@ -1,6 +1,7 @@
 /** `cotal do`: takes a task to a landed commit, by running the workflow `do.js`. */
 import { type Command, Option } from "commander";
 import { z } from "zod";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { checkFact } from "../../../shared/agents/contract/evidence-text.ts";
 import { CheckStatus } from "../../../shared/agents/contract/evidence.ts";
 import { LandResult } from "../../../shared/agents/contract/workspace.ts";
@@ -11,15 +12,20 @@ import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine, table } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { readAttached } from "../do/attach.ts";
 import { requireBranch } from "../do/checkout.ts";
 import { prepareTask } from "../do/prepare.ts";
 import { startSpace } from "../do/start-space.ts";
-import { type TaskOptions, parseTask } from "../do/task.ts";
+import { MAX_ATTEMPTS, type TaskOptions, parseAttempts, parseTask } from "../do/task.ts";
 import { budgetOption } from "../run/budget.ts";
 import { withProjectRuns } from "../run/connect.ts";
 import { followRun, printRun, runItem } from "../run/progress.ts";
 
-type DoOptions = TaskOptions & { readonly detach?: boolean; readonly continue?: string | true };
+type DoOptions = TaskOptions & {
+  readonly detach?: boolean;
+  readonly continue?: string | true;
+  readonly attach?: string[];
+};
 
 const Outcome = LandResult.extend({ tested: z.boolean().optional(), tests: CheckStatus.nullish().catch(null) });
 const RUN_ID = /^[a-z2-7]{16}$/;
@@ -34,7 +40,13 @@ export function registerDo(program: Command): void {
       "--continue [run]",
       "follow up on a task that has ended, with its conversation, work and options (default: your latest)",
     )
-    .option("--coder <agent>", "a preset or persona (default: an installed agent, or scripted)")
+    .option("--coder <agent>", "a preset or persona, or a list for attempts (default: an installed agent, or scripted)")
+    .option("--attempts <n>", `give the task to n coders, at most ${MAX_ATTEMPTS}, and pick one result`, Number)
+    .option(
+      "--attach <file>",
+      "give the coder a screenshot or log; up to 5 files of 10 MiB each",
+      (file: string, files: string[] | undefined) => [...(files ?? []), file],
+    )
     .option("--reviewer <agent>", "a preset or persona (default: another installed agent, if there is one)")
     .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
@@ -53,6 +65,7 @@ export function registerDo(program: Command): void {
       examples(
         'do "Make the login test pass" --sandbox',
         'do "Add a --verbose flag" --coder claude --check "make test" --pr',
+        'do "Fix this layout" --attach screenshot.png --attempts 2 --coder claude,codex',
         'do --continue "Also update the README"',
       ),
     );
@@ -75,12 +88,19 @@ export async function doTask(
   if (options.check?.trim() === "") throw new UsageError("--check is empty", { next: "give a command, or omit it" });
   if (options.fallback?.trim() === "")
     throw new UsageError("--fallback is empty", { next: "name an agent, or omit it" });
+  parseAttempts(options);
+  if (store !== undefined && options.attach !== undefined)
+    throw new UsageError("a trigger cannot have --attach", { next: "commit the file, and name it in the task" });
+  const attached = readAttached(options.attach);
   if (!choosesSpace(options)) requireBranch(".");
   if (!(await startSpace(options, out))) return Exit.Refused;
 
   return withProjectRuns(invocation, async (runs, project, session) => {
     const target = invocation.target();
-    const prepared = session && (await prepareTask({ target, session, project, out }, task, options, follows));
+    const files =
+      session && (await Promise.all(attached.map(({ name, bytes }) => agentsOf(session).upload(name, bytes))));
+    const prepared =
+      session && (await prepareTask({ target, session, project, out }, task, { ...options, files }, follows));
     if (prepared === undefined) return Exit.Refused;
     const { args, plan, branch, lacksSandbox } = prepared;
     if (store !== undefined) return store(args, plan);

@@ -189,7 +189,7 @@ async function installFallback(
 /** Throws if no manager can start one of the personas or `--fallback`, and prints warnings such as a missing sign-in. */
 export async function checkAgents(
   { agents, fallback }: Place,
-  personas: Record<Job, string>,
+  personas: Readonly<Record<string, string>>,
   out: Output,
 ): Promise<void> {
   const checked = Object.entries(personas).map(async ([job, name]) => {

@@ -19,6 +19,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import { conversationOf } from "./conversation.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
+import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
 
 /** What a run's input records of the user's choices, because the names of stored personas do not tell them. */
 const Chosen = z.object({
@@ -47,6 +48,7 @@ const Input = z.object({
   pr: z.boolean().optional(),
   chosen: Chosen.optional(),
   earlier: Earlier.optional(),
+  attachedFiles: TurnFiles.optional(),
 });
 type Input = z.infer<typeof Input>;
 type Task = { readonly run: Run; readonly input: Input };
@@ -56,9 +58,11 @@ const STOP_WAIT = { attempts: 120, pauseMs: 500 };
 const refusal = (message: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, message, next);
 
 /** Comments and longer strings do not count: the released `do.js` has the word in one. */
-export function readsEarlier(bundle: string): boolean {
+export const readsEarlier = (bundle: string): boolean => readsField(bundle, "earlier");
+
+export function readsField(bundle: string, name: string): boolean {
   return [mainSource(bundle), ...Array.from(unpack(bundle).values(), ({ source }) => source)].some((source) =>
-    [...tokenizer(source, { ecmaVersion: "latest" })].some((token) => "value" in token && token.value === "earlier"),
+    [...tokenizer(source, { ecmaVersion: "latest" })].some((token) => "value" in token && token.value === name),
   );
 }
 
@@ -76,18 +80,32 @@ export async function followUp(
     throw refusal(`the task of run ${run.runId} has not ended`, next);
   }
   const options = optionsOf(context, task, given);
+  if (input.attachedFiles !== undefined && (given.files ?? []).length === 0)
+    context.out.note("The earlier task's files are not attached again. Use --attach if the coder needs them.");
   // Until its agents have stopped, they can still write to the worktree.
   for (let attempt = 0; (await runs.get(run.runId)).stopping; attempt += 1) {
     if (attempt === STOP_WAIT.attempts) throw refusal(`run ${run.runId} is still stopping`, "try again later");
     await pause(STOP_WAIT.pauseMs, new AbortController().signal);
   }
-  const { steps } = await readAllSteps(runs, run.runId);
+  const steps = stepsOfLastAttempt((await readAllSteps(runs, run.runId)).steps);
   const hasLanded = steps.some(({ kind, result }) => kind === "land" && LandResult.safeParse(result).data?.landed);
   const change = hasLanded ? undefined : await unlandedChange(context, task, steps);
   const log = await lastActions(agents, run.runId, steps).catch(() => []);
   const conversation = conversationOf({ ...input, steps, log, ending: endingOf(run, hasLanded) });
   const earlier = { run: run.runId, task: input.earlier?.task ?? input.task, conversation, ...(change && { change }) };
   return { options, earlier };
+}
+
+/** Of several attempts, a follow-up continues the one that the user saw last, or else the first. */
+function stepsOfLastAttempt(steps: readonly RunStep[]): RunStep[] {
+  const Place = z.object({ agent: z.string(), worktree: z.string(), change: ChangeRef }).partial().catch({});
+  const handles = steps.flatMap(({ kind, result }) => (kind === "spawn" ? Place.parse(result) : []));
+  const worktreeOf = (step: RunStep | undefined): string | undefined => {
+    const { agent, worktree, change } = Place.parse(step?.input);
+    return worktree ?? change?.worktree ?? handles.find((each) => each.agent === agent)?.worktree;
+  };
+  const shown = worktreeOf(steps.findLast((step) => step.kind === "checkpoint" && worktreeOf(step)) ?? steps[0]);
+  return steps.filter((step) => shown === undefined || (worktreeOf(step) ?? shown) === shown);
 }
 
 const endingOf = ({ state, error }: Run, hasLanded: boolean): string =>
@@ -160,7 +178,10 @@ async function unlandedChange(
     worktrees.some((each) => each.worktree === worktree && each.run === run);
   const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
   const lastWork = steps.findLast(({ kind, state }) => kind === "turn" || (kind === "diff" && state === "ok"));
-  const own = worktrees.find(({ run }) => run === (changes.at(-1)?.run ?? runId));
+  const own = worktrees.find(
+    ({ run, worktree }) =>
+      run === (changes.at(-1)?.run ?? runId) && worktree === (changes.at(-1)?.worktree ?? worktree),
+  );
   if (lastWork?.kind === "turn" && own !== undefined)
     changes.push(
       await agents.diff({ worktree: own.worktree, run: own.run, message: "Save unfinished work", squash: true }),

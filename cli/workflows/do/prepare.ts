@@ -11,8 +11,8 @@ import { isLocal } from "../../agents/team-personas.ts";
 import { loadProgram } from "../run/program-file.ts";
 import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
 import { requireBranch, warnOfCheckout } from "./checkout.ts";
-import { type Chosen, followUp, readsEarlier } from "./earlier.ts";
-import { type Context, type TaskOptions, WORKFLOW, commitMessage } from "./task.ts";
+import { type Chosen, followUp, readsEarlier, readsField } from "./earlier.ts";
+import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
 import { chooseTestCommand } from "./test-command.ts";
 
 type PreparedTask = {
@@ -39,20 +39,30 @@ export async function prepareTask(
   const file = existsSync(own) ? own : assetPath(`examples/workflows/${WORKFLOW}`);
   const workflow = loadProgram(file, out);
   if (workflow === undefined) return undefined;
-  if (follows !== undefined && !readsEarlier(workflow.source)) {
+  const { named, count } = parseAttempts(given);
+  const { files = [] } = given;
+  const requireField = (field: string, action: string): void => {
+    if (readsField(workflow.source, field)) return;
     const next =
       "delete it to use the built-in workflow, or move it away, run cotal init and copy your edits to the new one";
     throw notExecuted(
       ErrorCode.FailedPrecondition,
-      `${file} cannot continue a task: it does not read the input's field earlier`,
+      `${file} cannot ${action}: it does not read the input's field ${field}`,
       next,
     );
-  }
+  };
+  if (follows !== undefined) requireField("earlier", "continue a task");
+  if (count > 1) requireField("coders", "make several attempts");
+  if (files.length > 0) requireField("attachedFiles", "attach files");
   if (!readsEarlier(workflow.source))
     out.note(`${file} may be from an earlier release, and so lack evidence and squashing. Delete it to get them.`);
   const { options = given, earlier } = follows === undefined ? {} : await followUp(context, follows.run, given);
 
-  const chosen = await chooseAgents(options, local !== undefined, out);
+  const chosen = await chooseAgents(
+    { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
+    local !== undefined,
+    out,
+  );
   const place = {
     agents: agentsOf(session),
     target,
@@ -61,9 +71,25 @@ export async function prepareTask(
     fallback: options.fallback,
     sandbox: options.sandbox,
   };
-  const coder = await installAgent(place, "coder", chosen.coder);
+  const installCoder = async (name: string) => {
+    const agent = await installAgent(place, "coder", name);
+    const [known] = (await place.agents.personas(agent.persona)).personas;
+    return { ...agent, program: known?.agent ?? name };
+  };
+  const coder = await installCoder(chosen.coder);
   const reviewer = await installAgent(place, "reviewer", chosen.reviewer);
   await checkAgents(place, { coder: coder.persona, reviewer: reviewer.persona }, out);
+  // A reviewer that Cotal chose is a second installed program, and attempts gain from different ones.
+  const second = local !== undefined && options.reviewer === undefined ? [chosen.reviewer] : [];
+  const programs = [coder];
+  for (const name of (named.length > 0 ? named.slice(1) : second).slice(0, count - 1)) {
+    const other = await installCoder(name);
+    await checkAgents(place, { coder: other.persona }, out);
+    programs.push(other);
+  }
+  const coders = Array.from({ length: count }, (_, index) => programs[index % programs.length] ?? coder);
+  if (coders.some(({ isSandboxed }) => isSandboxed !== coder.isSandboxed))
+    throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
   const tests = chooseTestCommand(target, local, options.check);
   const { fallback, check, permissions, sandbox = false } = options;
   const recorded: Chosen = {
@@ -75,11 +101,10 @@ export async function prepareTask(
     isSandboxed: coder.isSandboxed,
     project,
   };
-  const [known] = (await place.agents.personas(coder.persona)).personas;
   const input = {
     task,
     coder: coder.persona,
-    coderName: known?.agent ?? chosen.coder,
+    coderName: coder.program,
     reviewer: reviewer.persona,
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
@@ -87,6 +112,8 @@ export async function prepareTask(
     pr: options.pr === true,
     chosen: JSON.parse(JSON.stringify(recorded)) as Chosen,
     ...(earlier && { earlier }),
+    ...(count > 1 && { coders: coders.map(({ persona, program }) => ({ coder: persona, coderName: program })) }),
+    ...(files.length > 0 && { attachedFiles: [...files] }),
   };
   if (local !== undefined) warnOfCheckout(out, local, input.pr);
   const args = { source: workflow.source, name: WORKFLOW, input, budget: options.budget };
@@ -94,7 +121,8 @@ export async function prepareTask(
     ...(earlier
       ? [["continues", `run ${earlier.run}${earlier.change ? ", with its work" : ""}: ${taskOf(earlier)}`]]
       : []),
-    ["coder", coder.label],
+    ...coders.map(({ label }, index) => [count === 1 ? "coder" : `attempt ${index + 1}`, label]),
+    ...(files.length > 0 ? [["attached", files.map(({ name }) => name).join(", ")]] : []),
     ["reviewer", reviewer.label],
     ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
     ...(coder.isSandboxed

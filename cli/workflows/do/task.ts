@@ -5,8 +5,15 @@ import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
 import type { AgentOptions } from "./agents.ts";
+import type { UploadedFile } from "../../../shared/agents/contract/uploads.ts";
 
-export type TaskOptions = AgentOptions & BudgetOption & { readonly check?: string; readonly pr?: boolean };
+export type TaskOptions = AgentOptions &
+  BudgetOption & {
+    readonly check?: string;
+    readonly pr?: boolean;
+    readonly attempts?: number | undefined;
+    readonly files?: readonly UploadedFile[] | undefined;
+  };
 /** `project` is where the space's agents work, if that is known. */
 export type Context = {
   readonly target: Target;
@@ -27,6 +34,21 @@ export function parseTask(text: string): string {
   throw new UsageError(`the task must have 1 to ${MAX_TASK_LENGTH} characters`, {
     next: "describe it in a sentence, and put long details in a committed file",
   });
+}
+
+export const MAX_ATTEMPTS = 5;
+
+/** Reads `--coder`, which can be a list, and `--attempts`. */
+export function parseAttempts({ coder, attempts }: TaskOptions): { named: string[]; count: number } {
+  const named = coder?.split(",").map((name) => name.trim()) ?? [];
+  const count = attempts ?? Math.max(1, named.length);
+  if (!Number.isInteger(count) || count < 1 || count > MAX_ATTEMPTS)
+    throw new UsageError(`a task can have 1 to ${MAX_ATTEMPTS} attempts`, { next: "use, for example, --attempts 3" });
+  if (named.length > count)
+    throw new UsageError(`--coder names ${named.length} coders, but --attempts is ${count}`, {
+      next: "omit --attempts",
+    });
+  return { named, count };
 }
 
 export function commitMessage(task: string): string {

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { PROJECT_REQUESTS } from "../../../cli/console/project-messages.ts";
 import { parseTask } from "../../../cli/workflows/do/task.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { askProject } from "../project.ts";
@@ -17,11 +18,14 @@ export const TASKS = {
   workflowSource: procedure(PROJECT_REQUESTS.workflowSource.args, (login, args) =>
     askProject(login, "workflowSource", args),
   ),
+  upload: procedure(z.object({ name: z.string(), base64: z.string() }), (login, { name, base64 }) =>
+    agentsOf(login.session).upload(name, Buffer.from(base64, "base64")),
+  ),
   /** Repeating a call with the same `key` finds the same run. */
   startTask: procedure(
     PROJECT_REQUESTS.prepareTask.args.extend({ key: StartArgs.shape.key }),
-    async (login, { key, task, sandbox }) => {
-      const { args, plan, notes } = await askProject(login, "prepareTask", { task: parseTask(task), sandbox });
+    async (login, { key, task, ...options }) => {
+      const { args, plan, notes } = await askProject(login, "prepareTask", { task: parseTask(task), ...options });
       const { runId } = await runsOf(login.session).start({ ...args, key });
       return { runId, plan, notes };
     },

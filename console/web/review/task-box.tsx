@@ -8,6 +8,7 @@ import { pathOf } from "../data/router.ts";
 import "../styles/task.css";
 import { Facts, Problem } from "../ui/elements.tsx";
 import { capitalise } from "../ui/format.ts";
+import { type Uploaded, uploadFiles } from "./upload.ts";
 
 export function TaskBox({ me }: { me: Me }): VNode | null {
   const { data: project, error } = useQuery("project", {}, []);
@@ -24,21 +25,32 @@ export function TaskBox({ me }: { me: Me }): VNode | null {
 
 type Props = { project: NonNullable<Result<"project">> | undefined; problem: Error | undefined };
 
+type Draft = { task: string; key: string; files?: Uploaded[] };
+
 function TaskForm({ project, problem }: Props): VNode {
   // The key stays with the text, so that starting it again after a lost reply finds the same run.
-  const [{ task, key }, setDraft] = useSaved("draft task", { task: "", key: "" });
+  const [{ task, key, files = [] }, setDraft] = useSaved<Draft>("draft task", { task: "", key: "" });
   const [wantsSandbox, setSandbox] = useSaved("task sandbox", false);
   const sandbox = wantsSandbox && project?.canSandbox !== false;
   const [started, setStarted] = useState<Result<"startTask">>();
   const action = useAction();
-  const setTask = (text: string): void => setDraft({ task: text, key: text && crypto.randomUUID() });
+  const setTask = (text: string, attached = files): void =>
+    setDraft({ task: text, key: text && crypto.randomUUID(), ...(attached.length > 0 && { files: attached }) });
+  const upload = useAction();
+  const isBusy = action.isBusy || upload.isBusy;
+  const attach = (event: Event, list: FileList | null | undefined): void => {
+    const added = Array.from(list ?? []);
+    if (added.length === 0) return;
+    event.preventDefault();
+    if (!isBusy) upload.run(async () => setTask(task, await uploadFiles(files, added)));
+  };
   const start = (event: Event): void => {
     event.preventDefault();
-    if (task.trim() === "") return;
+    if (task.trim() === "" || isBusy) return;
     action.run(async () => {
       setStarted(undefined);
-      setStarted(await call("startTask", { task, key, sandbox }));
-      setTask("");
+      setStarted(await call("startTask", { task, key, sandbox, ...(files.length > 0 && { files }) }));
+      setTask("", []);
     });
   };
   return (
@@ -50,18 +62,39 @@ function TaskForm({ project, problem }: Props): VNode {
           aria-label="Task"
           placeholder="Describe a task, and press Enter"
           enterkeyhint="go"
-          readOnly={action.isBusy}
+          readOnly={isBusy}
+          onPaste={(event) => attach(event, event.clipboardData?.files)}
+          onDrop={(event) => attach(event, event.dataTransfer?.files)}
           value={task}
           onInput={(event) => setTask(event.currentTarget.value)}
           onKeyDown={(event) => event.key === "Enter" && !event.shiftKey && !event.isComposing && start(event)}
         />
-        <button class="primary" aria-disabled={action.isBusy}>
-          {action.isBusy ? "Starting…" : "Start task"}
+        <button class="primary" aria-disabled={isBusy}>
+          {action.isBusy ? "Starting…" : upload.isBusy ? "Attaching…" : "Start task"}
         </button>
       </div>
+      {files.map((file) => (
+        <div class="row attached" key={file.sha256}>
+          <small>Attached: {file.name}</small>
+          <button
+            type="button"
+            aria-label={`Remove ${file.name}`}
+            disabled={isBusy}
+            onClick={() =>
+              setTask(
+                task,
+                files.filter((each) => each !== file),
+              )
+            }
+          >
+            Remove
+          </button>
+        </div>
+      ))}
       <div class="row">
         <small class="grow">
-          Agents code, test and review it{project && ` in ${project.directory}`}, and you decide whether it lands.
+          Agents code, test and review it{project && ` in ${project.directory}`}, and you decide whether it lands. Paste
+          or drop a screenshot or log file to attach it.
           {!sandbox && " The coder's code runs with your rights."}
         </small>
         {project?.canSandbox && (
@@ -72,6 +105,7 @@ function TaskForm({ project, problem }: Props): VNode {
         )}
       </div>
       <Problem error={action.error ?? problem} />
+      <Problem error={upload.error} />
       {started && <Started {...started} />}
     </form>
   );

@@ -4,7 +4,7 @@
  * - `instance`, `lock`: its instance id, and the lock that keeps a second process from using the directory
  * - `agents/ID/agent.json`: an agent's record, next to its runner's files
  * - `ended.json`: the most recently ended agents
- * - `transcripts/`: transcripts that were transferred here
+ * - `transcripts/`, `uploads/`: transcripts, and files for turns, that were transferred here
  * - `personas/`: persona files that `cotal team up` installed
  * - `worktrees/`, `jobs/`, `processes/`: see `../workspace/`
  *

@@ -14,7 +14,7 @@ import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
-import { type Staging, openStaging } from "../transfers/staging.ts";
+import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
 import type { Jobs } from "../workspace/jobs.ts";
 import { openWorkspace } from "../workspace/open.ts";
 import type { Worktrees } from "../workspace/worktrees.ts";
@@ -32,6 +32,8 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly files: AgentFiles;
   /** The transcripts that were transferred to this manager. */
   readonly transcripts: Staging;
+  /** The files that were uploaded for turns. */
+  readonly uploads: Staging;
   /** The id of the environment that this manager runs in, if any. */
   readonly environment?: string | undefined;
   /** Gives each agent its own Unix user. Undefined if agents run as the manager's user. */
@@ -72,7 +74,7 @@ export function hostContext(
   settings: HostSettings,
   rest: Omit<
     HostContext,
-    keyof HostSettings | "files" | "transcripts" | "users" | "place" | "worktrees" | "jobs" | "catalog"
+    keyof HostSettings | "files" | "transcripts" | "uploads" | "users" | "place" | "worktrees" | "jobs" | "catalog"
   >,
 ): HostContext {
   const { data, personas, homes } = settings;
@@ -82,6 +84,7 @@ export function hostContext(
     ...rest,
     files: agentFiles(data, rest.log),
     transcripts: openStaging(join(data, "transcripts")),
+    uploads: openStaging(join(data, "uploads"), UPLOADS),
     users,
     place: { data, personas, workspace: settings.workspace },
     ...openWorkspace({ ...settings, ...rest, users, worktreeRoot: worktreeRootOf(settings) }),

@@ -61,6 +61,8 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
       return find(agents, agentId)?.info ?? throwEnded(agents, agentId);
     },
     turn: (args) => runTurn(running(agents, args.agentId), args),
+    turnWithFiles: (args) => runTurn(running(agents, args.agentId), args),
+    upload: ({ owner, sha256: hex, ...piece }) => context.uploads.stage({ owner, hex, piece }),
     stage: context.transcripts.stage,
     cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),
     personas: ({ owner, name }) => context.catalog.list(owner, name),

@@ -2,10 +2,12 @@
  * Passes the manager's `turn` and `ask` commands to an agent's runner, which stores the result under the turn's id.
  * Also enforces the spawn's `permits`, which limit the number of these turns and the time since the spawn.
  */
+import { resolve } from "node:path";
+import type { UploadedFile } from "../../../shared/agents/contract/uploads.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { AGENT_USAGE } from "../../../shared/agents/contract/usage.ts";
-import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnResult } from "../runner/control/protocol.ts";
@@ -70,12 +72,13 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
   const hasChanged = (): boolean => agent.readyRunner !== runner || agent.record.end !== undefined;
   if (runner === undefined) return void (await agent.until(hasChanged, waitMs));
   const { turnId: id, from, prompt, schema, attempts, traceparent } = args;
+  const files = args.files?.map((file) => ({ ...file, source: uploadedPath(agent, from, file) }));
   const waiting = new AbortController();
   const stopped = agent.until(() => waiting.signal.aborted || hasChanged(), waitMs).then(() => waiting.abort());
   try {
     return await runner.call(
-      "turn",
-      { id, from, prompt, schema, attempts, traceparent, run: agent.record.goal.args.run },
+      files?.length ? "turnWithFiles" : "turn",
+      { id, from, files, prompt, schema, attempts, traceparent, run: agent.record.goal.args.run },
       waiting.signal,
     );
   } catch (thrown) {
@@ -86,6 +89,13 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
     waiting.abort();
     agent.notify();
   }
+}
+
+function uploadedPath({ context }: Agent, from: string, { name, sha256 }: UploadedFile): string {
+  const path = context.uploads.find(from.slice(0, from.indexOf(".")), sha256);
+  if (path !== undefined) return resolve(path);
+  const next = "attach it again while that manager runs; a file is removed after a week without use";
+  throw notExecuted(ErrorCode.NotFound, `the agent's manager does not have the file ${name}`, next);
 }
 
 function resultOf(name: string, outcome: TurnResult): HostResult<"turn"> {

@@ -119,6 +119,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
   void activateOnDemand(context, agents, () => relay("pools", null));
   void repeatMaintenance(context, REPAIR_MS, async () => {
     context.transcripts.removeIdle();
+    context.uploads.removeIdle();
     if (problem() === undefined) await tidyUp(context, agents, relay);
   });
   return {

@@ -20,7 +20,7 @@ import { isTransient, noAgentError } from "../errors.ts";
 import { type Found, runHostOperation, type HostArgs } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
-import { refuseExecution } from "../no-execution.ts";
+import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
@@ -44,6 +44,19 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     spawn: (args, action) => spawn(context, args, action),
     turn: async (args, action) => shape.TurnResult.parse(await turn(context, args, action)),
     ask: async (args, action) => shape.AskResult.parse(await turn(context, args, action)),
+    // The manager that will run the agent is not known yet.
+    upload: async (
+      piece,
+      {
+        caller: {
+          principal: { owner },
+        },
+      },
+    ) => {
+      const { answers, failures } = await context.fleet.gather("upload", { ...piece, owner }, { owner });
+      if (answers.length === 0) throw (failures.find(({ error }) => !isNoExecution(error)) ?? refuseExecution()).error;
+      return { isComplete: answers.every(({ result }) => result) };
+    },
     ps: (args, { caller }) => listAgents(context, caller, args),
     inspect: async ({ agent }, { caller }) => (await locate(context, caller, agent)).info,
     control: async ({ agent, action }, { caller, from }) => {

@@ -223,7 +223,9 @@ export async function turn(
     signal.throwIfAborted();
     const waitMs = Math.min(WAIT_MS, deadline - Date.now());
     const forwarded = { ...request, agentId, turnId, from, traceparent, waitMs };
-    return (await context.fleet.call(info.manager, "turn", forwarded)) ?? undefined;
+    return (
+      (await context.fleet.call(info.manager, args.files?.length ? "turnWithFiles" : "turn", forwarded)) ?? undefined
+    );
   };
   const cancel = async (): Promise<void> => {
     const send = ({ agentId, info }: Found): Promise<null> =>

@@ -49,7 +49,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   const session = rememberChannels(connected, store);
   const queue = new InputQueue(store);
   const accepts = senderFilter(session.me.principal.owner, launch.persona.acceptFrom);
-  const workflows = createWorkflowTurns(dir, store, queue);
+  const workflows = createWorkflowTurns({ dir, launch }, store, queue);
   const context: TurnContext = {
     ...runner,
     session,
@@ -132,16 +132,18 @@ function assertAccepted({ accepts, launch }: TurnContext, from: string): void {
 
 function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
   const { session, queue, workflows, permissions } = context;
+  const turn: Controls["turn"] = (args) => {
+    assertAccepted(context, args.from);
+    return workflows.submit(args);
+  };
   return {
     interrupt: () => scheduler.interrupt(),
     pause: ({ reason = "paused on request" }) => scheduler.pause(reason),
     resume: () => scheduler.resume(),
     suspend: ({ reason, lift }) => (lift === true ? scheduler.lift(reason) : scheduler.suspend(reason)),
     decide: permissions.decide,
-    turn: (turn) => {
-      assertAccepted(context, turn.from);
-      return workflows.submit(turn);
-    },
+    turn,
+    turnWithFiles: turn,
     cancelTurn: ({ id }) => {
       if (scheduler.turn?.key === workflowKey(id)) scheduler.interrupt();
       workflows.settle(workflowKey(id), { status: "cancelled", note: "the turn was cancelled" });

@@ -72,7 +72,7 @@ export function restrict(path: string, user: OsUser | undefined, groupMode: numb
 }
 
 /** Replaces a private file atomically, and returns its path. `reader` may read it too. */
-export function replaceFile(path: string, text: string, reader?: OsUser): string {
+export function replaceFile(path: string, text: string | Uint8Array, reader?: OsUser): string {
   const temporary = `${path}.tmp`;
   writeFileSync(temporary, text, { mode: 0o600 });
   if (reader !== undefined) restrict(temporary, reader, 0o040);

@@ -231,7 +231,10 @@ const prompting: Effect<"turn" | "ask"> = {
     const markNotices = async (): Promise<void> => {
       for (const { id } of notices) await markConsumed(run, agent, id, request.key);
     };
+    const files = (request.kind === "turn" && request.input.files) || [];
     if (recordedParticipant(request.external)) {
+      if (files.length > 0)
+        return failedStep({ code: ErrorCode.BadRequest, message: "the participant cannot take files" });
       const progress = await promptParticipant(run, request, fullPrompt);
       await markNotices();
       return progress;
@@ -240,6 +243,7 @@ const prompting: Effect<"turn" | "ask"> = {
       agent: { name: agent },
       prompt: fullPrompt,
       timeoutMs: deadline,
+      ...(files.length > 0 && { files }),
       ...(request.kind === "ask" && { schema: request.input.schema }),
     });
     await markNotices();

@@ -6,7 +6,7 @@ import { isCode } from "../../core/broker/errors.ts";
 import * as shape from "../contract/manager-shapes.ts";
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
 import * as workspace from "../contract/workspace.ts";
-import { digestOf } from "../../core/contract/canonical.ts";
+import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
@@ -15,6 +15,9 @@ import { MANAGER_CLUSTER } from "../contract/manager.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import { assertSandboxKnown } from "./sandbox-support.ts";
+import { CHUNK_BYTES } from "../contract/transfer.ts";
+import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
+import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";
 
 /** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
 export type AgentAddress = string | shape.AgentRef;
@@ -58,6 +61,8 @@ export type Agents = {
   readonly turn: (args: shape.TurnArgs, options?: AgentGoalOptions) => Promise<shape.TurnResult>;
   /** Like `turn`, but the agent must answer with the fields in `schema`. */
   readonly ask: (args: shape.AskArgs, options?: AgentGoalOptions) => Promise<shape.AskResult>;
+  /** Stores up to 10 MiB on the running managers, for the `files` of a turn. It is removed after a week without use. */
+  readonly upload: (name: string, bytes: Uint8Array) => Promise<UploadedFile>;
   /** Runs a command of `cotal.yaml`. If it is interrupted and not `repeatable`, the error's outcome is `unknown`. */
   readonly exec: (args: workspace.ExecArgs, options?: AgentGoalOptions) => Promise<workspace.ExecResult>;
   /** Commits what is uncommitted in a worktree, and describes all its work that has not landed. */
@@ -127,6 +132,7 @@ export function agentsOf(session: Transport): Agents {
       shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, withRef(args)), options)),
     ask: async (args, options) =>
       shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(args)), options)),
+    upload: (name, bytes) => upload(request, name, bytes),
     exec: async (args, options) =>
       workspace.ExecResult.parse(await runAction("exec", checked(workspace.ExecArgs, args), options)),
     diff: async (args, options) =>
@@ -268,6 +274,18 @@ async function* readLog(
     if (ended || !follow) return;
     await pause(POLL_MS, signal);
   }
+}
+
+async function upload(request: Request, name: string, bytes: Uint8Array): Promise<UploadedFile> {
+  if (bytes.length === 0 || bytes.length > MAX_UPLOAD_BYTES)
+    throw badRequest(`${name} must have 1 to ${MAX_UPLOAD_BYTES} bytes, but has ${bytes.length}`);
+  const file = checked(UploadedFile, { name, sha256: digestHex(digestOf(bytes)) });
+  for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES) {
+    const base64 = Buffer.from(bytes.subarray(offset, offset + CHUNK_BYTES)).toString("base64");
+    const piece = { sha256: file.sha256, offset, base64, isLast: offset + CHUNK_BYTES >= bytes.length };
+    if ((await request("upload", piece, UploadAnswer)).isComplete) break;
+  }
+  return file;
 }
 
 async function setPersona(request: Request, name: string, text: string | null): Promise<shape.PersonaSetAnswer> {

@@ -48,6 +48,7 @@ export type {
   TestEvidence,
   Verdict,
 } from "../contract/evidence.ts";
+export type { UploadedFile } from "../contract/uploads.ts";
 export type { Usage } from "../contract/usage.ts";
 export { attach } from "./attach.ts";
 export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";

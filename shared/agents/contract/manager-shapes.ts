@@ -9,6 +9,8 @@ import {
 } from "../../core/contract/grammar.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Usage } from "./usage.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
+import { TurnFiles } from "./uploads.ts";
 
 export const MAX_PERSONA_CHARACTERS = 65_536;
 /** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
@@ -182,6 +184,8 @@ export const TurnArgs = z.strictObject({
   prompt: z.string().max(131_072),
   /** Counted from the goal's acceptance, so it includes waiting for earlier turns. */
   timeoutMs: count.optional(),
+  /** Up to five results of `Agents.upload`, which the agent gets with the prompt. */
+  files: added(3, TurnFiles),
 });
 export type TurnArgs = z.infer<typeof TurnArgs>;
 /** How the agent ended its turn. For a `handoff`, `to` names the agent that should continue. */

@@ -6,6 +6,7 @@
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import * as shape from "./manager-shapes.ts";
+import { UploadAnswer, UploadArgs } from "./uploads.ts";
 
 // A `journal` command is stored before it runs.
 const journal = {
@@ -24,7 +25,7 @@ const onAgent = true;
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     {
       name: "spawn",
@@ -36,6 +37,7 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     },
     { name: "turn", ...journal, action: {}, input: shape.TurnArgs, output: shape.TurnResult },
     { name: "ask", ...journal, action: {}, input: shape.AskArgs, output: shape.AskResult },
+    write("upload", UploadArgs, UploadAnswer, { callers: ["cap:spawn"] }),
     read("ps", shape.PsArgs, shape.PsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
     read("inspect", shape.InspectArgs, shape.AgentInfo, { callers: ["cap:spawn", "cap:approve"] }),
     read("logs", shape.LogsArgs, shape.LogsAnswer, { callers: ["cap:approve"], onAgent }),

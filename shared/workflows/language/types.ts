@@ -123,7 +123,7 @@ export type EffectInputs = {
   /** Result: an `AgentHandle` for the actor that started the run. Fails with L4000 or L4002. */
   participant: Record<never, never>;
   /** Result: `{ status, to?, note?, at }`, where `to` names an agent. Fails with L4001, L4002 or L4003. */
-  turn: { agent: string; prompt?: string; deadline?: number };
+  turn: { agent: string; prompt?: string; deadline?: number; files?: { name: string; sha256: string }[] };
   /** One attempt. Result: the agent's answer, or null if it gave none. The engine checks it against the schema. */
   ask: { agent: string; schema: AnswerSchema; prompt?: string; deadline?: number; attempts?: number };
   /** Result: `{ status: "resolved" | "expired", value?, by?, at, note?, artifact? }`. Attempt 1 escalates to `to`. */

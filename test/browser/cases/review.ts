@@ -70,8 +70,18 @@ export function reviewCases(): void {
     await own.keyboard.press("Enter");
     await expectText(own, ".task-box [role=alert]", "The task must have 1 to 10000 characters");
     await own.getByLabel("Task", { exact: true }).fill(`Greet ${MARKUP}`);
+    const paste = (size) =>
+      own.getByLabel("Task", { exact: true }).evaluate((box, length) => {
+        const clipboardData = new DataTransfer();
+        clipboardData.items.add(new File(["x".repeat(length)], "build.log"));
+        box.dispatchEvent(new ClipboardEvent("paste", { clipboardData }));
+      }, size);
+    await paste(11_000_000);
+    await expectText(own, ".task-box [role=alert]", "at most 10 MiB");
+    await paste(1_100_000);
+    await expectText(own, ".task-box", /Start task.*Attached: build\.log/);
     await own.keyboard.press("Enter");
-    await expectText(own, ".started", /Coder.*scripted.*Lands on.*main/);
+    await expectText(own, ".started", /Coder.*scripted.*Attached.*build\.log.*Lands on.*main/);
     await own.getByRole("link", { name: "Follow its run" }).click();
     const runId = new URL(own.url()).pathname.split("/").at(-1) ?? "";
     await own.goto("/approvals");

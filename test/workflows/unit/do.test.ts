@@ -9,6 +9,8 @@ import { findWorkflows } from "../../../cli/workflows/run/find-workflows.ts";
 import { createOutput } from "../../../cli/core/output/output.ts";
 import { cli } from "../../support/cli.ts";
 import { type Files, writeFiles } from "../../support/repository.ts";
+import { readAttached } from "../../../cli/workflows/do/attach.ts";
+import { parseAttempts } from "../../../cli/workflows/do/task.ts";
 
 function directoryWith(files: Files): string {
   const directory = mkdtempSync(join(tmpdir(), "cotal-do-"));
@@ -126,4 +128,28 @@ test.each<[string, object, object]>([
   const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script", "-"];
   expect((await cli(args, { input: JSON.stringify(script) })).items().at(-1)).toMatchObject(result);
+});
+
+test.each([
+  ["one", { "/fanOut:attempts#0/b:attempt-1/turn:code#0": { error: "no quota" } }, { output: { landed: true } }],
+  [
+    "every",
+    { code: { error: "no quota" } },
+    { error: { message: expect.stringMatching(/1 \(a\) failed: no quota\n.*2 \(b\) failed/) } },
+  ],
+])("the workflow handles the failure of %s attempt", async (_title, script, result) => {
+  const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
+  const input = JSON.stringify({ task: "Fix it", coders: ["a", "b"].map((coder) => ({ coder, coderName: coder })) });
+  const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script", "-"];
+  expect((await cli(args, { input: JSON.stringify(script) })).items().at(-1)).toMatchObject(result);
+});
+
+test("the number of attempts, and the number and size of files, are limited", () => {
+  expect(parseAttempts({ coder: "claude, codex" })).toEqual({ named: ["claude", "codex"], count: 2 });
+  for (const attempts of [0, 6, 1.5, NaN]) expect(() => parseAttempts({ attempts })).toThrow("1 to 5 attempts");
+  expect(() => parseAttempts({ coder: "a,b", attempts: 1 })).toThrow("names 2 coders");
+  expect(readAttached(Array(5).fill(import.meta.filename))).toHaveLength(5);
+  expect(() => readAttached(Array(6).fill(import.meta.filename))).toThrow("at most 5");
+  expect(() => readAttached(["/dev/zero"])).toThrow("too large");
+  expect(() => readAttached(["/dev/null"])).toThrow("is empty");
 });

@@ -132,6 +132,8 @@ export type WorkflowTurn = {
   readonly from: string;
   readonly run?: string | undefined;
   readonly prompt?: string | undefined;
+  /** `source` is the path of the manager's copy. */
+  readonly files?: readonly { readonly name: string; readonly sha256: string; readonly source: string }[] | undefined;
   /** Maps each field to `string`, `number`, `boolean`, `array`, `record` or `null`. */
   readonly schema?: Readonly<Record<string, string>> | undefined;
   /** How many turns the agent gets to give a valid answer. Default: 1. */
@@ -174,6 +176,8 @@ export type Commands = {
   suspend(args: { readonly reason: string; readonly lift?: boolean | undefined }): void;
   /** Replies when the turn has ended. A repeated id waits for the same turn, or gets its stored result. */
   turn(args: WorkflowTurn): Promise<TurnResult>;
+  /** Has its own name because an older runner would ignore the `files` of `turn`. */
+  turnWithFiles(args: WorkflowTurn): Promise<TurnResult>;
   cancelTurn(args: { readonly id: string }): void;
   /** Allows or denies the `PermissionRequest` with this id. `always` goes with an approval, `note` with a denial. */
   decide(args: {

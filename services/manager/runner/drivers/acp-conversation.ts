@@ -21,6 +21,7 @@ import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
 export type Conversations = {
   /** Whether the program accepts messages during a prompt. */
   readonly canSteer: boolean;
+  readonly takesImages: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
   readonly open: (sessionId?: string) => Promise<string>;
   /** Frees what the agent program holds for a conversation. Never rejects. */
@@ -55,6 +56,7 @@ export async function initialize(
   };
   return {
     canSteer: at(meta, "steering", "supported") === true,
+    takesImages: agentCapabilities?.promptCapabilities?.image === true,
     open: async (sessionId) => {
       const params: NewSessionRequest = {
         cwd: launch.cwd,

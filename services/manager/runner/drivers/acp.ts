@@ -1,8 +1,10 @@
 /** Drives an agent over the Agent Client Protocol, on its standard input and output. */
 import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { Readable, Writable, pipeline } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import {
+  type ContentBlock,
   type RequestPermissionRequest,
   type RequestPermissionResponse,
   type SessionNotification,
@@ -29,6 +31,7 @@ import { countCost, openUsageMeter } from "./acp-usage.ts";
 import type { Child } from "./child.ts";
 import type { BackgroundListener, Decision, Driver } from "./driver.ts";
 import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from "./vendors.ts";
+import type { AttachedFile } from "../turns/attached-files.ts";
 
 /** Decides a permission request. */
 export type Permit = (toolCall: ToolCallUpdate) => Promise<Decision>;
@@ -46,6 +49,8 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   let conversations: Conversations | undefined;
   let isCancelled = false;
   let hasWorked = false;
+  /** The files of the running turn, and the conversation that has seen them. */
+  let attached: { files: readonly AttachedFile[]; sentTo?: string } = { files: [] };
   let listener: BackgroundListener | undefined;
   let quietTimer: NodeJS.Timeout | undefined;
   const usage = openUsageMeter(context, store);
@@ -113,7 +118,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   };
 
-  const { open, close, canSteer } = (conversations = await initialize(context, agent, usage).catch(cannotStart));
+  const { open, close, canSteer, takesImages } = (conversations = await initialize(context, agent, usage).catch(
+    cannotStart,
+  ));
   const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
     cannotStart,
   );
@@ -136,7 +143,12 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       .digest("hex");
     const text = withoutMentions(store.state.instructed === instructed ? body : instructions + body, preset.expands);
     try {
-      const response = await agent.request("session/prompt", { sessionId, prompt: [{ type: "text", text }] });
+      const images = takesImages && attached.sentTo !== sessionId ? attached.files.flatMap(imageBlocks) : [];
+      attached.sentTo = sessionId;
+      const response = await agent.request("session/prompt", {
+        sessionId,
+        prompt: [...images, { type: "text", text }],
+      });
       // The SDK can deliver a response before the notifications that arrived with it.
       await nextTurn();
       const collected = turn.updates.finish();
@@ -169,7 +181,8 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     activity: () => (current?.isPrompted === true ? current.updates.activity() : NO_ACTIVITY),
     hasWorked: () => hasWorked,
     steer: canSteer ? steer : undefined,
-    prompt: (text) => {
+    prompt: (text, files = []) => {
+      attached = { files };
       isCancelled = false;
       hasWorked = false;
       return prompt(text);
@@ -181,6 +194,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     onBackground: (given) => void (listener = given),
   };
 }
+
+const imageBlocks = ({ path, imageType: mimeType }: AttachedFile): ContentBlock[] =>
+  mimeType === undefined ? [] : [{ type: "image", mimeType, data: readFileSync(path, "base64") }];
 
 function failed(error: Explained, { text, writtenAt, tokens }: Collected): Attempt {
   const stoppedEarly = earlyStopIn(error.message);

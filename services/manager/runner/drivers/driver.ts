@@ -1,5 +1,6 @@
 /** What the turn scheduler needs from an ACP or terminal agent. */
 import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
+import type { AttachedFile } from "../turns/attached-files.ts";
 
 export type ConditionCode = PresenceCondition["code"];
 
@@ -42,8 +43,8 @@ export type Activity = {
 export type Steered = "refused" | "cut-short" | { readonly wasHandled: () => boolean };
 
 export type Driver = {
-  /** Runs one turn. Never rejects. */
-  readonly prompt: (text: string) => Promise<PromptResult>;
+  /** Runs one turn, whose text has the paths of `files`. Never rejects. */
+  readonly prompt: (text: string, files?: readonly AttachedFile[]) => Promise<PromptResult>;
   /** Asks the agent to end its turn early. */
   readonly cancel: () => void;
   /** Absent if the program's silence ends its turn. */

@@ -13,6 +13,7 @@ import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "./store.ts";
 import { describeToolCall, headingOf } from "./tool-call-text.ts";
 import { type CallFacts, readToolCall } from "./tool-call.ts";
+import { readsAttachedFiles } from "./attached-files.ts";
 
 const MAX_OPEN = 16;
 const MAX_TITLE_LENGTH = 2000;
@@ -72,6 +73,8 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
       const ruled = applyRules(rules, facts, cwd);
       if (ruled === "deny") return decided(false, "Denied by a rule");
       if (ruled === "allow") return decided(true, "Allowed by a rule");
+      if (ruled === undefined && readsAttachedFiles(context, facts))
+        return decided(true, "Allowed for an attached file");
       if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
       if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
       const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;

@@ -1,6 +1,7 @@
 /** Everything that the runner itself says to a model. Text from peers appears only inside JSON lines. */
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { Launch, WorkflowTurn } from "../control/protocol.ts";
+import type { AttachedFile } from "./attached-files.ts";
 
 export function baseInstructions({ access, persona }: Launch): string {
   const role = access.role === undefined ? "" : ` with the role ${access.role}`;
@@ -37,9 +38,21 @@ export function workflowHeading({ schema }: WorkflowTurn): string {
     : "A workflow has a question. You must call cotal_answer with a JSON object that has the fields and types in schema:";
 }
 
-export function workflowLine({ from, run, prompt, schema }: WorkflowTurn, problem?: string): string {
+export function workflowLine(
+  { from, run, prompt, schema }: WorkflowTurn,
+  problem?: string,
+  files: readonly AttachedFile[] = [],
+): string {
   const kind = schema === undefined ? "turn" : "ask";
-  return jsonLine({ kind, from, run, text: prompt, schema, lastAttempt: problem });
+  return jsonLine({
+    kind,
+    from,
+    run,
+    text: prompt,
+    schema,
+    lastAttempt: problem,
+    ...(files.length > 0 && { attachedFiles: files }),
+  });
 }
 
 export const denialLine = (call: string, from: string | undefined, note: string): string =>

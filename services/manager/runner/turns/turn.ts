@@ -196,7 +196,7 @@ export class Turn {
       ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...input.lines])),
     ].join("\n");
     this.#phase = "prompting";
-    const result = this.#driver.prompt(text);
+    const result = this.#driver.prompt(text, this.#context.workflows.filesOf(this.key));
     for (const { lines } of this.inputs) for (const line of lines) transcript.add("prompt", readable(line));
 
     // Time spent waiting for a person does not count.

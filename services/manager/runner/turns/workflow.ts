@@ -12,6 +12,8 @@ import { objectIn, parseAnswer } from "./answers.ts";
 import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
+import type { RunnerContext } from "../context.ts";
+import { type AttachedFile, attachFiles } from "./attached-files.ts";
 
 const MAX_STORED_RESULTS = 256;
 /** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
@@ -20,6 +22,7 @@ const NO_ANSWER = "[The agent gave no answer, so its work may have failed or may
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
   readonly get: (key: string) => WorkflowTurn | undefined;
+  readonly filesOf: (key: string) => readonly AttachedFile[];
   /**
    * Takes the result from the agent's final text, if it called neither the `cotal_yield` nor the `cotal_answer` tool.
    * An unanswered ask with attempts left is retried. `stoppedEarly` says why the agent did not finish.
@@ -30,21 +33,27 @@ export type WorkflowTurns = {
   readonly settle: (key: string, outcome: TurnOutcome) => void;
 };
 
-type OpenTurn = { turn: WorkflowTurn; attempts: number } & ReturnType<typeof deferred<TurnResult>>;
+type OpenTurn = { turn: WorkflowTurn; files: AttachedFile[]; attempts: number } & ReturnType<
+  typeof deferred<TurnResult>
+>;
 
 /** The key of a workflow turn's input, and the name of its result file. */
 export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
 
-export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue): WorkflowTurns {
-  const results = join(dir, AgentFile.Results);
+export function createWorkflowTurns(
+  context: Pick<RunnerContext, "dir" | "launch">,
+  store: Store,
+  queue: InputQueue,
+): WorkflowTurns {
+  const results = join(context.dir, AgentFile.Results);
   const open = new Map<string, OpenTurn>();
-  const enqueue = (key: string, turn: WorkflowTurn, problem?: string): void =>
+  const enqueue = (key: string, { turn, files }: OpenTurn, problem?: string): void =>
     queue.add({
       key,
       kind: "workflow",
       from: turn.from,
       heading: workflowHeading(turn),
-      lines: [workflowLine(turn, problem)],
+      lines: [workflowLine(turn, problem, files)],
     });
   const takeUsage = (key: string): Usage[] => {
     const index = store.state.used.findIndex(([id]) => id === key);
@@ -68,19 +77,20 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       const key = workflowKey(turn.id);
       const known = open.get(key)?.promise ?? readJson<TurnResult>(results, key);
       if (known !== undefined) return known;
-      const waiting = { turn, attempts: 0, ...deferred<TurnResult>() };
+      const waiting = { turn, files: attachFiles(context, turn), attempts: 0, ...deferred<TurnResult>() };
       open.set(key, waiting);
-      enqueue(key, turn);
+      enqueue(key, waiting);
       return waiting.promise;
     },
     get: (key) => open.get(key)?.turn,
+    filesOf: (key) => open.get(key)?.files ?? [],
     settleWithText: (key, text, stoppedEarly) => {
       const waiting = open.get(key);
       if (waiting === undefined) return;
       const outcome = outcomeOf(waiting.turn, text, stoppedEarly);
       waiting.attempts += 1;
       if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
-      else enqueue(key, waiting.turn, outcome.note);
+      else enqueue(key, waiting, outcome.note);
     },
     count: (key, usage) => {
       if (!open.has(key)) return;

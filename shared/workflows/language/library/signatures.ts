@@ -15,6 +15,7 @@ import type { Context } from "../runtime/values.ts";
 import type { StepKind, WaitEvent } from "../types.ts";
 import { Duration } from "./duration.ts";
 import { StepName, isStandardName, stepNameOf } from "./step-name.ts";
+import { TurnFiles } from "../../../agents/contract/uploads.ts";
 
 export type Field = {
   /** Absent if the field holds functions, which are not part of the step's input. */
@@ -193,7 +194,12 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     ["persona", "inline", "model", "variant", "worktree", "role", "join", "placement", "cwd"],
   ),
   participant: signature({}, { name: optionalName }),
-  turn: signature({ agent }, { name, prompt: text, deadline: timeLimit }, ["agent", "deadline", "prompt"]),
+  turn: signature({ agent }, { name, prompt: text, deadline: timeLimit, files: { schema: TurnFiles } }, [
+    "agent",
+    "deadline",
+    "prompt",
+    "files",
+  ]),
   ask: signature(
     { agent },
     {
