@@ -164,7 +164,7 @@ async function land(change, isChecked) {
 
 const summaryOf = (work) => endOf(work.note ?? "(no summary)", 4000);
 
-// Commits and tests the coder's work. Returns a setback, or `{ change }`.
+// Commits and tests the coder's work. The result has no `problem` if all is well.
 async function checkWork(agents, work, style, message) {
   const summary = summaryOf(work);
   let change = null;
@@ -182,7 +182,7 @@ async function checkWork(agents, work, style, message) {
   if (change.files.length === 0) {
     return setback("the coder changed nothing", summary, change, true);
   }
-  return objectionTo(change) ?? { change };
+  return objectionTo(change) ?? setback(undefined, "", change);
 }
 
 // Takes the result of `checkWork` as far towards landing as it gets.
@@ -295,7 +295,8 @@ async function runAttempt(start) {
     for (let left = MAX_ROUNDS; left > 0; left -= 1) {
       const { work, checked } = await takeRound(attempt, attempt.prompt, attempt.rounds === 0);
       const isStuck = attempt.rounds > 0 && checked.change?.evidence.tree === attempt.checked.change?.evidence.tree;
-      attempt = { ...attempt, work, checked, rounds: attempt.rounds + 1 };
+      // The result of a branch must be JSON, which has no `undefined`.
+      attempt = { ...attempt, work, checked: JSON.parse(JSON.stringify(checked)), rounds: attempt.rounds + 1 };
       if (checked.problem === undefined || checked.needsYou || isStuck) {
         break;
       }

@@ -42,7 +42,7 @@ const files = (include: string, ...exclude: string[]) => ({
   exclude: ["**/node_modules/**", ...exclude],
 });
 // Without isolation, a worker imports the source once instead of once per file.
-const quick = { ...group(1, WORKERS), isolate: false };
+const quick = { ...group(1, WORKERS), isolate: false, execArgv: ["--min-semi-space-size=32"] };
 const slow = { ...group(2, Math.min(2 * availableParallelism() + 1, 11)), testTimeout: 240_000 };
 
 const PROJECTS = {

@@ -7,6 +7,7 @@ import { repeat } from "../core/async/retry.ts";
 import { createKeyedTaskQueue } from "../identity/server/keyed-queue.ts";
 import { NO_WORK_LIMITS, WORK_LIMITS_KEY, WorkLimits } from "../spaces/contract/retention.ts";
 import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
+import { upToEntries } from "../core/cache-limit.ts";
 
 const POLL_MS = pollInterval(10_000);
 const LONGEST_INTERVAL_MS = 3_600_000;
@@ -55,7 +56,7 @@ export type Quota = <T>(owner: string, limit: number | null, create: () => Promi
  * repeated before every rejection. What other processes create within that minute can therefore exceed the limit.
  */
 export function createQuota({ of, next, count }: QuotaRule): Quota {
-  const owners = new LRUCache<string, { used: number }>({ max: 10_000, ttl: 60_000 });
+  const owners = new LRUCache<string, { used: number }>({ ...upToEntries(10_000), ttl: 60_000 });
   const creating = new Set<{ readonly owner: string; readonly created: Promise<unknown> }>();
   const enqueue = createKeyedTaskQueue();
   return async (owner, limit, create) => {

@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 const COMMANDS: ReadonlySet<string> = new Set([
   ..."actor call cast channel channels describe dm endpoint endpoints goal submit history join leave limits".split(" "),
   ..."mint pending send trace who whoami agent approvals approve deny handle logs pool ps service task".split(" "),
-  ...["answer", "cancel", "list", "schedule", "show"].map((name) => `run ${name}`),
+  ...["answer", "cancel", "check", "list", "schedule", "show", "simulate"].map((name) => `run ${name}`),
 ]);
 /** With these, a command reads standard input or runs until it is interrupted. */
 const NEEDS_PROCESS: ReadonlySet<string> = new Set(["-", "-f", "--follow", "--watch"]);

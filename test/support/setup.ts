@@ -1,9 +1,14 @@
 /** Runs before every test file. */
 import "./resolve-source.ts";
+import { flushCompileCache } from "node:module";
 import fc from "fast-check";
+import { beforeAll } from "vitest";
 import { TEST_SEED } from "./seeded.ts";
 
 fc.configureGlobal({ seed: TEST_SEED });
+
+// Node would write the cache only at exit, so on a fresh clone every worker would strip the types of every file.
+beforeAll(() => flushCompileCache());
 
 // Without a display, no space that a test starts shows desktop notifications.
 for (const name of ["DISPLAY", "WAYLAND_DISPLAY"]) Reflect.deleteProperty(process.env, name);

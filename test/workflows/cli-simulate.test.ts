@@ -6,7 +6,7 @@ import { execa } from "execa";
 import { afterAll, expect, test } from "vitest";
 import { BUILTINS } from "../../shared/workflows/language/engine/builtins.ts";
 import { compile, dryRun, parseScript } from "../../shared/workflows/language/index.ts";
-import { type CliResult, cli, matching } from "../support/cli.ts";
+import { type CliResult, matching, runCommand } from "../support/cli.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const REFERENCE = ["steps", "language", "library"]
@@ -16,7 +16,8 @@ const folder = mkdtempSync(join(tmpdir(), "cotal-simulate-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 const example = (name: string): string => join(ROOT, "examples/workflows", name);
-const run = (...args: string[]): Promise<CliResult> => cli(["--state", join(folder, "no-space"), "run", ...args]);
+const run = (...args: string[]): Promise<CliResult> =>
+  runCommand(["run", ...args, "--state", join(folder, "no-space")]);
 const codeBlocks = (language: string): string[] =>
   REFERENCE.split(`\`\`\`${language}\n`)
     .slice(1)

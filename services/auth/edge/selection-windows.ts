@@ -10,6 +10,7 @@
  * 3. At the limit, a request is rejected without looking for a manager, even if it would have succeeded.
  */
 import { LRUCache } from "lru-cache";
+import { upToEntries } from "../../../shared/core/cache-limit.ts";
 
 export type SelectionClass = "pinned" | "unpinned";
 
@@ -33,7 +34,7 @@ export type SelectionWindows = {
 /** `clock` returns monotonic milliseconds. */
 export function createSelectionWindows({ refusals, seconds }: WindowSize, clock: () => number): SelectionWindows {
   /** Times of the most recent failures, oldest first. */
-  const failures = new LRUCache<string, number[]>({ max: MAX_KEYS });
+  const failures = new LRUCache<string, number[]>(upToEntries(MAX_KEYS));
   const windowMs = seconds * 1000;
   const recent = (key: string): number[] => (failures.get(key) ?? []).filter((at) => clock() - at < windowMs);
   return {

@@ -41,6 +41,7 @@ import { readChatGrant } from "./chat/check-chat.ts";
 import { type ViewDeps, viewRefusal } from "./views.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { CallerPolicyRow } from "../../../shared/user-services/rows.ts";
+import { upToEntries } from "../../../shared/core/cache-limit.ts";
 
 type CheckDeps = ViewDeps;
 
@@ -49,7 +50,7 @@ const MAX_CACHED_UIDS = 10_000;
 const reject = (code: ErrorCode, reason: string): AuthRejection => ({ ok: false, code, reason });
 
 export function createCheck(deps: CheckDeps): Pick<Authority, "check" | "recheck"> {
-  const ordinaryUids = new LRUCache<string, true>({ max: MAX_CACHED_UIDS });
+  const ordinaryUids = new LRUCache<string, true>(upToEntries(MAX_CACHED_UIDS));
   const assertOrdinaryUid = async (uid: string): Promise<void> => {
     if (ordinaryUids.has(uid)) return;
     if ((await readReservation(deps.ledger, uid)) !== undefined) ordinaryUids.set(uid, true);

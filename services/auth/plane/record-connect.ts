@@ -21,12 +21,13 @@ import { readActor } from "./actor-reads.ts";
 import type { Authority, BearerCheck, ConnectAttempt, CheckSnapshot } from "./authority-type.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { claimInbox } from "./inbox-claim.ts";
+import { upToEntries } from "../../../shared/core/cache-limit.ts";
 
 type RecordDeps = Pick<PlaneDeps, "ledger" | "space" | "now">;
 /** Concurrent connects of one actor can race to write the same ACL. */
 const MAX_ACL_ATTEMPTS = 4;
 /** For the cache of the grant revision last copied to each ACL. The TTL ensures that a lost ACL row is rewritten. */
-const CACHE_OPTIONS = { max: 10_000, ttl: 60_000 };
+const CACHE_OPTIONS = { ...upToEntries(10_000), ttl: 60_000 };
 
 /** A bearer that passed its check. `snapshot` holds its claims (`act`) and the grant revision that the check read. */
 type PassedCheck = Extract<BearerCheck, { ok: true }>;

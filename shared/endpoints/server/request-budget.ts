@@ -14,6 +14,7 @@
 import { LRUCache } from "lru-cache";
 import { type CpuMeter, createCpuMeter } from "./cpu-meter.ts";
 import { createBuckets } from "./token-buckets.ts";
+import { upToEntries } from "../../core/cache-limit.ts";
 
 export type RequestCost = { readonly replyBytes: number; readonly ok: boolean };
 
@@ -94,7 +95,7 @@ export function createRequestBudget({
   meter = createCpuMeter(),
 }: RequestBudgetOptions): RequestBudget {
   const capacity = perSecond * WINDOW_SECONDS;
-  const callers = new LRUCache<string, Caller>({ maxSize: MAX_CALLERS, sizeCalculation: () => 1 });
+  const callers = new LRUCache<string, Caller>(upToEntries(MAX_CALLERS));
   const refusals = createBuckets(REFUSALS, MAX_CALLERS, now);
   const activity = trackActivity(now);
   /** Has an entry for each caller with waiting requests. */

@@ -7,6 +7,7 @@
  * 3. `now` must be monotonic.
  */
 import { LRUCache } from "lru-cache";
+import { upToEntries } from "../../core/cache-limit.ts";
 
 export type Rate = {
   /** Bucket capacity. */
@@ -26,7 +27,7 @@ export type Buckets = {
 };
 
 export function createBuckets(rate: Rate, maxKeys: number, now: () => number): Buckets {
-  const buckets = new LRUCache<string, Bucket>({ max: maxKeys });
+  const buckets = new LRUCache<string, Bucket>(upToEntries(maxKeys));
   const perMs = rate.perMinute / 60_000;
 
   function level(key: string): number {

@@ -34,6 +34,7 @@ import {
 } from "../../endpoints/contract/wire/views.ts";
 import { base64url, fromBase64url, jsonObject } from "../../core/keys/nats-jwt.ts";
 import { setupCommand } from "../../core/keys/deployment.ts";
+import { upToEntries } from "../../core/cache-limit.ts";
 
 export const MAX_BEARER_BYTES = 16 * 1024;
 export const MAX_BEARER_SECONDS = 900;
@@ -239,7 +240,7 @@ const signatureCaches = new WeakMap<KeyObject, LRUCache<string, true>>();
  */
 function verifyCached(token: string, text: string, signature: Uint8Array, key: KeyObject): boolean {
   const digest = hash("sha256", token, "base64");
-  const cache = signatureCaches.get(key) ?? new LRUCache<string, true>({ max: MAX_CACHED_SIGNATURES });
+  const cache = signatureCaches.get(key) ?? new LRUCache<string, true>(upToEntries(MAX_CACHED_SIGNATURES));
   if (cache.get(digest) === true) return true;
   if (!verifySignature(text, signature, key)) return false;
   signatureCaches.set(key, cache);

@@ -7,7 +7,7 @@ import { chooseAgents } from "../../../cli/workflows/do/agents.ts";
 import { detectTestCommand } from "../../../cli/workflows/do/detect-tests.ts";
 import { findWorkflows } from "../../../cli/workflows/run/find-workflows.ts";
 import { createOutput } from "../../../cli/core/output/output.ts";
-import { cli } from "../../support/cli.ts";
+import { runCommand } from "../../support/cli.ts";
 import { type Files, writeFiles } from "../../support/repository.ts";
 import { readAttached } from "../../../cli/workflows/do/attach.ts";
 import { parseAttempts } from "../../../cli/workflows/do/task.ts";
@@ -126,11 +126,19 @@ test.each<[string, object, object]>([
   ["a deleted branch", { land: notLanded("no-base"), decide: { result: { approved: false } } }, { state: "failed" }],
 ])("the workflow handles %s", async (_title, script, result) => {
   const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
-  const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script", "-"];
-  expect((await cli(args, { input: JSON.stringify(script) })).items().at(-1)).toMatchObject(result);
+  const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script"];
+  expect((await runCommand([...args, JSON.stringify(script)])).items().at(-1)).toMatchObject(result);
 });
 
 test.each([
+  [
+    "the commit of one",
+    {
+      "/fanOut:attempts#0/b:attempt-1/diff:change#0": { error: "submodule" },
+      "/fanOut:attempts#0/b:attempt-1/diff:change#1": { error: "submodule" },
+    },
+    { output: { landed: true } },
+  ],
   ["one", { "/fanOut:attempts#0/b:attempt-1/turn:code#0": { error: "no quota" } }, { output: { landed: true } }],
   [
     "every",
@@ -140,8 +148,8 @@ test.each([
 ])("the workflow handles the failure of %s attempt", async (_title, script, result) => {
   const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
   const input = JSON.stringify({ task: "Fix it", coders: ["a", "b"].map((coder) => ({ coder, coderName: coder })) });
-  const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script", "-"];
-  expect((await cli(args, { input: JSON.stringify(script) })).items().at(-1)).toMatchObject(result);
+  const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script"];
+  expect((await runCommand([...args, JSON.stringify(script)])).items().at(-1)).toMatchObject(result);
 });
 
 test("the number of attempts, and the number and size of files, are limited", () => {
