@@ -1,0 +1,82 @@
+/** The shapes of the `manager` commands that use a forge: the server, such as GitHub or Gitea, that hosts a repository. */
+import { z } from "zod";
+import { ID_TOKEN } from "../../core/contract/grammar.ts";
+
+const number = z.int().min(1);
+
+export const ForgeKind = z.enum(["github", "gitea"]);
+export type ForgeKind = z.infer<typeof ForgeKind>;
+
+/** An issue or a pull request. With `url`, it cannot be mistaken for the same number in another repository. */
+export const IssueRef = z.object({ number, url: z.string().max(2000).optional() });
+export type IssueRef = z.infer<typeof IssueRef>;
+
+/** The author of a commit. */
+export const Author = z.object({ name: z.string().min(1).max(256), email: z.string().max(320) });
+export type Author = z.infer<typeof Author>;
+
+/** What a pull request says, besides the commit message and the evidence. */
+export const PullRequestOptions = z.strictObject({
+  summary: z.string().max(16_384).optional(),
+  review: z.object({ approved: z.boolean(), feedback: z.string().max(16_384) }).optional(),
+  /** The issue that a merge closes. */
+  issue: IssueRef.optional(),
+  /** If the worktree's pull request has been merged or closed, does not open another. */
+  updateOnly: z.boolean().optional(),
+});
+export type PullRequestOptions = z.infer<typeof PullRequestOptions>;
+
+/** The argument of `Agents.repository`: how a change is meant to land. */
+export const RepositoryArgs = z.strictObject({ via: z.enum(["pr"]).optional(), follow: z.boolean().optional() });
+export type RepositoryArgs = z.infer<typeof RepositoryArgs>;
+
+/** Where a change would go. `forge` is absent if Cotal has no API for the server. */
+export const RepositoryInfo = z.object({
+  url: z.string(),
+  branch: z.string(),
+  forge: z.string().optional(),
+  warnings: z.array(z.object({ message: z.string(), next: z.string() })),
+});
+export type RepositoryInfo = z.infer<typeof RepositoryInfo>;
+
+/** The argument of `Agents.issues`. Both forges read a comma as a list of labels. */
+export const IssuesArgs = z.strictObject({
+  label: z
+    .string()
+    .max(100)
+    .regex(/^[^,]+$/, "must be one label"),
+});
+export type IssuesArgs = z.infer<typeof IssuesArgs>;
+
+/** An open issue. Anyone who can open one may have written its text. */
+export const Issue = z.object({ number, title: z.string(), body: z.string(), url: z.string(), author: z.string() });
+export type Issue = z.infer<typeof Issue>;
+/** The result of `Agents.issues`, oldest first. */
+export const IssuesAnswer = z.object({ issues: z.array(Issue) });
+export type IssuesAnswer = z.infer<typeof IssuesAnswer>;
+
+/** The argument of `Agents.comment`. An issue has at most one comment for each `key`. */
+export const CommentArgs = z.strictObject({
+  issue: IssueRef,
+  key: z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens"),
+  body: z.string().min(1).max(32_768),
+});
+export type CommentArgs = z.infer<typeof CommentArgs>;
+/** The result of `Agents.comment`. */
+export const CommentAnswer = z.object({ url: z.string() });
+export type CommentAnswer = z.infer<typeof CommentAnswer>;
+
+/** The result of `Agents.feedback`. */
+export const Feedback = z.object({
+  state: z.enum(["open", "merged", "closed"]),
+  number,
+  url: z.string(),
+  /** The commit that the merge made. */
+  commit: z.string().optional(),
+  items: z.array(z.object({ id: z.string(), kind: z.enum(["check", "conflict", "comment"]), text: z.string() })),
+  /** Whether the work conflicts with its target, or lacks commits that others pushed to the pull request. */
+  needsRebase: z.boolean(),
+  /** Up to 100 users whose comments were left out, because they are not known to have write access. */
+  ignored: z.array(z.string()),
+});
+export type Feedback = z.infer<typeof Feedback>;

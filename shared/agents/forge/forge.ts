@@ -1,0 +1,199 @@
+/** The issues and pull requests of one repository on GitHub or Gitea. Every write is safe to repeat. */
+import { z } from "zod";
+import type { ForgeKind, Issue, IssueRef } from "../contract/forge.ts";
+import type { Address } from "./address.ts";
+import { type Api, ForgeError, type Patience, unlessStatus } from "./http.ts";
+
+/** The start of each comment that Cotal writes. */
+export const MARKER = "<!-- cotal:";
+
+export const Text = z
+  .string()
+  .nullish()
+  .transform((text) => text ?? "");
+/** Gitea sends `null` for some empty lists. */
+export const listOf = <T>(item: z.ZodType<T>): z.ZodType<T[]> =>
+  z
+    .array(item)
+    .nullable()
+    .transform((all) => all ?? []);
+
+/** A deleted account is `null`. */
+const User = z.object({ login: z.string(), type: Text }).nullish();
+export const Comment = z.object({ id: z.number(), body: Text, user: User, html_url: Text });
+const Label = z.object({ name: z.string() });
+const ListedIssue = Comment.omit({ id: true }).extend({
+  number: z.int(),
+  title: Text,
+  labels: listOf(Label),
+  pull_request: z.unknown().optional(),
+});
+const Pull = z.object({
+  number: z.int(),
+  html_url: z.string(),
+  body: Text,
+  state: z.string(),
+  merged_at: Text,
+  merge_commit_sha: Text,
+  /** On GitHub, `null` while it is being computed. On Gitea, false then, and also for a draft. */
+  mergeable: z.boolean().nullish(),
+  head: z.object({ ref: Text, label: Text, sha: Text, repo: z.object({ owner: User }).nullish() }),
+  base: z.object({ ref: Text }),
+});
+export type Pull = z.infer<typeof Pull>;
+const Repository = z.object({
+  full_name: z.string(),
+  archived: z.boolean().optional(),
+  has_pull_requests: z.boolean().optional(),
+  permissions: z.object({ admin: z.boolean(), push: z.boolean(), pull: z.boolean() }).optional(),
+  parent: z.object({ full_name: z.string() }).nullish(),
+});
+
+/** The two ends of a pull request. `fork` is the repository that has `branch`, if that is another one. */
+export type Branches = {
+  readonly base: string;
+  readonly branch: string;
+  readonly commit: string;
+  readonly fork?: Pick<Address, "owner" | "name"> | undefined;
+};
+
+export const isSameName = (a: string | undefined, b: string): boolean => a?.toLowerCase() === b.toLowerCase();
+
+export class Forge {
+  readonly kind: ForgeKind;
+  readonly address: Address;
+  readonly #api: Api;
+  readonly #patience: Patience;
+  readonly #path: string;
+
+  constructor(api: Api, kind: ForgeKind, address: Address, patience: Patience) {
+    this.kind = kind;
+    this.address = address;
+    this.#api = api;
+    this.#patience = patience;
+    this.#path = `/repos/${address.owner}/${address.name}`;
+  }
+
+  /** `path` starts at the repository, as in `list` and `text`. */
+  call<T>(method: string, path: string, shape: z.ZodType<T>, body?: object): Promise<T> {
+    return this.#api.call(this.#patience, method, `${this.#path}${path}`, shape, body);
+  }
+
+  list<T>(path: string, shape: z.ZodType<T[]>): Promise<T[]> {
+    return this.#api.list(this.#patience, `${this.#path}${path}`, shape);
+  }
+
+  text(path: string): Promise<string> {
+    return this.#api.text(this.#patience, `${this.#path}${path}`);
+  }
+
+  repository(): Promise<z.infer<typeof Repository>> {
+    return this.call("GET", "", Repository);
+  }
+
+  /** Compares no hosts, because the manager may know the forge by an internal name. */
+  has({ number, url }: IssueRef): boolean {
+    const [, repository, found] = /([^/]+\/[^/]+)\/(?:issues|pulls?)\/(\d+)$/.exec(url ?? "") ?? [];
+    const { owner, name } = this.address;
+    return url === undefined || (isSameName(repository, `${owner}/${name}`) && Number(found) === number);
+  }
+
+  /** Lists the open issues with a label, oldest first. */
+  async issues(label: string): Promise<Issue[]> {
+    const all = await this.list(`/issues?state=open&labels=${encodeURIComponent(label)}`, listOf(ListedIssue));
+    // Both forges also list pull requests, and Gitea ignores a label that does not exist.
+    return [...new Map(all.map((issue) => [issue.number, issue])).values()]
+      .filter((issue) => !issue.pull_request && issue.labels.some(({ name }) => isSameName(name, label)))
+      .map(({ number, title, body, html_url: url, user }) => ({ number, title, body, url, author: user?.login ?? "" }))
+      .toSorted((a, b) => a.number - b.number);
+  }
+
+  /** Creates or edits this account's one comment with `key` on an issue or pull request. Returns its address. */
+  async comment(issue: number, key: string, text: string): Promise<string> {
+    const marker = `${MARKER}${key} -->`;
+    const [path, body] = [`/issues/${issue}/comments`, `${marker}\n${text}`];
+    // The token of a GitHub App has no user.
+    const me = await this.#api
+      .call(this.#patience, "GET", "/user", User)
+      .catch(unlessStatus(...(this.kind === "github" ? [403] : [])));
+    return this.#api.retrying(this.#patience, async () => {
+      const own = (await this.list(path, listOf(Comment))).find(
+        (each) => each.body.startsWith(marker) && (me ? each.user?.login === me.login : each.user?.type === "Bot"),
+      );
+      if (own === undefined) return (await this.call("POST", path, Comment, { body })).html_url;
+      if (own.body !== body) await this.call("PATCH", `/issues/comments/${own.id}`, z.unknown(), { body });
+      return own.html_url;
+    });
+  }
+
+  pull(number: number): Promise<Pull> {
+    return this.call("GET", `/pulls/${number}`, Pull);
+  }
+
+  /** Finds the branch's open pull request, or else one that was merged or closed at `commit`. */
+  async findPull({ base, branch, commit, fork }: Branches): Promise<Pull | undefined> {
+    // The repository may have been transferred.
+    const owner = fork?.owner ?? (await this.repository()).full_name.split("/")[0] ?? "";
+    const listed =
+      this.kind === "github"
+        ? await this.list(`/pulls?state=all&head=${encodeURIComponent(`${owner}:${branch}`)}`, listOf(Pull))
+        : [
+            ...(await this.list("/pulls?state=open", listOf(Pull))),
+            ...(await this.call("GET", "/pulls?state=closed&sort=recentupdate&limit=50", listOf(Pull))),
+          ];
+    // Once a branch is deleted, Gitea has its name only in `label`.
+    const own = listed.filter(
+      ({ head, base: { ref } }) =>
+        ref === base && [head.ref, head.label].includes(branch) && isSameName(head.repo?.owner?.login, owner),
+    );
+    return own.find(({ state }) => state === "open") ?? own.find(({ head }) => head.sha === commit);
+  }
+
+  /** Both forges refuse a second open pull request for a branch. */
+  openPull(branches: Branches, text: { readonly title: string; readonly body: string }): Promise<Pull> {
+    const { base, branch, fork } = branches;
+    const head = fork === undefined ? branch : `${fork.owner}:${branch}`;
+    const sibling = fork && isSameName(fork.owner, this.address.owner) && { head_repo: fork.name };
+    return this.#api.retrying(this.#patience, () =>
+      this.call("POST", "/pulls", Pull, { ...text, base, head, ...sibling }).catch(async (thrown: unknown) => {
+        const existing = await this.findPull(branches);
+        if (existing !== undefined) return existing;
+        // Gitea learns of a pushed branch a moment later.
+        if (this.kind === "gitea" && thrown instanceof ForgeError && thrown.status === 404)
+          throw new ForgeError(503, thrown.message);
+        throw thrown;
+      }),
+    );
+  }
+
+  /** Returns `undefined` if the forge does not tell this account. */
+  async canWrite(login: string): Promise<boolean | undefined> {
+    if (isSameName(login, this.address.owner)) return true;
+    const path = `/collaborators/${encodeURIComponent(login)}/permission`;
+    try {
+      const found = await this.call("GET", path, z.object({ permission: z.string() })).catch(unlessStatus(404));
+      return ["write", "admin", "owner"].includes(found?.permission ?? "");
+    } catch (thrown) {
+      unlessStatus(403)(thrown);
+      return (await this.#writers())?.some((each) => isSameName(each, login));
+    }
+  }
+
+  /** Whether `canWrite` can answer for everyone. */
+  async knowsWriters(): Promise<boolean> {
+    const { admin = true, push = true, pull = true } = (await this.repository()).permissions ?? {};
+    // All three are false for a GitHub App.
+    return this.kind === "github" ? push || !pull : admin || (await this.#writers()) !== undefined;
+  }
+
+  /** Gitea shows permissions only to admins. Its assignees are the writers, except that teams add their readers. */
+  async #writers(): Promise<string[] | undefined> {
+    if (this.kind !== "gitea") return undefined;
+    const isPersonal = await this.call("GET", "/teams", z.unknown()).then(
+      () => false,
+      (thrown: unknown) => unlessStatus(403, 404, 405)(thrown) ?? (thrown as ForgeError).status === 405,
+    );
+    if (!isPersonal) return undefined;
+    return (await this.list("/assignees", listOf(User))).flatMap((user) => user?.login ?? []);
+  }
+}
