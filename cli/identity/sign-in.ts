@@ -32,6 +32,8 @@ import {
 import { currentToken } from "./token-file.ts";
 import { deploymentOf, setupCommand } from "../../shared/core/keys/deployment.ts";
 import { addSpaceAdvice } from "../core/connection/connect.ts";
+import { profileOf } from "../../shared/identity/contract/profile.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
 
 /** The actor used when `--as` is omitted (§10). */
 export const OWN_ACTOR = "cli";
@@ -73,6 +75,15 @@ export async function exchangeOnce(
 
 export async function signedInOwner(location: LoginLocation): Promise<string> {
   return (await exchangeOnce(location, OWN_ACTOR)).owner;
+}
+
+/** The signed-in person as the author of a commit, if their ID token has an email address. */
+export async function signedInAuthor(location: LoginLocation): Promise<{ name: string; email: string } | undefined> {
+  const login = loginOf(location);
+  if (login.kind === "dev") return undefined;
+  const [, claims = ""] = (await idTokenOf(location, login)).split(".");
+  const { fullName, username, email } = profileOf(parseJson(Buffer.from(claims, "base64url")));
+  return email === undefined ? undefined : { name: fullName ?? username ?? email, email };
 }
 
 /** The value of `--owner` that means the signed-in user. */
