@@ -59,6 +59,13 @@ test("without the release, accepts only the pinned binary from the npm registry"
   expect(await install({ ...pinned, binaries: { [PLATFORM]: sha256(NODE) } })).toBe(link);
 });
 
+test("conda-forge is tried before the npm registry, which is still tried without micromamba", async () => {
+  const { root, notes, install } = await oldMachine();
+  vi.stubEnv("PATH", root);
+  await install({ condaPackages: { [PLATFORM]: "packages.txt" }, binaries: { [PLATFORM]: sha256(NODE) } });
+  expect(notes.join("\n")).toMatch(/conda-forge.*micromamba ENOENT.*npm package/s);
+});
+
 test("on a platform without a build, says what to install instead of failing", async () => {
   const { notes, install } = await oldMachine();
   expect(await install({})).toBeUndefined();
