@@ -2,6 +2,7 @@
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
 import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
+import { FORGE_SETTINGS } from "./workspace/forge/settings.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
@@ -73,6 +74,7 @@ const SETTINGS = {
     doc: "Maximum number of agents per space on this manager. Lowering it stops no agent.",
     example: "8",
   }),
+  ...FORGE_SETTINGS,
 };
 
 export type ManagerSettings = SettingValues<typeof SETTINGS> & {

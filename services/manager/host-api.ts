@@ -5,6 +5,7 @@
  * Operations that wait return after `WAIT_MS` at the latest, and are safe to repeat.
  */
 import { z } from "zod";
+import { CommentArgs, IssuesArgs, RepositoryArgs } from "../../shared/agents/contract/forge.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
 import * as workspace from "../../shared/agents/contract/workspace.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -31,6 +32,10 @@ const Step = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("exec"), args: workspace.ExecArgs }),
   z.object({ kind: z.literal("diff"), args: workspace.DiffArgs }),
   z.object({ kind: z.literal("land"), args: workspace.LandArgs }),
+  z.object({ kind: z.literal("feedback"), args: workspace.FeedbackArgs }),
+  z.object({ kind: z.literal("repository"), args: RepositoryArgs }),
+  z.object({ kind: z.literal("issues"), args: IssuesArgs }),
+  z.object({ kind: z.literal("comment"), args: CommentArgs }),
 ]);
 export type Step = z.infer<typeof Step>;
 /** A job performs one step in a manager's workspace. Without `mayCreate`, the step's worktree must exist. */
@@ -48,6 +53,7 @@ export const JobOutcome = z.union([
 export type JobOutcome = z.infer<typeof JobOutcome>;
 
 export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
+  if (step.kind === "repository" || step.kind === "issues" || step.kind === "comment") return undefined;
   const { worktree, run } = step.kind === "land" ? step.args.change : step.args;
   return worktree === undefined ? undefined : { worktree, run };
 }
@@ -120,7 +126,7 @@ const OPERATIONS = {
   ],
   cancelTurn: [Turn, z.null()],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
-  /** Throws if this manager cannot perform the step. `has-run` means that it has agents of the step's run. */
+  /** Throws if this manager cannot perform the step. `has-run`: it has agents of the step's run, or a forge step's settings. */
   offerJob: [JobRequest, z.enum(["has-worktree", "has-run", "able"])],
   /** Both return `null` if the job has not ended yet. */
   job: [JobRequest.extend(Job.shape), JobOutcome.nullable(), WAITS],

@@ -95,6 +95,7 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
     workspace,
     personas,
     worktreeRoot,
+    repository: settingsTemplate.repository && fill(settingsTemplate.repository),
     data: resolve(fill(settingsTemplate.data)),
     exchange,
   };

@@ -1,6 +1,8 @@
 /** The manager's metrics. */
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
+import type { RequestResult } from "../../shared/agents/forge/http.ts";
+import type { Step } from "./host-api.ts";
 import { FinalState } from "./host/agent-files.ts";
 import type { RunnerEvent } from "./runner/control/protocol.ts";
 
@@ -17,7 +19,9 @@ export type Telemetry = {
   readonly happened: (event: AgentEvent, times?: number) => void;
   readonly ended: (state: FinalState) => void;
   /** `rejected` means that a command did not succeed, or that a change failed its checks or did not land. */
-  readonly stepEnded: (step: "exec" | "diff" | "land", result: "ok" | "rejected" | "error") => void;
+  readonly stepEnded: (step: Step["kind"], result: "ok" | "rejected" | "error") => void;
+  readonly forgeAnswered: (result: RequestResult) => void;
+  readonly repositoryChecked: (isUsable: boolean) => void;
 };
 
 const ignore = (): void => undefined;
@@ -32,6 +36,8 @@ export const NO_TELEMETRY: Telemetry = {
   happened: ignore,
   ended: ignore,
   stepEnded: ignore,
+  forgeAnswered: ignore,
+  repositoryChecked: ignore,
 };
 
 export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
@@ -96,8 +102,18 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   });
   const steps = metrics.counter({
     name: `${prefix}workspace_steps_total`,
-    help: "Ended `exec`, `diff` and `land` steps. `rejected` is a command that did not succeed, or a change whose tests or hooks failed or that did not land.",
+    help: "Ended `exec`, `diff`, `land` and forge steps. `rejected` is a command that did not succeed, or a change whose tests or hooks failed or that did not land.",
     labels: ["space", "command", "result"],
+  });
+  const forgeRequests = metrics.counter({
+    name: `${prefix}forge_requests_total`,
+    help: "Requests to the API of GitHub or Gitea: `ok`, `refused`, `rate-limited` or `unavailable`.",
+    labels: ["space", "result"],
+  });
+  const repository = metrics.gauge({
+    name: `${prefix}repository_usable`,
+    help: "1 if the manager could fetch from and push to `COTAL_MANAGER_REPOSITORY` at its last check.",
+    labels: ["space"],
   });
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
@@ -117,6 +133,8 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       happened: (event, times = 1) => events[event].inc({ space }, times),
       ended: (state) => ends.inc({ space, state }),
       stepEnded: (command, result) => steps.inc({ space, command, result }),
+      forgeAnswered: (result) => forgeRequests.inc({ space, result }),
+      repositoryChecked: (isUsable) => repository.set({ space }, Number(isUsable)),
     };
   };
 }

@@ -314,7 +314,7 @@ test("do uses the project's workflow, personas and test command", async () => {
   expect(await cotal("do", "Anything", "--coder", "nobody")).toMatchObject({ code: 2 });
 });
 
-test("do warns of what a pull request or a commit lacks, and prefers an agent that is signed in", async () => {
+test("do refuses a pull request without a remote, warns of a missing identity, and prefers a signed-in agent", async () => {
   for (const program of ["gemini", "codex-acp"]) writeFileSync(join(bin, program), "", { mode: 0o755 });
   onTestFinished(() => ["gemini", "codex-acp"].forEach((program) => rmSync(join(bin, program))));
   const noIdentity = {
@@ -324,9 +324,11 @@ test("do warns of what a pull request or a commit lacks, and prefers an agent th
     GIT_AUTHOR_NAME: "",
   };
   const keys = { OPENAI_API_KEY: "unused", GEMINI_API_KEY: "", GOOGLE_API_KEY: "" };
-  const { out, err } = await cli(["do", "Anything", "--pr"], { cwd, env: { ...env, ...noIdentity, ...keys } });
+  const { out, err } = await cli(["do", "Anything"], { cwd, env: { ...env, ...noIdentity, ...keys } });
   expect(out).toMatch(/coder +codex\n +reviewer +codex/);
-  expect(err).toMatch(/Git has no identity[^]*--pr needs gh[^]*not on a remote/);
+  expect(err).toMatch(/Git has no identity/);
+  const refused = await cotal("do", "Anything", "--pr");
+  expect(refused).toMatchObject({ code: 1, out: "", err: expect.stringContaining("has no remote origin") });
 });
 
 test("do says what to install if an agent lacks its adapter, and needs a repository", async () => {

@@ -90,6 +90,9 @@ function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents)
   for (const problem of managers.flatMap(({ commandProblems = [] }) => commandProblems)) {
     findings.push({ check: "commands", level: "warning", ...problem });
   }
+  for (const problem of managers.flatMap(({ forgeProblems = [] }) => forgeProblems)) {
+    findings.push({ check: "forge", level: "warning", ...problem });
+  }
   // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");
   if (hosts.length > 0 && hosts.every(({ agents, capacity }) => agents >= capacity)) {

@@ -58,7 +58,8 @@ export function registerDo(program: Command): void {
       ).choices(["ask", "allow", "deny"]),
     )
     .addOption(budgetOption())
-    .option("--pr", "open a pull request with gh instead of landing")
+    .option("--pr", "open a pull request on GitHub or Gitea instead of landing")
+    .option("--follow", "like --pr, and have the coder address failed checks, conflicts and comments until the merge")
     .option("-d, --detach", "print the run's id and return at once")
     .addHelpText(
       "after",
@@ -121,13 +122,15 @@ export async function doTask(
   });
 }
 
-/** Succeeds only if the run's output says that the change landed or has a pull request. */
+/** Succeeds only if the run's output says that the change landed or was pushed. */
 export function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
   const { log: _log, ...fields } = run;
-  const { landed, commit = "", url, tested, tests } = Outcome.safeParse(run.output).data ?? {};
-  if (run.state === "completed" && (landed === true || url !== undefined)) {
-    const on = branch === undefined ? "" : ` on ${branch}`;
-    const done = landed === true ? `Landed ${commit.slice(0, 12)}${on}.` : `Opened the pull request ${url}`;
+  const { landed, commit = "", url, pushed, tested, tests } = Outcome.safeParse(run.output).data ?? {};
+  if (run.state === "completed" && (landed === true || (url ?? pushed) !== undefined)) {
+    const on = pushed ? ` on ${pushed.branch}, and pushed it` : branch === undefined ? "" : ` on ${branch}`;
+    const withUrl = `${landed === true ? "Merged" : "Opened"} the pull request ${url}`;
+    const onlyPushed = `Pushed the branch ${pushed?.branch} to ${pushed?.remote}. Open its pull request yourself.`;
+    const done = url === undefined ? (landed === true ? `Landed ${commit.slice(0, 12)}${on}.` : onlyPushed) : withUrl;
     const result = tests && tests !== "passed" ? checkFact({ status: tests, output: "" }).text : undefined;
     const caveat = result && out.style("yellow", `Its tests did not pass: ${result}.`);
     const last = caveat ?? (tested === false ? "No tests were run." : undefined);

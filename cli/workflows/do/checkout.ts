@@ -1,7 +1,6 @@
 /** Checks the Git checkout that `cotal do` starts from. It changes nothing there. */
 import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
-import { isOnPath } from "../../../services/manager/runner/command.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -22,7 +21,7 @@ export function requireBranch(directory: string): string {
 }
 
 /** Warns before the work starts of what would surprise the user at its end. */
-export function warnOfCheckout(out: Output, directory: string, isPullRequest: boolean): void {
+export function warnOfCheckout(out: Output, directory: string): void {
   // Git would run in each submodule, whose settings an agent may have written.
   if (
     git(
@@ -45,8 +44,4 @@ export function warnOfCheckout(out: Output, directory: string, isPullRequest: bo
       "Git has no identity, so the author will be Cotal <agent@cotal.invalid>",
       "set user.name and user.email with git config",
     );
-  if (!isPullRequest) return;
-  if (!isOnPath("gh", process.env)) warn(out, "--pr needs gh, which was not found", "install it and sign in");
-  if (git(directory, "branch", "--remotes", "--contains", "HEAD") === "")
-    warn(out, "your last commit is not on a remote, so no pull request can be opened yet", "push this branch");
 }

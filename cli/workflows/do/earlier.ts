@@ -5,6 +5,7 @@ import { tokenizer } from "acorn";
 import { z } from "zod";
 import { planePaths } from "../../../launcher/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
+import { Feedback } from "../../../shared/agents/contract/forge.ts";
 import { Change, ChangeRef, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
@@ -46,6 +47,7 @@ const Input = z.object({
   check: z.string().nullish(),
   checkLabel: z.string().nullish(),
   pr: z.boolean().optional(),
+  follow: z.boolean().optional(),
   chosen: Chosen.optional(),
   earlier: Earlier.optional(),
   attachedFiles: TurnFiles.optional(),
@@ -88,7 +90,11 @@ export async function followUp(
     await pause(STOP_WAIT.pauseMs, new AbortController().signal);
   }
   const steps = stepsOfLastAttempt((await readAllSteps(runs, run.runId)).steps);
-  const hasLanded = steps.some(({ kind, result }) => kind === "land" && LandResult.safeParse(result).data?.landed);
+  const hasLanded = steps.some(({ kind, result }) =>
+    kind === "land"
+      ? LandResult.safeParse(result).data?.landed
+      : kind === "call" && Feedback.safeParse(result).data?.state === "merged",
+  );
   const change = hasLanded ? undefined : await unlandedChange(context, task, steps);
   const log = await lastActions(agents, run.runId, steps).catch(() => []);
   const conversation = conversationOf({ ...input, steps, log, ending: endingOf(run, hasLanded) });
@@ -163,6 +169,7 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
     fallback,
     sandbox: given.sandbox === true || before.sandbox || (before.isSandboxed && hasNewAgent),
     pr: given.pr === true || input.pr === true,
+    ...((given.follow === true || input.follow === true) && { follow: true }),
     budget: given.budget ?? run.program?.budget,
   };
 }

@@ -8,9 +8,11 @@ import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts"
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/workflows/contract/task.ts";
 import { isLocal } from "../../agents/team-personas.ts";
+import { signedInAuthor } from "../../identity/sign-in.ts";
 import { loadProgram } from "../run/program-file.ts";
 import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
 import { requireBranch, warnOfCheckout } from "./checkout.ts";
+import { checkDestination } from "./destination.ts";
 import { type Chosen, followUp, readsEarlier, readsField } from "./earlier.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
 import { chooseTestCommand } from "./test-command.ts";
@@ -57,6 +59,8 @@ export async function prepareTask(
   if (!readsEarlier(workflow.source))
     out.note(`${file} may be from an earlier release, and so lack evidence and squashing. Delete it to get them.`);
   const { options = given, earlier } = follows === undefined ? {} : await followUp(context, follows.run, given);
+  if (options.follow === true) requireField("follow", "follow a pull request");
+  const destination = await checkDestination(context, options);
 
   const chosen = await chooseAgents(
     { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
@@ -101,6 +105,8 @@ export async function prepareTask(
     isSandboxed: coder.isSandboxed,
     project,
   };
+  // A local manager commits with the identity of the user's own Git. A caller with a credentials file has no sign-in.
+  const author = local === undefined ? await signedInAuthor(target).catch(() => undefined) : undefined;
   const input = {
     task,
     coder: coder.persona,
@@ -109,13 +115,15 @@ export async function prepareTask(
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
     commitMessage: commitMessage(coder.isScripted ? `[scripted] ${task}` : task),
-    pr: options.pr === true,
+    pr: options.pr === true || options.follow === true,
+    ...(options.follow === true && { follow: true }),
     chosen: JSON.parse(JSON.stringify(recorded)) as Chosen,
+    ...(author && { author }),
     ...(earlier && { earlier }),
     ...(count > 1 && { coders: coders.map(({ persona, program }) => ({ coder: persona, coderName: program })) }),
     ...(files.length > 0 && { attachedFiles: [...files] }),
   };
-  if (local !== undefined) warnOfCheckout(out, local, input.pr);
+  if (local !== undefined) warnOfCheckout(out, local);
   const args = { source: workflow.source, name: WORKFLOW, input, budget: options.budget };
   const plan = [
     ...(earlier
@@ -130,7 +138,7 @@ export async function prepareTask(
       : []),
     // Options that the earlier task supplied.
     ...(permissions === given.permissions ? [] : [["permissions", String(permissions)]]),
-    ...(input.pr && given.pr !== true ? [["result", "a pull request"]] : []),
+    ...(destination === undefined ? [] : [["result", destination]]),
     ...(file === own ? [["workflow", own]] : []),
   ];
   const lacksSandbox = local !== undefined && process.platform === "linux" && !coder.isSandboxed;

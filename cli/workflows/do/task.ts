@@ -11,6 +11,7 @@ export type TaskOptions = AgentOptions &
   BudgetOption & {
     readonly check?: string;
     readonly pr?: boolean;
+    readonly follow?: boolean;
     readonly attempts?: number | undefined;
     readonly files?: readonly UploadedFile[] | undefined;
   };

@@ -15,6 +15,7 @@ import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
 import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
+import type { ForgeSettings } from "../workspace/forge/settings.ts";
 import type { Jobs } from "../workspace/jobs.ts";
 import { openWorkspace } from "../workspace/open.ts";
 import type { Worktrees } from "../workspace/worktrees.ts";
@@ -60,12 +61,13 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
 };
 
 /** See `../config.ts`. */
-export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity" | "environment"> & {
-  readonly data: string;
-  readonly personas: string;
-  readonly homes?: string | undefined;
-  readonly worktreeRoot?: string | undefined;
-};
+export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity" | "environment"> &
+  ForgeSettings & {
+    readonly data: string;
+    readonly personas: string;
+    readonly homes?: string | undefined;
+    readonly worktreeRoot?: string | undefined;
+  };
 
 /** The dependencies that the store and the other daemons provide. */
 export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoints" | "despawnChildren">;
@@ -86,7 +88,7 @@ export function hostContext(
     transcripts: openStaging(join(data, "transcripts")),
     uploads: openStaging(join(data, "uploads"), UPLOADS),
     users,
-    place: { data, personas, workspace: settings.workspace },
+    place: { data, personas, workspace: settings.workspace, forgeTokenFile: settings.forgeTokenFile },
     ...openWorkspace({ ...settings, ...rest, users, worktreeRoot: worktreeRootOf(settings) }),
     catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
   };

@@ -183,6 +183,8 @@ function summarise(
     if (ended === undefined || Date.now() - ended.at < HOUR_MS) states[state] = (states[state] ?? 0) + 1;
   }
   const problems = [...rootProblems(worktrees.tools), ...worktrees.tools.commands.problems()];
+  const { remotes } = worktrees.tools;
+  const forgeProblems = [...remotes.problems.values()].flat();
   return {
     instanceId: executor.instanceId,
     capacity,
@@ -191,5 +193,7 @@ function summarise(
     knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
     ...(problems.length > 0 && { commandProblems: problems }),
+    ...(remotes.settings.repository !== undefined && { pushes: true }),
+    ...(forgeProblems.length > 0 && { forgeProblems }),
   };
 }

@@ -4,7 +4,8 @@
  *
  * Invariants
  * 1. A goal is assigned to one manager, and so is each worktree of a run.
- * 2. A managed agent, or a run that one started, cannot land changes, remove worktrees or use those of other runs.
+ * 2. A managed agent, or a run that one started, cannot land changes, use the forge, remove worktrees or use those of
+ *    other runs.
  */
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
@@ -14,6 +15,7 @@ import {
   LandResult,
   WORKSPACE_CLUSTER,
 } from "../../../shared/agents/contract/workspace.ts";
+import { CommentAnswer, Feedback, IssuesAnswer, RepositoryInfo } from "../../../shared/agents/contract/forge.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
@@ -38,6 +40,11 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     exec: async (args, action) => ExecResult.parse(await perform(context, { kind: "exec", args }, action)),
     diff: async (args, action) => Change.parse(await perform(context, { kind: "diff", args }, action)),
     land: async (args, action) => LandResult.parse(await perform(context, { kind: "land", args }, action)),
+    repository: async (args, action) =>
+      RepositoryInfo.parse(await perform(context, { kind: "repository", args }, action)),
+    feedback: async (args, action) => Feedback.parse(await perform(context, { kind: "feedback", args }, action)),
+    issues: async (args, action) => IssuesAnswer.parse(await perform(context, { kind: "issues", args }, action)),
+    comment: async (args, action) => CommentAnswer.parse(await perform(context, { kind: "comment", args }, action)),
     patch: async (args, { caller }) => {
       await assertNotAgent(context, caller, "read the diff of a worktree");
       const { owner } = caller.principal;
@@ -100,15 +107,16 @@ async function perform(context: RoutingContext, step: Step, action: ActionContex
   const { principal, uid } = caller;
   const run = worktreeOf(step)?.run;
   const isOwnRun = run !== undefined && runActor(run) === principal.actor;
+  const isForAgents = step.kind === "exec" || step.kind === "diff";
   const request: JobRequest = {
     owner: principal.owner,
     step,
-    mayCreate: step.kind !== "land" && (run === undefined || isOwnRun),
+    mayCreate: isForAgents && (run === undefined || isOwnRun),
   };
   const goal: Placed = { caller: { principal, uid }, goalId, gen: seq };
   const jobId = digestHex(canonicalDigest([uid, goalId, seq]));
   const assign = async (): Promise<string> => {
-    if (step.kind === "land") await assertNotAgent(context, caller, "land a change");
+    if (!isForAgents) await assertNotAgent(context, caller, step.kind === "land" ? "land a change" : "use the forge");
     else if (!request.mayCreate) await assertNotAgent(context, caller, "use the worktree of another run");
     const placed = isOwnRun ? placedWorktree(caller, worktreeOf(step)?.worktree ?? "") : undefined;
     const chosen =

@@ -42,7 +42,16 @@ export type Confined = CommandLine & {
 
 /** Other programs keep their sockets in these, and a read-only socket still accepts connections. */
 const TEMPORARY = ["/tmp", "/var/tmp", "/run", "/dev"];
-const SECRETS = [".ssh", ".gnupg", ".docker", ".kube", ".config/gh", ".netrc", ".git-credentials"];
+const SECRETS = [
+  ".ssh",
+  ".gnupg",
+  ".docker",
+  ".kube",
+  ".config/gh",
+  ".netrc",
+  ".git-credentials",
+  ".config/git/credentials",
+];
 const OWN_TEMPORARY = "/tmp/sandbox";
 /** Signing keys are out of reach, and packs are read-only. */
 const GIT_SETTINGS = ["commit.gpgSign=false", "tag.gpgSign=false", "gc.auto=0", "maintenance.auto=false"];
@@ -122,13 +131,18 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   };
 }
 
-/** Lists the manager's state directory, the default one, and the user's keys. None of them is inside another. */
-function secretPaths({ data, workspace }: SandboxPlace, env: NodeJS.ProcessEnv, home: string): string[] {
+/** Lists the manager's state directory, the default one, its token and the user's keys. None is inside another. */
+function secretPaths(
+  { data, workspace, forgeTokenFile }: SandboxPlace,
+  env: NodeJS.ProcessEnv,
+  home: string,
+): string[] {
   const state = /^(.+)\/spaces\/[^/]+\/(?:managed|remote\/[^/]+)$/.exec(resolve(data))?.[1] ?? data;
   const states = [
     state,
     join(env["XDG_STATE_HOME"] || join(home, ".local/state"), "cotal"),
     join(workspace, ".cotal/desk"),
+    ...(forgeTokenFile === undefined ? [] : [forgeTokenFile]),
   ];
   const all = [...states, ...SECRETS.map((name) => join(home, name)), ...programDirectories(env, home)].map(realPath);
   return [...new Set(all)].filter((path) => !all.some((other) => other !== path && isWithin(other, path)));

@@ -8,6 +8,7 @@ import { commonDirectory, ownGitDirectory } from "../sandbox/repository.ts";
 import type { Commands } from "./commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
 import { type Git, GitError } from "./git.ts";
+import type { Remotes } from "./forge/remotes.ts";
 import type { Shell } from "./shell.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
 import type { Copy } from "./sandboxed.ts";
@@ -16,6 +17,7 @@ export type Checkout = Pick<Worktree, "repository" | "path">;
 /** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */
 export type Tools = {
   readonly git: Git;
+  readonly remotes: Remotes;
   readonly commands: Commands;
   readonly workspace: string;
   readonly data: string;

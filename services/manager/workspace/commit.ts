@@ -193,6 +193,7 @@ export function moveOnto(
   record: WorktreeRecord,
   { base, commit }: Pick<ChangeRef, "base" | "commit">,
   tip: string,
+  alsoSave: Partial<WorktreeRecord> = {},
 ): Promise<string[]> {
   const { git } = worktrees.tools;
   const { path, repository } = record;
@@ -205,7 +206,7 @@ export function moveOnto(
     const conflicts = await git.list(path, ["diff", "-z", "--name-only", "--diff-filter=U"]);
     await git.run(path, ["add", "--update"]);
     await commitStaged(git, record, { message });
-    worktrees.records.save(record, { start: tip, restoreTo: await git.run(path, ["rev-parse", "HEAD"]) });
+    worktrees.records.save(record, { start: tip, ...alsoSave, restoreTo: await git.run(path, ["rev-parse", "HEAD"]) });
     return conflicts;
   });
 }

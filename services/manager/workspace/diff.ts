@@ -15,6 +15,9 @@ import { packObjects } from "./checkouts.ts";
 import { commitAsOne, commitStaged, moveOnto, resetTo, stageWork } from "./commit.ts";
 import { entryFinder } from "./extra-files.ts";
 import { findInChange } from "./findings.ts";
+import { describeEvidence } from "../../../shared/agents/contract/evidence-text.ts";
+import { addPushedWork } from "./forge/pull-request.ts";
+import { newestOf } from "./forge/push.ts";
 import { type Signer, signCommits } from "./signing.ts";
 import { testChange } from "./test-evidence.ts";
 
@@ -60,20 +63,23 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
     // What lands must be what was reviewed.
     if (record.sandbox !== undefined) await packObjects(git, record.repository);
     const { change, paths } = await describe(worktrees, record, committed);
-    if ([check, squash, rebase, reset, persona].every((option) => option === undefined)) return change;
+    if ([check, squash, rebase, reset, persona, request.via].every((option) => option === undefined)) return change;
     const tests = command && (await testChange(worktrees, record, { base, commit, paths, command, signal }));
     const evidence = await evidenceOf(git, worktrees.recordAt(path), committed, paths, tests);
     if (check !== undefined && tests?.after !== undefined) {
       const { status, counts = tests.before.counts } = tests.after;
       worktrees.records.save(record, { tested: { tree: evidence.tree, check, status, counts } });
     }
+    const { tree } = evidence;
+    if (tests !== undefined || record.described?.tree !== tree || record.described.base !== base)
+      worktrees.records.save(record, { described: { base, tree, lines: describeEvidence(evidence, undefined) } });
     return { ...change, evidence };
   });
 }
 
 async function commitWork(worktrees: Worktrees, record: WorktreeRecord, request: DiffRequest): Promise<Committed> {
   const { git } = worktrees.tools;
-  const { name, path, repository, branch, target } = record;
+  const { name, path, repository, branch } = record;
   const { message = `Commit the work in ${name}`, squash = false, rebase = false, signal } = request;
   const tip = (): Promise<string> => git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
   const before = await tip();
@@ -81,10 +87,16 @@ async function commitWork(worktrees: Worktrees, record: WorktreeRecord, request:
   let base = await baseOf(git, record, heads);
   await stageWork(worktrees, record, base);
   let conflicts: string[] | undefined;
-  const newest = rebase ? await git.tipOf(repository, target) : undefined;
-  if (newest !== undefined && newest !== base) {
+  if (rebase && record.tracksRemote === true && record.published !== undefined) {
     await commitStaged(git, record, { message });
-    conflicts = await moveOnto(worktrees, record, { base, commit: await tip() }, newest);
+    const added = await addPushedWork(worktrees, record, { base, commit: await tip() });
+    if (added !== undefined) ({ base, conflicts } = added);
+  }
+  const newest = rebase ? await newestOf(worktrees.tools, record) : undefined;
+  if (newest !== undefined && (newest !== base || conflicts !== undefined)) {
+    await commitStaged(git, record, { message });
+    const more = await moveOnto(worktrees, record, { base, commit: await tip() }, newest);
+    conflicts = [...new Set([...(conflicts ?? []), ...more])];
     base = newest;
   }
   if (squash) await commitAsOne(worktrees, record, base, { message, signal });

@@ -4,7 +4,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../runner/command.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { endOf } from "./output.ts";
-import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type RunProcess } from "./processes.ts";
+import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
 
 /** Commits are signed separately, in `signing.ts`. */
 const SETTINGS = [
@@ -24,7 +24,7 @@ const IDENTITY_VARIABLES = [
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
 
-export type GitOptions = {
+export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile"> & {
   /** Runs the repository's hooks. */
   readonly hooks?: boolean;
   readonly settings?: readonly string[];
@@ -48,6 +48,11 @@ export class GitError extends CotalError {
     super(ErrorCode.FailedPrecondition, `${what}: ${endOf(output, QUOTED_CHARACTERS)}`, { next });
     this.output = output;
   }
+}
+
+/** For `catch`: turns a failure of Git into `undefined`. */
+export function unlessGitFails(thrown: unknown): undefined {
+  if (!(thrown instanceof GitError)) throw thrown;
 }
 
 export class Git {
@@ -122,7 +127,7 @@ export class Git {
   async program(
     cwd: string,
     [file = "", ...args]: readonly string[],
-    { input, signal, variables = [], env: own, isQuery, next }: GitOptions = {},
+    { input, inputFile, outputFile, signal, variables = [], env: own, isQuery, next }: GitOptions = {},
     label = file,
   ): Promise<string | undefined> {
     const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
@@ -136,7 +141,18 @@ export class Git {
       ...own,
     };
     const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: MAX_OUTPUT_BYTES };
-    const result = await this.#run({ kind: "git", file, args, cwd, env, input, signal, ...limits });
+    const result = await this.#run({
+      kind: "git",
+      file,
+      args,
+      cwd,
+      env,
+      input,
+      inputFile,
+      outputFile,
+      signal,
+      ...limits,
+    });
     const { exitCode, stopped, stdout, stderr } = result;
     if (exitCode === 0) return stdout.text().replace(/\n$/, "");
     if (exitCode === 1 && isQuery === true) return undefined;

@@ -6,6 +6,7 @@
  * 2. The target only moves forward, in one step, to a commit that is first stored in the worktree's record. A repeated
  *    attempt that finds this commit on the target lands nothing.
  * 3. A rebase and its check happen in a temporary worktree.
+ * 4. With `COTAL_MANAGER_REPOSITORY`, the target is the remote's branch, so commits of the local one are never pushed.
  */
 import { join } from "node:path";
 import { pause } from "../../../shared/core/async/wait.ts";
@@ -20,7 +21,8 @@ import { checkRebased } from "./check-rebased.ts";
 import type { Copy } from "./sandboxed.ts";
 import { signCommits } from "./signing.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
-import { openPullRequest } from "./pull-request.ts";
+import { openPullRequest } from "./forge/pull-request.ts";
+import { pushTarget } from "./forge/push.ts";
 import type { Landing, WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";
 
@@ -59,6 +61,8 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
   const { change, check, via } = request;
   if (check !== undefined && via === "pr")
     throw badRequest("a pull request is not rebased, so check would never run", "omit check or via");
+  if (request.pullRequest !== undefined && via !== "pr")
+    throw badRequest("pullRequest is set, but the change would land directly", 'add via: "pr"');
   // A misspelt name must fail now, and not only when the target has moved.
   if (check !== undefined) commands.require(check);
   if (!(await git.isAncestor(repository, change.base, change.commit)))
@@ -67,35 +71,36 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
     return notLanded("no-changes", "the change is empty");
   if (target === undefined) return notLanded("no-base", "the worktree started from a detached HEAD, not from a branch");
   if (via === "pr") {
-    const commit = await commitToPush(worktrees, record, request);
-    return openPullRequest(git, { ...record, target }, { ...request, change: { ...change, commit } });
+    const makeCommit = (parents?: string[]): Promise<string> => commitToPush(git, record, request, parents);
+    return oneAtATime(record.path, () => openPullRequest(worktrees, { ...record, target }, request, makeCommit));
   }
   const result = await oneAtATime(`${repository}\0${target}`, () => landOn(worktrees, { ...record, target }, request));
   if (result.landed) await worktrees.tryRelease(record);
   return result;
 }
 
-/** A repeated attempt must push the same commit. */
+/** With `parents`, the result is one commit on them. An earlier release stored what it pushed as `landing`. */
 async function commitToPush(
-  { tools: { git }, records }: Worktrees,
+  git: Git,
   record: WorktreeRecord,
   request: LandRequest,
+  parents?: string[],
 ): Promise<string> {
+  const { repository, landing, published } = record;
   const { base, commit } = request.change;
   const earlier =
-    record.landing?.commit === commit && record.landing.isRebased === false ? record.landing.as : undefined;
-  const as =
-    (earlier && (await git.commitOf(record.repository, earlier))) ??
-    (await signed(git, record, request, base, await squashed(git, record, request)));
-  if (as !== commit) records.save(record, { landing: { commit, as, isRebased: false } });
-  return as;
+    published === undefined && landing?.commit === commit && landing.isRebased === false ? landing.as : undefined;
+  return (
+    (earlier && (await git.commitOf(repository, earlier))) ??
+    signed(git, record, request, parents ?? base, await squashed(git, record, { ...request, parents }))
+  );
 }
 
 const signed = async (
   git: Git,
   record: WorktreeRecord,
   request: LandRequest,
-  base: string,
+  base: string | string[],
   commit: string,
 ): Promise<string> => (request.sign === false ? commit : signCommits(git, { ...record, ...request }, base, commit));
 
@@ -107,6 +112,8 @@ async function landOn(
   const { tools, records } = worktrees;
   const { repository, target } = record;
   const { base, commit } = request.change;
+  const pushes = record.tracksRemote === true && tools.remotes.isShared(repository);
+  const upstream = pushes ? await tools.remotes.upstream(repository, target) : undefined;
   const finish = ({ as, isRebased = as !== commit, tests }: Landing): LandResult => {
     records.save(record, { landed: { commit, as, isRebased, tests }, landing: undefined, start: commit });
     return {
@@ -114,11 +121,12 @@ async function landOn(
       commit: as,
       ...(request.check !== undefined && { checked: isRebased }),
       ...(tests && { tests }),
+      ...(upstream && { pushed: { remote: upstream.remote, branch: target } }),
     };
   };
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     request.signal.throwIfAborted();
-    const tip = await tools.git.tipOf(repository, target);
+    const tip = await (upstream?.fetch() ?? tools.git.tipOf(repository, target));
     if (tip === undefined) return notLanded("no-base", `the branch ${target} no longer exists`);
     const { landing, landed } = records.get(record.path) ?? record;
     for (const earlier of [landed, landing, { commit, as: commit }]) {
@@ -136,7 +144,10 @@ async function landOn(
     const next = { commit, as, isRebased, tests: unsigned.tests };
     request.signal.throwIfAborted();
     records.save(record, { landing: next });
-    const outcome = await fastForward(tools.git, record, tip, as);
+    const outcome =
+      upstream === undefined
+        ? await fastForward(tools.git, record, tip, as)
+        : await pushTarget(worktrees, record, upstream, { commit: as, from: tip, signal: request.signal });
     if (outcome === "done") return finish(next);
     if (outcome !== "moved") return outcome;
   }
@@ -193,23 +204,36 @@ async function rebaseAndCheck(
 async function squashed(
   git: Git,
   { repository }: WorktreeRecord,
-  { change: { base, commit }, squash = false }: LandRequest,
+  {
+    change: { base, commit },
+    squash = false,
+    author,
+    parents,
+  }: LandRequest & { readonly parents?: string[] | undefined },
   also?: "or-merges",
 ): Promise<string> {
   const range = `${base}..${commit}`;
   const commits = (await git.run(repository, ["rev-list", "--parents", range])).split("\n");
   const hasMerges = also !== undefined && commits.some((line) => line.split(" ").length > 2);
-  if (typeof squash !== "string" && (commits.length === 1 || !(squash || hasMerges))) return commit;
+  const isRewritten = typeof squash === "string" || (author ?? parents) !== undefined;
+  if (!isRewritten && (commits.length === 1 || !(squash || hasMerges))) return commit;
   const message =
     typeof squash === "string" ? squash : await git.messages(repository, "--reverse", "--no-merges", range);
   const [name = "", email = ""] = (
     await git.run(repository, ["log", "--no-show-signature", "-1", "--format=%an%n%ae", commit, "--"])
   ).split("\n");
-  const options = { settings: await git.identity(repository), env: { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email } };
-  return git.run(repository, ["commit-tree", "-p", base, `${commit}^{tree}`], {
-    ...options,
-    input: `${message.trim()}\n`,
-  });
+  const options = {
+    settings: await git.identity(repository),
+    env: { GIT_AUTHOR_NAME: author?.name ?? name, GIT_AUTHOR_EMAIL: author?.email ?? email },
+  };
+  return git.run(
+    repository,
+    ["commit-tree", ...(parents ?? [base]).flatMap((parent) => ["-p", parent]), `${commit}^{tree}`],
+    {
+      ...options,
+      input: `${message.trim()}\n`,
+    },
+  );
 }
 
 /** Moves the target from `from` to its descendant `to`, with the files of the checkout that has the target, if any. */

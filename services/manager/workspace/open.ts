@@ -6,6 +6,9 @@ import type { AgentUsers } from "../host/users.ts";
 import { realPath } from "../sandbox/mounts.ts";
 import type { Tools } from "./checkouts.ts";
 import { createCommands } from "./commands.ts";
+import type { Telemetry } from "../telemetry.ts";
+import { Remotes } from "./forge/remotes.ts";
+import type { ForgeSettings } from "./forge/settings.ts";
 import { Git } from "./git.ts";
 import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes.ts";
@@ -14,7 +17,7 @@ import { worktreeRecords } from "./worktree-records.ts";
 import { Worktrees } from "./worktrees.ts";
 import { type Copy, withSandboxes } from "./sandboxed.ts";
 
-export type WorkspaceSettings = {
+export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;
   readonly workspace: string;
   readonly personas: string;
@@ -23,6 +26,7 @@ export type WorkspaceSettings = {
   readonly users: AgentUsers | undefined;
   readonly closing: AbortSignal;
   readonly log: Log;
+  readonly telemetry?: Telemetry;
 };
 
 /**
@@ -50,7 +54,10 @@ export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees
   );
   const root = realPath(settings.worktreeRoot);
   const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);
-  const tools = { git: new Git(run, root), commands, workspace, data, root, shellOf, copies };
+  const git = new Git(run, root);
+  const onRequest = settings.telemetry?.forgeAnswered;
+  const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
+  const tools = { git, remotes, commands, workspace, data, root, shellOf, copies };
   return {
     worktrees: new Worktrees(tools, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),

@@ -17,6 +17,9 @@ import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hasPassed } from "./check.ts";
 import { commandDirectory } from "./checkouts.ts";
 import { diff, readPatch } from "./diff.ts";
+import { checkAccess, watchRepository } from "./forge/access.ts";
+import { awaitFeedback } from "./forge/feedback.ts";
+import { comment, listIssues } from "./forge/issues.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./land.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
@@ -46,6 +49,7 @@ export function workspaceOperations(
   const { worktrees, jobs, executor } = context;
   void worktrees.recover();
   void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
+  void watchRepository(worktrees.tools, context);
   return {
     offerJob: async (request) => {
       const { step, owner } = request;
@@ -55,7 +59,9 @@ export function workspaceOperations(
       if (step.kind === "exec") worktrees.tools.commands.require(step.args.command);
       if (step.kind === "diff" && step.args.check !== undefined) worktrees.tools.commands.require(step.args.check);
       if (ref !== undefined) await planWorktree(context, request, ref);
-      const run = step.kind === "land" ? undefined : step.args.run;
+      if (step.kind !== "exec" && step.kind !== "diff")
+        return worktrees.tools.remotes.settings.repository === undefined ? "able" : "has-run";
+      const { run } = step.args;
       return run !== undefined && hasRun(run) ? "has-run" : "able";
     },
     job: ({ jobId, ...request }) =>
@@ -126,6 +132,7 @@ async function planWorktree(
     owner,
     run: ref.run,
     sandbox,
+    tracksRemote: step.kind === "diff" && step.args.via === "pr" ? true : undefined,
     shell: name === undefined ? undefined : worktrees.tools.shellOf(name),
   };
   if (record !== undefined && record.state !== "deleted") return [record, creator];
@@ -141,7 +148,17 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
   const inWorktree = async <T>(ref: WorktreeRef, task: (record: WorktreeRecord) => Promise<T>): Promise<T> =>
     worktrees.use(...(await planWorktree(context, request, ref)), signal, task);
   const isolatesAgents = users !== undefined;
+  // A wait for the forge must not outlive the space.
+  const untilClosed = (): AbortSignal => AbortSignal.any([signal, context.closing]);
   switch (step.kind) {
+    case "repository":
+      return checkAccess(worktrees.tools, context.workspace, step.args, untilClosed());
+    case "feedback":
+      return awaitFeedback(worktrees, requireRecord(context, owner, step.args), step.args, untilClosed());
+    case "issues":
+      return listIssues(worktrees.tools, step.args, untilClosed());
+    case "comment":
+      return comment(worktrees.tools, step.args, untilClosed());
     case "exec": {
       const execIn = prepareExec(context, step.args, job);
       const ref = worktreeOf(step);
@@ -157,7 +174,11 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
         return change;
       });
     case "land": {
-      const host = { signal, manager: executor.instanceId, isolatesAgents };
+      const host = {
+        signal: step.args.via === "pr" ? untilClosed() : signal,
+        manager: executor.instanceId,
+        isolatesAgents,
+      };
       return land(worktrees, requireRecord(context, owner, step.args.change), { ...step.args, ...host });
     }
   }

@@ -10,7 +10,7 @@
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Writable } from "node:stream";
 import { z } from "zod";
@@ -50,6 +50,11 @@ export type ProcessRequest = CommandLine & {
   /** Added to `env` after the worktree's own variables. `PATH` has only the directories to put first. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
   readonly input?: string | undefined;
+  /** Files that the manager opens as the standard input and output. The process needs no access to their paths. */
+  readonly inputFile?: string | undefined;
+  readonly outputFile?: string | undefined;
+  /** Keeps the manager's user. Only for a directory that no agent can write. */
+  readonly asManager?: boolean;
   /** Confines a process outside a sandboxed worktree. See `sandboxed.ts`. */
   readonly sandbox?: SandboxLimits | undefined;
   readonly timeoutMs: number;
@@ -96,7 +101,7 @@ export function processRunner(directory: string, { users, closing, log }: Contex
     const file = join(directory, randomUUID());
     writeFileSync(file, "", { mode: 0o600 });
     try {
-      const user = users && (kind === "git" ? NOBODY : users.acquire(file));
+      const user = request.asManager === true ? undefined : users && (kind === "git" ? NOBODY : users.acquire(file));
       const signals = [...(signal === undefined ? [] : [signal]), ...(kind === "git" ? [] : [closing])];
       const result = await run(request, user, signals, (identity) => {
         writeFileSync(file, JSON.stringify({ kind, identity }));
@@ -128,14 +133,19 @@ async function run(
   const script = [AWAIT_START, ...(kind === "command" ? [MARK, WATCH_MANAGER] : []), EXEC].join("; ");
   const { file, args } = user === undefined ? request : inSharedWorkspace(cwd, request);
   const home = user && { HOME: user.home, TMPDIR: kind === "command" ? user.home : undefined };
+  const input = request.inputFile === undefined ? "pipe" : openSync(request.inputFile, "r");
+  // A new file, because an earlier process may have passed on its descriptor.
+  if (request.outputFile !== undefined) rmSync(request.outputFile, { force: true });
+  const output = request.outputFile === undefined ? "pipe" : openSync(request.outputFile, "wx", 0o600);
   const child = spawn("/bin/sh", ["-c", script, "cotal", file, ...args], {
     cwd,
     env: { ...request.env, ...home },
     uid: user?.uid,
     gid: user?.gid,
     detached: true,
-    stdio: ["pipe", "pipe", "pipe", "pipe"],
+    stdio: [input, output, "pipe", "pipe"],
   });
+  for (const each of [input, output]) if (typeof each === "number") closeSync(each);
   const { pid } = child;
   if (pid === undefined) {
     const [{ code }] = (await once(child, "error")) as [NodeJS.ErrnoException];
@@ -156,20 +166,20 @@ async function run(
     tail.add(chunk);
     if (stdout.total + stderr.total > MAX_OUTPUT_BYTES) stop("output-limit");
   };
-  child.stdout.on("data", collect(stdout));
-  child.stderr.on("data", collect(stderr));
+  child.stdout?.on("data", collect(stdout));
+  child.stderr?.on("data", collect(stderr));
   const abort = (): void => stop("aborted");
   const timer = setTimeout(stop, timerDelay(request.timeoutMs), "timeout");
   for (const signal of signals) signal.addEventListener("abort", abort);
   try {
     const control = child.stdio[3] as Writable;
     // A process need not read its input.
-    for (const pipe of [control, child.stdin]) pipe.on("error", () => undefined);
+    for (const pipe of [control, child.stdin]) pipe?.on("error", () => undefined);
     if (identity === undefined)
       throw notExecuted(ErrorCode.FailedPrecondition, `cannot identify the process of ${request.file}`);
     beforeStart(identity);
     control.write(`${markerOf(identity)}\n`);
-    child.stdin.end(request.input ?? "");
+    child.stdin?.end(request.input ?? "");
     await exited;
   } finally {
     clearTimeout(timer);

@@ -16,7 +16,12 @@ export type Signer = Pick<WorktreeRecord, "repository" | "shell"> & {
 };
 
 /** Returns the signed counterpart of `commit`, or itself if the commits after `base` need no signature. */
-export async function signCommits(git: Git, signer: Signer, base: string, commit: string): Promise<string> {
+export async function signCommits(
+  git: Git,
+  signer: Signer,
+  base: string | readonly string[],
+  commit: string,
+): Promise<string> {
   const { repository } = signer;
   const query = ["git", "config", "--type=bool", "commit.gpgSign"];
   if ((await git.program(repository, query, { isQuery: true })) !== "true") return commit;
@@ -26,7 +31,9 @@ export async function signCommits(git: Git, signer: Signer, base: string, commit
     "--reverse",
     "--topo-order",
     "--parents",
-    `${base}..${commit}`,
+    commit,
+    "--not",
+    ...[base].flat(),
   ]);
   for (const [own = "", ...parents] of listed.split("\n").flatMap((line) => (line === "" ? [] : [line.split(" ")]))) {
     const text = await git.run(repository, ["cat-file", "commit", own]);

@@ -22,6 +22,21 @@ const Landing = z.object({
 });
 export type Landing = z.infer<typeof Landing>;
 
+/** The worktree's branch on the remote. See `forge/pull-request.ts`. */
+const Published = z
+  .object({
+    /** Stored before and after a push. */
+    pushing: Landing,
+    pushed: Landing,
+    /** The branch's last commit whose work the worktree has. */
+    head: z.string(),
+    /** The last such commit that someone else pushed. */
+    theirs: z.string(),
+    /** The pull request. */
+    number: z.int(),
+  })
+  .partial();
+
 const Preparation = z
   .object({
     /** What the setup did, for people. */
@@ -51,6 +66,11 @@ const WorktreeRecord = Worktree.extend({
   forks: z.array(z.string()),
   /** The branch that the worktree started from, and on which its changes land. Absent if `HEAD` was detached. */
   target: z.string().optional(),
+  /** Whether the work belongs on the remote's `target`, whatever the local branch has. */
+  tracksRemote: z.boolean().optional(),
+  published: Published.optional(),
+  /** The evidence of the last change that `diff` described, for a pull request. */
+  described: z.object({ base: z.string(), tree: z.string(), lines: z.array(z.string()) }).optional(),
   /** The commit at which the worktree's unlanded work begins. */
   start: z.string(),
   /**

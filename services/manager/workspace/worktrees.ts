@@ -25,6 +25,7 @@ import {
   withWorktreeList,
 } from "./checkouts.ts";
 import { moveFiles } from "./extra-files.ts";
+import { newestOf } from "./forge/push.ts";
 import { prepareCheckout } from "./prepare.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./worktree-records.ts";
@@ -33,7 +34,7 @@ import { type SandboxLimits, strictest } from "../../../shared/agents/files/sand
 import { hasOwnDirectory } from "../sandbox/repository.ts";
 
 /** Whom a new worktree belongs to. */
-export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell">;
+export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "tracksRemote">;
 
 const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
 const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
@@ -94,6 +95,7 @@ export class Worktrees {
     sandbox?: SandboxLimits,
   ): Promise<{ worktree: Worktree; cwd: string }> {
     const { git } = this.tools;
+    await this.tools.remotes.prepare();
     const query = ["rev-parse", "--show-toplevel", "--show-prefix", "--verify", "HEAD"];
     const [repository = "", prefix = ""] = (await git.run(directory, query, { next: NEEDS_REPOSITORY })).split("\n");
     const known = this.records.find({ worktree: name, run }).find((each) => each.repository === repository);
@@ -262,14 +264,15 @@ export class Worktrees {
     const { path, repository, branch } = worktree;
     const tip = await git.tipOf(repository, branch);
     const isResumed = earlier !== undefined && earlier.state !== "deleted" && tip !== undefined;
-    const origin = isResumed ? earlier : { ...(await this.#originOf(repository, tip)), createdAt: Date.now() };
-    const { target, start, createdAt } = origin;
+    const origin = isResumed ? earlier : { ...(await this.#originOf(repository, tip, creator)), createdAt: Date.now() };
+    const { target, tracksRemote, start, createdAt } = origin;
     const { owner, run, forks } = earlier ?? { ...creator, forks: [] };
     const shell = creator.shell ?? (isResumed ? earlier.shell : undefined);
     const fields = {
       ...Worktree.parse(worktree),
       ...UNPREPARED,
       target,
+      tracksRemote,
       start,
       createdAt,
       shell,
@@ -288,13 +291,21 @@ export class Worktrees {
   }
 
   /** `tip` is the last commit of the worktree's branch, if that exists already. */
-  async #originOf(repository: string, tip: string | undefined): Promise<Pick<WorktreeRecord, "target" | "start">> {
-    const { git } = this.tools;
-    const target = await git.currentBranch(repository);
-    const revision = target === undefined ? "HEAD" : `refs/heads/${target}`;
+  async #originOf(
+    repository: string,
+    tip: string | undefined,
+    creator: Creator,
+  ): Promise<Pick<WorktreeRecord, "target" | "tracksRemote" | "start">> {
+    const { git, remotes } = this.tools;
+    const target = await remotes.targetOf(repository);
+    const tracksRemote = remotes.isShared(repository) || creator.tracksRemote;
+    const fetched =
+      tracksRemote === true ? await newestOf(this.tools, { repository, target, tracksRemote }) : undefined;
+    const revision = fetched ?? (target === undefined ? "HEAD" : `refs/heads/${target}`);
     const head = await git.run(repository, ["rev-parse", "--verify", revision], { next: NEEDS_REPOSITORY });
     return {
       target,
+      tracksRemote,
       start: tip === undefined ? head : ((await git.query(repository, ["merge-base", head, tip])) ?? tip),
     };
   }

@@ -5,6 +5,7 @@ import { pause } from "../../core/async/wait.ts";
 import { isCode } from "../../core/broker/errors.ts";
 import * as shape from "../contract/manager-shapes.ts";
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
+import * as forge from "../contract/forge.ts";
 import * as workspace from "../contract/workspace.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
@@ -71,6 +72,14 @@ export type Agents = {
   readonly patch: (change: workspace.ChangeRef) => AsyncIterable<string>;
   /** Lands a result of `diff`, once, on the branch that its worktree started from. */
   readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
+  /** Says where the manager would push a change. Throws if it could not push it, or open or follow its pull request. */
+  readonly repository: (args: forge.RepositoryArgs, options?: AgentGoalOptions) => Promise<forge.RepositoryInfo>;
+  /** Waits until a worktree's pull request has a new failed check, conflict or comment, or is merged or closed. */
+  readonly feedback: (args: workspace.FeedbackArgs, options?: AgentGoalOptions) => Promise<forge.Feedback>;
+  /** Lists the open issues of the workspace's repository that have a label. */
+  readonly issues: (args: forge.IssuesArgs, options?: AgentGoalOptions) => Promise<forge.IssuesAnswer>;
+  /** Creates or edits a comment on an issue or pull request of the workspace's repository. */
+  readonly comment: (args: forge.CommentArgs, options?: AgentGoalOptions) => Promise<forge.CommentAnswer>;
   /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */
   readonly worktrees: () => Promise<workspace.WorktreesAnswer>;
   /** Deletes a worktree that is not in use, with its branch and any work that has not landed. */
@@ -139,6 +148,14 @@ export function agentsOf(session: Transport): Agents {
       workspace.Change.parse(await runAction("diff", checked(workspace.DiffArgs, args), options)),
     land: async (args, options) =>
       workspace.LandResult.parse(await runAction("land", checked(workspace.LandArgs, args), options)),
+    repository: async (args, options) =>
+      forge.RepositoryInfo.parse(await runAction("repository", checked(forge.RepositoryArgs, args), options)),
+    feedback: async (args, options) =>
+      forge.Feedback.parse(await runAction("feedback", checked(workspace.FeedbackArgs, args), options)),
+    issues: async (args, options) =>
+      forge.IssuesAnswer.parse(await runAction("issues", checked(forge.IssuesArgs, args), options)),
+    comment: async (args, options) =>
+      forge.CommentAnswer.parse(await runAction("comment", checked(forge.CommentArgs, args), options)),
     async *patch(change) {
       let offset: number | undefined = 0;
       while (offset !== undefined) {

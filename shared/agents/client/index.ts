@@ -32,6 +32,7 @@ export type {
   DiffArgs,
   ExecArgs,
   ExecResult,
+  FeedbackArgs,
   LandArgs,
   LandResult,
   RemovedWorktree,
@@ -48,6 +49,15 @@ export type {
   TestEvidence,
   Verdict,
 } from "../contract/evidence.ts";
+export type {
+  CommentAnswer,
+  CommentArgs,
+  Feedback,
+  IssuesAnswer,
+  IssuesArgs,
+  RepositoryArgs,
+  RepositoryInfo,
+} from "../contract/forge.ts";
 export type { UploadedFile } from "../contract/uploads.ts";
 export type { Usage } from "../contract/usage.ts";
 export { attach } from "./attach.ts";

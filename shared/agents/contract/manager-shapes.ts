@@ -280,6 +280,10 @@ export const ManagerInfo = z.object({
   brokenPersonas: count,
   /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
+  /** Present if the manager pushes what lands, because `COTAL_MANAGER_REPOSITORY` is set. */
+  pushes: unlisted(z.literal(true)),
+  /** What is wrong with its repository or forge. Absent if there is no problem. */
+  forgeProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** Present if the manager obeys a persona's `sandbox`. Those of earlier releases ignore that field. */
   knowsSandbox: unlisted(z.literal(true)),
   /** Present if the manager runs no agents itself. */

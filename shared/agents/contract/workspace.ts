@@ -9,6 +9,7 @@ import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
+import * as forge from "./forge.ts";
 import { NoArgs } from "./manager-shapes.ts";
 
 const count = z.number().int().min(0);
@@ -61,6 +62,8 @@ const message = z.string().min(1).max(16_384);
 export const DiffArgs = WorktreeRef.extend({
   /** Prepares the worktree as a spawn of this persona would, in its sandbox, but without a time limit. */
   persona: added(2, id),
+  /** With `pr`, a new worktree starts from the remote's branch, and `rebase` later fetches that branch. */
+  via: added(3, z.enum(["pr"])),
   /** Discards the worktree's work, and replaces it with this change. */
   reset: added(2, ChangeRef),
   /** The commit message for uncommitted work. */
@@ -125,6 +128,10 @@ export const LandArgs = z.strictObject({
   squash: added(2, z.union([z.boolean(), message])),
   /** With `false`, commits are not signed even if `commit.gpgSign` is set. */
   sign: added(2, z.literal(false)),
+  /** Lands one commit, by this author. */
+  author: added(3, forge.Author),
+  /** Only with `via: "pr"`. */
+  pullRequest: added(3, forge.PullRequestOptions),
 });
 export type LandArgs = z.infer<typeof LandArgs>;
 
@@ -147,8 +154,23 @@ export const LandResult = z.object({
   conflicts: z.array(z.string()).optional(),
   /** The address of the pull request. */
   url: z.string().optional(),
+  /** Where the change was pushed. Without `landed` and `url`, someone must still open a pull request. */
+  pushed: unlisted(z.object({ remote: z.string(), branch: z.string() })),
+  /** The Git hook that caused `check-failed`. */
+  hook: unlisted(z.string()),
+  /** Present if nothing was pushed, because the pull request has been merged or closed. */
+  ended: unlisted(z.literal(true)),
 });
 export type LandResult = z.infer<typeof LandResult>;
+
+/** The argument of `Agents.feedback`. */
+export const FeedbackArgs = WorktreeRef.extend({
+  /** The ids of the items that earlier calls returned. */
+  seen: z.array(id).max(5000).optional(),
+  /** With `end`, waits only for the pull request to be merged or closed. */
+  until: z.enum(["end"]).optional(),
+});
+export type FeedbackArgs = z.infer<typeof FeedbackArgs>;
 
 /** A worktree whose branch still exists. */
 export const WorktreeInfo = z.object({
@@ -187,11 +209,21 @@ const action = {
 export const WORKSPACE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.workspace.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     { name: "exec", ...action, input: ExecArgs, output: ExecResult, callers: ["cap:spawn"] },
     { name: "diff", ...action, input: DiffArgs, output: Change, callers: ["cap:spawn"] },
     { name: "land", ...action, input: LandArgs, output: LandResult, callers: ["cap:spawn"] },
+    {
+      name: "repository",
+      ...action,
+      input: forge.RepositoryArgs,
+      output: forge.RepositoryInfo,
+      callers: ["cap:spawn"],
+    },
+    { name: "feedback", ...action, input: FeedbackArgs, output: forge.Feedback, callers: ["cap:spawn"] },
+    { name: "issues", ...action, input: forge.IssuesArgs, output: forge.IssuesAnswer, callers: ["cap:spawn"] },
+    { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
     read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn"] }),
     read("worktrees", NoArgs, WorktreesAnswer, { callers: ["cap:spawn"] }),
     write("worktree-remove", WorktreeRef, RemovedWorktree, { callers: ["cap:spawn"] }),

@@ -87,8 +87,8 @@ export class Forge {
     return this.#api.text(this.#patience, `${this.#path}${path}`);
   }
 
-  repository(): Promise<z.infer<typeof Repository>> {
-    return this.call("GET", "", Repository);
+  repository({ owner, name }: Pick<Address, "owner" | "name"> = this.address): Promise<z.infer<typeof Repository>> {
+    return this.#api.call(this.#patience, "GET", `/repos/${owner}/${name}`, Repository);
   }
 
   /** Compares no hosts, because the manager may know the forge by an internal name. */

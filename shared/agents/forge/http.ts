@@ -29,7 +29,7 @@ export type ApiSettings = {
   readonly authorization: () => string;
   /** The certificates to trust, instead of Node's. */
   readonly ca?: string | undefined;
-  readonly onResult?: (result: RequestResult) => void;
+  readonly onResult?: ((result: RequestResult) => void) | undefined;
   readonly clock?: { readonly now: () => number; readonly pause: typeof pause };
 };
 /** With `failsIfLimited`, a request does not wait for the end of a rate limit. */

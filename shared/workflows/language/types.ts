@@ -173,13 +173,22 @@ export type EffectInputs = {
     worktree: string;
     message?: string;
     persona?: string;
+    via?: "pr";
     reset?: ChangeRef;
     rebase?: boolean;
     squash?: boolean;
     check?: string;
   };
   /** Result: a `LandResult`. */
-  land: { change: ChangeRef; check?: string; via?: "pr"; squash?: boolean | string; sign?: false };
+  land: {
+    change: ChangeRef;
+    check?: string;
+    via?: "pr";
+    squash?: boolean | string;
+    sign?: false;
+    author?: Json;
+    pullRequest?: Json;
+  };
   /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */
   child: { input: Json; source?: string };
 };

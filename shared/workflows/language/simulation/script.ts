@@ -3,6 +3,7 @@ import { z } from "zod";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
+import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import { Duration } from "../library/duration.ts";
 import { AnswerFields, describeInvalid } from "../library/signatures.ts";
 import { stepNameOf } from "../library/step-name.ts";
@@ -75,7 +76,17 @@ export function placeholder(request: EffectRequest): Json | undefined {
         ? { agent: request.input.event.agent, reason: "lapsed" }
         : { from: "someone", text: "text" };
     case "call":
-      return {};
+      return request.input.endpoint === EndpointName.Manager && request.input.command === "feedback"
+        ? {
+            state: "merged",
+            number: 1,
+            url: "text",
+            commit: "1".repeat(40),
+            items: [],
+            needsRebase: false,
+            ignored: [],
+          }
+        : {};
     case "exec":
       return { ok: true, exitCode: 0, stdout: "", stderr: "" };
     case "diff": {

@@ -1,0 +1,88 @@
+/** Fetches for a worktree, and pushes its commits past the repository's `pre-push` hook. */
+import type { LandResult } from "../../../../shared/agents/contract/workspace.ts";
+import { withoutCredential } from "../../../../shared/agents/forge/address.ts";
+import { missingProgram } from "../check-output.ts";
+import type { Tools } from "../checkouts.ts";
+import { GitError, gitCommand, unlessGitFails } from "../git.ts";
+import { endOf } from "../output.ts";
+import type { WorktreeRecord } from "../worktree-records.ts";
+import type { Worktrees } from "../worktrees.ts";
+import { requireTip } from "./access.ts";
+import type { Upstream } from "./upstream.ts";
+
+const HOOK_OUTPUT_CHARACTERS = 6000;
+const RUN_HOOK =
+  'hook=$("$1" rev-parse --path-format=absolute --git-path hooks/pre-push) && shift && if [ -x "$hook" ]; then exec "$hook" "$@" >&2; fi';
+
+/** `from` is the remote branch's present commit. */
+type Push = {
+  readonly commit: string;
+  readonly branch: string;
+  readonly from: string | undefined;
+  readonly signal: AbortSignal;
+};
+
+/** Returns the commit that a worktree's work belongs on. */
+export async function newestOf(
+  { git, remotes }: Tools,
+  record: Pick<WorktreeRecord, "repository" | "target" | "tracksRemote">,
+): Promise<string | undefined> {
+  const { repository, target, tracksRemote } = record;
+  if (target === undefined || tracksRemote !== true) return git.tipOf(repository, target);
+  const tip = await requireTip(await remotes.upstream(repository, target));
+  // No task depends on the checkout, so it stays behind if it has work of its own.
+  if (remotes.isShared(repository) && (await git.currentBranch(repository)) === target) {
+    const merge = ["merge", "--quiet", "--ff-only", "--no-autostash", "--no-overwrite-ignore", tip];
+    await git.run(repository, merge, { settings: [`branch.${target}.mergeOptions=`] }).catch(unlessGitFails);
+  }
+  return tip;
+}
+
+/** A hook runs code that agents wrote, so it runs by itself: in the worktree and its sandbox, without a credential. */
+export async function hookRefusal(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  { remote, pushUrl }: Upstream,
+  { commit, branch, from, signal }: Push,
+): Promise<LandResult | undefined> {
+  const input = `refs/heads/${record.branch} ${commit} refs/heads/${branch} ${from ?? "0".repeat(commit.length)}\n`;
+  const command = ["sh", "-c", RUN_HOOK, "sh", gitCommand([], {})[0] ?? "git", remote, withoutCredential(pushUrl)];
+  return worktrees.use(record, record, signal, async ({ path }) => {
+    try {
+      await worktrees.tools.git.program(path, command, { input, signal, env: { GIT_LFS_SKIP_PUSH: "1" } });
+      return undefined;
+    } catch (thrown) {
+      if (!(thrown instanceof GitError)) throw thrown;
+      const output = endOf(thrown.output, HOOK_OUTPUT_CHARACTERS);
+      if (missingProgram(output) !== undefined) throw new GitError("the pre-push hook cannot run", output);
+      return {
+        landed: false,
+        reason: "check-failed",
+        hook: "pre-push",
+        detail: `the pre-push hook refused the push:\n${output}`,
+      };
+    }
+  });
+}
+
+/** Moves the remote's target forward. `moved` means that someone else pushed first. */
+export async function pushTarget(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  upstream: Upstream,
+  push: Omit<Push, "branch">,
+): Promise<"done" | "moved" | LandResult> {
+  const refused = await hookRefusal(worktrees, record, upstream, { ...push, branch: upstream.base });
+  if (refused !== undefined) return refused;
+  push.signal.throwIfAborted();
+  try {
+    await upstream.push(push.commit, upstream.base);
+  } catch (thrown) {
+    const tip = await upstream.fetch().catch(unlessGitFails);
+    if (tip === undefined || tip === push.from) throw thrown;
+    // Only the answer may have been lost.
+    if (!(await worktrees.tools.git.isAncestor(record.repository, push.commit, tip))) return "moved";
+  }
+  await newestOf(worktrees.tools, record).catch(unlessGitFails);
+  return "done";
+}
