@@ -5,7 +5,7 @@ import type { JobOutcome, Step } from "../../../services/manager/host-api.ts";
 import { createCatalog } from "../../../services/manager/personas/catalog.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { NO_TELEMETRY } from "../../../services/manager/telemetry.ts";
-import { openWorkspace } from "../../../services/manager/workspace/open.ts";
+import { type WorkspaceSettings, openWorkspace } from "../../../services/manager/workspace/open.ts";
 import { workspaceOperations } from "../../../services/manager/workspace/operations.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import {
@@ -23,7 +23,7 @@ export type TestWorkspace = ReturnType<typeof openTestWorkspace>;
 export const newJobId = (): string => randomBytes(32).toString("hex");
 
 /** The repository is `ROOT/repository`. Opening the same root again is like restarting the manager. */
-export function openTestWorkspace(root: string, subdirectory = "") {
+export function openTestWorkspace(root: string, subdirectory = "", more: Partial<WorkspaceSettings> = {}) {
   const closing = new AbortController();
   const repository = join(root, "repository");
   const settings = {
@@ -34,6 +34,7 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     users: undefined,
     closing: closing.signal,
     log: createLog({ service: "manager", level: "silent" }),
+    ...more,
   };
   const executor = { instanceId: "0".repeat(26), processEpoch: 0 };
   const opened = openWorkspace(settings);
@@ -58,6 +59,7 @@ export function openTestWorkspace(root: string, subdirectory = "") {
     operations,
     worktrees: opened.worktrees,
     outcomeOf,
+    perform,
     diff,
     exec: async (command: string, args: Omit<ExecArgs, "command"> = {}) =>
       ExecResult.parse(await perform({ kind: "exec", args: { command, ...args } })),

@@ -161,3 +161,30 @@ test("the number of attempts, and the number and size of files, are limited", ()
   expect(() => readAttached(["/dev/zero"])).toThrow("too large");
   expect(() => readAttached(["/dev/null"])).toThrow("is empty");
 });
+
+const news = (state: string) => ({
+  result: { state, number: 2, url: "URL", commit: "abc", items: [{ id: "a", text: "Rename it" }], ignored: [] },
+});
+const [open, merged] = [news("open"), news("merged")];
+const later = { ...merged, after: "1d" };
+const withSecret = { result: { evidence: { findings: [{ kind: "secret", path: "a" }] } } };
+
+test.each<[string, object, string, Record<string, number>]>([
+  ["a comment, without a second question", { feedback: [open, merged] }, "landed as abc", { code: 2, land: 2, accept: 1 }],
+  ["a reply without a change", { feedback: [open, merged], test: { result: { evidence: { tree: "same" } } } }, "landed", { code: 2, land: 1 }],
+  ["a possible secret, with a question", { feedback: [open, merged], test: [{}, withSecret], end: later }, "landed", { accept: 2 }],
+  ["endless feedback", { feedback: open, decide: { result: { approved: false } }, end: later }, "after 5 rounds", { code: 5, decide: 1 }],
+  ["a merge during a question", { feedback: [{ error: "401" }, merged], decide: { after: "1d", result: { approved: false } } }, "landed", { decide: 1 }],
+  ["a merge during a round", { feedback: [open, merged], land: [{}, { result: { landed: false, ended: true } }] }, "landed", { decide: 0 }],
+  ["a closed pull request", { feedback: news("closed") }, "failed: the pull request was closed", { code: 1 }],
+  ["a refusal at the start", { repository: { error: "no token" } }, "The task failed.", { code: 0 }],
+])("a followed task handles %s, and tells its issue", async (_title, script, outcome, counts) => {
+  const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
+  const input = JSON.stringify({ task: "Fix it", pr: true, follow: true, issue: { number: 1, title: "Bug" } });
+  const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script"];
+  const items = (await runCommand([...args, JSON.stringify(script)])).items();
+  const named = (name: string) => items.filter((item) => item["name"] === name);
+  expect(items.at(-1)).toMatchObject({ state: outcome.startsWith("landed") ? "completed" : "failed" });
+  expect(Object.fromEntries(Object.keys(counts).map((name) => [name, named(name).length]))).toEqual(counts);
+  expect(JSON.stringify(named("comment").at(-1))).toContain(outcome);
+});

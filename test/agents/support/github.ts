@@ -1,0 +1,114 @@
+/**
+ * A stand-in for GitHub Enterprise Server, written from the documentation of its REST API. It has a private certificate
+ * authority, and the real `git http-backend` serves its repositories. Lists have two items per page.
+ */
+import { spawnSync } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { onTestFinished } from "vitest";
+import { newAuthority } from "../../support/certificates.ts";
+import { git } from "../../support/repository.ts";
+
+type Item = Record<string, unknown>;
+export type Answer = [status: number, body?: unknown, headers?: Record<string, string>];
+/** Replaces the answer to the next request that matches. With `isPerformed`, the request still takes effect. */
+type Fault = { readonly on: Pick<RegExp, "test">; readonly answer: Answer; readonly isPerformed?: boolean };
+
+/** `root` has the bare repositories, as `OWNER/shop.git`. The API is that of `acme/shop`. */
+export async function startGitHub(root = "/nonexistent", authority = newAuthority()) {
+  const token = randomBytes(20).toString("hex");
+  const lists: Record<string, Item[]> = {};
+  const list = (path: string): Item[] => (lists[path] ??= []);
+  const faults: Fault[] = [];
+  const requests: { line: string; authorization: string | undefined; status: number }[] = [];
+  let lastId = 0;
+  const add = (path: string, item: Item, login = "cotal"): Item => {
+    const added = { id: (lastId += 1), user: { login, type: "User" }, html_url: `${url}/${lastId}`, ...item };
+    list(path).push(added);
+    return added;
+  };
+
+  const shown = (pull: Item): Item => {
+    const [login = "", ref = ""] = String(pull["head"]).split(":");
+    const head = { ref, sha: git(join(root, login, "shop.git"), "rev-parse", ref), repo: { owner: { login } } };
+    return { ...pull, head, base: { ref: pull["base"] } };
+  };
+
+  function api(method: string, address: URL, body: Item): Answer {
+    const path = address.pathname.replace(/^\/api\/v3(?:\/repos\/acme\/shop)?/, "");
+    if (path === "/user") return [200, { login: "cotal" }];
+    if (path === "") return [200, { full_name: "acme/shop", permissions: { admin: false, push: true, pull: true } }];
+    if (path === "/repos/me/shop") return [200, { full_name: "me/shop", parent: { full_name: "acme/shop" } }];
+    if (path.endsWith("/permission")) return [200, { permission: path.includes("/writer/") ? "write" : "read" }];
+    const [, kind, id] = /^\/(pulls|issues\/comments)\/(\d+)$/.exec(path) ?? [];
+    if (id !== undefined) {
+      const all = kind === "pulls" ? list("/pulls") : Object.values(lists).flat();
+      const item = Object.assign(all.find((each) => (each["number"] ?? each["id"]) === Number(id)) ?? {}, body);
+      return [200, kind === "pulls" ? shown(item) : item];
+    }
+    if (method === "POST" && path === "/pulls") {
+      const head = String(body["head"]).replace(/^(?!.*:)/, "acme:");
+      const errors = [{ code: "custom", message: `A pull request already exists for ${head}.` }];
+      if (list(path).some((each) => each["head"] === head && each["state"] === "open"))
+        return [422, { message: "Validation Failed", errors }];
+      const number = 101 + list(path).length;
+      return [201, shown(add(path, { ...body, head, number, state: "open", mergeable: null, html_url: `${url}/acme/shop/pull/${number}` }))];
+    }
+    if (method === "POST") return [201, add(path, body)];
+    const page = Number(address.searchParams.get("page") ?? 1);
+    const items = list(path).slice(2 * page - 2, 2 * page).map((each) => (path === "/pulls" ? shown(each) : each));
+    address.searchParams.set("page", String(page + 1));
+    const link = list(path).length > 2 * page ? { link: `<${address.href}>; rel="next"` } : {};
+    const field = { "check-runs": "check_runs", runs: "workflow_runs", jobs: "jobs" }[path.split("/").at(-1) ?? ""];
+    return [200, field === undefined ? items : { [field]: items }, link];
+  }
+
+  function serve({ method = "", url: target = "", headers }: IncomingMessage, input: Buffer): Answer {
+    const address = new URL(target, url);
+    const [scheme, given = ""] = headers.authorization?.split(" ") ?? [];
+    if ((scheme === "Basic" ? atob(given).split(":")[1] : given) !== token)
+      return [401, { message: "Bad credentials" }, { "www-authenticate": 'Basic realm="GitHub"' }];
+    if (target.startsWith("/api/")) {
+      const [status, body, more] = api(method, address, JSON.parse(input.toString() || "{}") as Item);
+      const etag = `"${createHash("sha256").update(JSON.stringify(body)).digest("hex")}"`;
+      return [headers["if-none-match"] === etag ? 304 : status, body, { ...more, etag }];
+    }
+    const env = {
+      PATH: process.env["PATH"],
+      GIT_PROJECT_ROOT: root,
+      GIT_HTTP_EXPORT_ALL: "1",
+      REMOTE_USER: "cotal",
+      REQUEST_METHOD: method,
+      PATH_INFO: address.pathname,
+      QUERY_STRING: address.search.slice(1),
+      CONTENT_TYPE: headers["content-type"],
+      HTTP_CONTENT_ENCODING: headers["content-encoding"],
+    };
+    const { stdout } = spawnSync("git", ["http-backend"], { env, input });
+    const type = /Content-Type: (.*)/.exec(stdout.toString())?.[1] ?? "";
+    return [200, stdout.subarray(stdout.indexOf("\r\n\r\n") + 4), { "content-type": type }];
+  }
+
+  const server = createServer(authority.issue(), (request, response) => {
+    const answer = (input: Buffer): void => {
+      const line = `${request.method} ${request.url}`;
+      const at = faults.findIndex(({ on }) => on.test(line));
+      const [fault] = at < 0 ? [] : faults.splice(at, 1);
+      if (fault?.isPerformed === true) serve(request, input);
+      const [status, body, headers] = fault?.answer ?? serve(request, input);
+      requests.push({ line, authorization: request.headers.authorization, status });
+      response.writeHead(status, { "x-github-request-id": "1", ...headers });
+      response.end(Buffer.isBuffer(body) ? body : JSON.stringify(body));
+    };
+    void buffer(request).then(answer, () => response.destroy());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close().closeAllConnections());
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { url, token, authority, list, add, faults, requests };
+}
