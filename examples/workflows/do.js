@@ -71,11 +71,18 @@ async function whileOpen(question) {
 
 // A comment that cannot be written does not change how the task ends.
 async function comment({ number, url }, key, body) {
-  try {
-    const args = { issue: { number, ...(url ? { url } : {}) }, key, body };
-    await cotal.call("manager", "comment", args, { name: "comment", deadline: "55m" });
-  } catch (error) {
-    log(`Could not comment on #${number}: ${error.message}`);
+  const args = { issue: { number, ...(url ? { url } : {}) }, key, body };
+  for (let attempts = 1; ; attempts += 1) {
+    try {
+      await cotal.call("manager", "comment", args, { name: "comment", deadline: "45m" });
+      return;
+    } catch (error) {
+      log(`Could not comment on #${number}: ${error.message}`);
+      if (error.kind !== "unavailable" || attempts === 10) {
+        return;
+      }
+    }
+    await sleep("1m");
   }
 }
 
@@ -93,7 +100,17 @@ async function askYou({ problem, output, change }, mayLand = (change?.files.leng
 
 // Moves the work onto the newest commit of your branch. Returns what the coder must know about that.
 async function rebase(worktree, options = {}) {
-  const { evidence } = await cotal.diff(worktree, { name: "rebase", rebase: true, ...options });
+  let evidence = null;
+  try {
+    evidence = (await cotal.diff(worktree, { name: "rebase", rebase: true, ...options })).evidence;
+  } catch (error) {
+    if (options.reset !== undefined) {
+      throw error;
+    }
+    // The remote may be down.
+    const { note } = await askYou(setback("the work cannot be rebased", error.message));
+    return note === undefined ? rebase(worktree) : `The user writes: ${note}`;
+  }
   const files = endOf((evidence.conflicts ?? []).join("\n"), 2000);
   return files === "" ? "" : `Your work was moved onto newer commits. Resolve the conflicts in these files:\n${files}`;
 }
@@ -329,7 +346,7 @@ function firstPrompt(before, conflicts) {
 function describeResult({ landed, commit: id, url, pushed, detail, tests }) {
   const where = url === undefined ? (pushed ? ` on ${pushed.branch}.` : ", but was not pushed.") : `, through ${url}`;
   const what = landed ? `The change landed as ${id}${where}` : `The task is not merged yet: ${detail}`;
-  return `${what}\n\nTests: ${tests ?? "not run"}.`;
+  return `${what}\n\nTests of the coder's work: ${tests ?? "not run"}.`;
 }
 
 const report = { completed: "", failed: "The task failed.", cancelled: "The task was cancelled." };
@@ -341,7 +358,7 @@ if (issue !== null) {
 
 // No agent is paid until the change is known to have a way out, and the tests are known to run.
 if (pr) {
-  await cotal.call("manager", "repository", { ...route, follow }, { name: "repository" });
+  await cotal.call("manager", "repository", { ...route, follow, persona: coder }, { name: "repository" });
 }
 const base = await cotal.diff(worktreeOf(0), { name: "base", persona: coder, ...route, ...checking });
 const { tests: baseTests, recentSubjects } = base.evidence;

@@ -7,12 +7,13 @@ import type { Context, TaskOptions } from "./task.ts";
 export async function checkDestination(
   { session, out }: Context,
   { pr, follow }: TaskOptions,
+  persona: string,
 ): Promise<string | undefined> {
   const agents = agentsOf(session);
   const isPullRequest = pr === true || follow === true;
   if (!isPullRequest && !(await agents.managers()).managers.some(({ pushes }) => pushes)) return undefined;
   const { url, branch, forge, warnings } = await agents.repository(
-    isPullRequest ? { via: "pr", follow: follow === true } : {},
+    isPullRequest ? { via: "pr", follow: follow === true, persona } : {},
   );
   for (const { message, next } of warnings) warn(out, message, next);
   const what = isPullRequest ? (forge === undefined ? "a pushed branch for" : "a pull request for") : "a push to";

@@ -5,7 +5,7 @@ import { tokenizer } from "acorn";
 import { z } from "zod";
 import { planePaths } from "../../../launcher/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
-import { Feedback } from "../../../shared/agents/contract/forge.ts";
+import { Feedback, IssueRef } from "../../../shared/agents/contract/forge.ts";
 import { Change, ChangeRef, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
@@ -48,6 +48,7 @@ const Input = z.object({
   checkLabel: z.string().nullish(),
   pr: z.boolean().optional(),
   follow: z.boolean().optional(),
+  issue: IssueRef.optional().catch(undefined),
   chosen: Chosen.optional(),
   earlier: Earlier.optional(),
   attachedFiles: TurnFiles.optional(),
@@ -73,7 +74,7 @@ export async function followUp(
   context: Context,
   runId: string | undefined,
   given: TaskOptions,
-): Promise<{ options: TaskOptions; earlier: Earlier }> {
+): Promise<{ options: TaskOptions; earlier: Earlier; issue: IssueRef | undefined }> {
   const [runs, agents] = [runsOf(context.session), agentsOf(context.session)];
   const task = await findTask(context, runId);
   const { run, input } = task;
@@ -99,7 +100,7 @@ export async function followUp(
   const log = await lastActions(agents, run.runId, steps).catch(() => []);
   const conversation = conversationOf({ ...input, steps, log, ending: endingOf(run, hasLanded) });
   const earlier = { run: run.runId, task: input.earlier?.task ?? input.task, conversation, ...(change && { change }) };
-  return { options, earlier };
+  return { options, earlier, issue: hasLanded ? undefined : input.issue };
 }
 
 /** Of several attempts, a follow-up continues the one that the user saw last, or else the first. */

@@ -58,9 +58,8 @@ export async function prepareTask(
   if (files.length > 0) requireField("attachedFiles", "attach files");
   if (!readsEarlier(workflow.source))
     out.note(`${file} may be from an earlier release, and so lack evidence and squashing. Delete it to get them.`);
-  const { options = given, earlier } = follows === undefined ? {} : await followUp(context, follows.run, given);
+  const { options = given, earlier, issue } = follows === undefined ? {} : await followUp(context, follows.run, given);
   if (options.follow === true) requireField("follow", "follow a pull request");
-  const destination = await checkDestination(context, options);
 
   const chosen = await chooseAgents(
     { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
@@ -94,6 +93,7 @@ export async function prepareTask(
   const coders = Array.from({ length: count }, (_, index) => programs[index % programs.length] ?? coder);
   if (coders.some(({ isSandboxed }) => isSandboxed !== coder.isSandboxed))
     throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
+  const destination = await checkDestination(context, options, coder.persona);
   const tests = chooseTestCommand(target, local, options.check);
   const { fallback, check, permissions, sandbox = false } = options;
   const recorded: Chosen = {
@@ -118,6 +118,7 @@ export async function prepareTask(
     pr: options.pr === true || options.follow === true,
     ...(options.follow === true && { follow: true }),
     chosen: JSON.parse(JSON.stringify(recorded)) as Chosen,
+    ...(issue && { issue }),
     ...(author && { author }),
     ...(earlier && { earlier }),
     ...(count > 1 && { coders: coders.map(({ persona, program }) => ({ coder: persona, coderName: program })) }),

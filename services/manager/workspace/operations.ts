@@ -59,8 +59,11 @@ export function workspaceOperations(
       if (step.kind === "exec") worktrees.tools.commands.require(step.args.command);
       if (step.kind === "diff" && step.args.check !== undefined) worktrees.tools.commands.require(step.args.check);
       if (ref !== undefined) await planWorktree(context, request, ref);
-      if (step.kind !== "exec" && step.kind !== "diff")
-        return worktrees.tools.remotes.settings.repository === undefined ? "able" : "has-run";
+      if (step.kind !== "exec" && step.kind !== "diff") {
+        if (worktrees.tools.remotes.settings.repository !== undefined) return "has-run";
+        await repositoryOf(context, request);
+        return "able";
+      }
       const { run } = step.args;
       return run !== undefined && hasRun(run) ? "has-run" : "able";
     },
@@ -141,6 +144,15 @@ async function planWorktree(
   return [(await worktrees.plan(directory, ref.worktree, ref.run, sandbox)).worktree, creator];
 }
 
+/** Returns the repository that a step without a worktree is about. Throws if this manager has none. */
+async function repositoryOf({ worktrees, workspace, catalog }: Context, { owner, step }: JobRequest): Promise<string> {
+  const persona = step.kind === "repository" ? step.args.persona : undefined;
+  const directory = persona === undefined ? workspace : personaDirectory(workspace, await catalog.load(owner, persona));
+  const { git, remotes } = worktrees.tools;
+  await remotes.prepare();
+  return git.run(directory, ["rev-parse", "--show-toplevel"], { next: "set COTAL_MANAGER_REPOSITORY" });
+}
+
 async function perform(context: Context, request: JobRequest, job: Job, sandboxFor?: SandboxFor): Promise<unknown> {
   const { worktrees, executor, users } = context;
   const { step, owner } = request;
@@ -152,7 +164,7 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
   const untilClosed = (): AbortSignal => AbortSignal.any([signal, context.closing]);
   switch (step.kind) {
     case "repository":
-      return checkAccess(worktrees.tools, context.workspace, step.args, untilClosed());
+      return checkAccess(worktrees.tools, await repositoryOf(context, request), step.args, untilClosed());
     case "feedback":
       return awaitFeedback(worktrees, requireRecord(context, owner, step.args), step.args, untilClosed());
     case "issues":

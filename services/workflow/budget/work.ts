@@ -11,7 +11,10 @@ const PASSIVE: ReadonlySet<string> = new Set(["sleep", "wait", "conclave", "defe
 
 /** A child run reports its own work. */
 const waitsForOthers = (entry: JournalEntry): boolean =>
-  ["checkpoint", "child"].includes(entry.kind) || entry.hold !== undefined || participantOfTurn(entry) !== undefined;
+  ["checkpoint", "child"].includes(entry.kind) ||
+  entry.hold !== undefined ||
+  participantOfTurn(entry) !== undefined ||
+  (isObject(entry.external) && entry.external["waitsForPeople"] === true);
 
 /** Returns a run's entry in `BudgetRow.work`, from its pending steps. Only effects have a request id. */
 export function workOf(pending: readonly JournalEntry[]): string[] {

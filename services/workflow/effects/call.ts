@@ -18,6 +18,7 @@ import {
   MAX_DEADLINE_MS,
 } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { BUSY_DETAIL } from "../../../shared/endpoints/contract/wire/error-codes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { RunRevoked } from "../driver/admission.ts";
@@ -71,6 +72,9 @@ function windowOf(run: EffectContext, { input: { endpoint } }: Request): CallWin
 }
 
 export const call: Effect<"call"> = {
+  // A time budget does not count the wait for a pull request's reviewers.
+  prepare: (_run, { input: { endpoint, command } }) =>
+    endpoint === EndpointName.Manager && command === "feedback" ? Promise.resolve({ waitsForPeople: true }) : undefined,
   advance: async (run, request) => {
     const window = windowOf(run, request);
     const before = window.waiting.get(request.requestId) ?? (await attemptsSoFar(run, request));

@@ -23,7 +23,7 @@ export type RecordedStep = { readonly requestId: string; readonly external: Json
 /** An effect keeps no state in memory: any host may call any of these again, at any time. */
 export type Effect<K extends EffectKind> = {
   /** Returns what to record with the pending step, as its `external`. */
-  prepare?(run: EffectContext, request: EffectRequest<K>): Promise<Json>;
+  prepare?(run: EffectContext, request: EffectRequest<K>): Promise<Json> | undefined;
   /** Starts the effect if necessary, and reports its progress. */
   advance(run: EffectContext, request: EffectRequest<K>): Promise<Progress>;
   /**

@@ -27,7 +27,12 @@ export const PullRequestOptions = z.strictObject({
 export type PullRequestOptions = z.infer<typeof PullRequestOptions>;
 
 /** The argument of `Agents.repository`: how a change is meant to land. */
-export const RepositoryArgs = z.strictObject({ via: z.enum(["pr"]).optional(), follow: z.boolean().optional() });
+export const RepositoryArgs = z.strictObject({
+  via: z.enum(["pr"]).optional(),
+  follow: z.boolean().optional(),
+  /** Checks the repository that this persona works in, instead of the workspace. */
+  persona: z.string().regex(ID_TOKEN).optional(),
+});
 export type RepositoryArgs = z.infer<typeof RepositoryArgs>;
 
 /** Where a change would go. `forge` is absent if Cotal has no API for the server. */

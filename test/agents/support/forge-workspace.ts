@@ -9,8 +9,8 @@ import type { DiffArgs } from "../../../shared/agents/contract/workspace.ts";
 import { type Files, writeFiles } from "../../support/repository.ts";
 import { openTestWorkspace } from "./workspace.ts";
 
-export function newRoot(): string {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-forge-")));
+export function newRoot(parent = tmpdir()): string {
+  const root = realpathSync(mkdtempSync(join(parent, "cotal-forge-")));
   onTestFinished(() => rmSync(root, { recursive: true, force: true, maxRetries: 5 }));
   return root;
 }

@@ -44,6 +44,7 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
     if (path === "/user") return [200, { login: "cotal" }];
     if (path === "") return [200, { full_name: "acme/shop", permissions: { admin: false, push: true, pull: true } }];
     if (path === "/repos/me/shop") return [200, { full_name: "me/shop", parent: { full_name: "acme/shop" } }];
+    if (path === "/branches/main") return [200, { protected: false }];
     if (path.endsWith("/permission")) return [200, { permission: path.includes("/writer/") ? "write" : "read" }];
     const [, kind, id] = /^\/(pulls|issues\/comments)\/(\d+)$/.exec(path) ?? [];
     if (id !== undefined) {
@@ -57,11 +58,25 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
       if (list(path).some((each) => each["head"] === head && each["state"] === "open"))
         return [422, { message: "Validation Failed", errors }];
       const number = 101 + list(path).length;
-      return [201, shown(add(path, { ...body, head, number, state: "open", mergeable: null, html_url: `${url}/acme/shop/pull/${number}` }))];
+      return [
+        201,
+        shown(
+          add(path, {
+            ...body,
+            head,
+            number,
+            state: "open",
+            mergeable: null,
+            html_url: `${url}/acme/shop/pull/${number}`,
+          }),
+        ),
+      ];
     }
     if (method === "POST") return [201, add(path, body)];
     const page = Number(address.searchParams.get("page") ?? 1);
-    const items = list(path).slice(2 * page - 2, 2 * page).map((each) => (path === "/pulls" ? shown(each) : each));
+    const items = list(path)
+      .slice(2 * page - 2, 2 * page)
+      .map((each) => (path === "/pulls" ? shown(each) : each));
     address.searchParams.set("page", String(page + 1));
     const link = list(path).length > 2 * page ? { link: `<${address.href}>; rel="next"` } : {};
     const field = { "check-runs": "check_runs", runs: "workflow_runs", jobs: "jobs" }[path.split("/").at(-1) ?? ""];
@@ -108,7 +123,7 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
     void buffer(request).then(answer, () => response.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return { url, token, authority, list, add, faults, requests };
 }

@@ -14,8 +14,18 @@ async function connect(failsIfLimited = false) {
   const github = await startGitHub();
   const waits: number[] = [];
   const clock = { now: () => waits.reduce((sum, ms) => sum + ms, 0), pause: async (ms: number) => void waits.push(ms) };
-  const api = new Api({ url: apiUrl(github.url, "github"), authorization: () => `Bearer ${github.token}`, ca: github.authority.ca, clock });
-  const forge = new Forge(api, "github", { site: github.url, owner: "acme", name: "shop", isSsh: false }, { signal, failsIfLimited });
+  const api = new Api({
+    url: apiUrl(github.url, "github"),
+    authorization: () => `Bearer ${github.token}`,
+    ca: github.authority.ca,
+    clock,
+  });
+  const forge = new Forge(
+    api,
+    "github",
+    { site: github.url, owner: "acme", name: "shop", isSsh: false },
+    { signal, failsIfLimited },
+  );
   return { ...github, forge, seconds: () => waits.map((ms) => Math.floor(ms / 1000)) };
 }
 
@@ -28,7 +38,9 @@ test.each([
   ["file:///srv/acme/shop.git", undefined],
 ])("the API of %s is %s", (remote, api) => {
   const address = addressOf(remote);
-  expect(address && [apiUrl(address.site, "github"), address.owner, address.name]).toEqual(api && [api, "acme", "shop"]);
+  expect(address && [apiUrl(address.site, "github"), address.owner, address.name]).toEqual(
+    api && [api, "acme", "shop"],
+  );
 });
 
 test("the repository's setting refuses a password, without repeating it", () => {
@@ -46,7 +58,13 @@ test("a private authority is trusted only if it is given", async () => {
 test("issues are read from every page, without pull requests, and a repeated request is conditional", async () => {
   const { forge, add, requests } = await connect();
   for (const number of [5, 4, 3, 2, 1])
-    add("/issues", { number, title: "Bug", body: null, labels: [{ name: "Agent" }], ...(number === 3 && { pull_request: {} }) });
+    add("/issues", {
+      number,
+      title: "Bug",
+      body: null,
+      labels: [{ name: "Agent" }],
+      ...(number === 3 && { pull_request: {} }),
+    });
   const issues = await forge.issues("agent");
   expect(issues.map(({ number }) => number)).toEqual([1, 2, 4, 5]);
   expect([await forge.issues("agent"), requests.at(-1)?.status]).toEqual([issues, 304]);
@@ -58,7 +76,14 @@ const usedUp = { "x-ratelimit-remaining": "0", "x-ratelimit-reset": "1900", date
 test.each<[string, Answer[], number[]]>([
   ["the primary limit's reset", [[403, {}, usedUp]], [901]],
   ["retry-after", [[429, secondary, { "retry-after": "7" }]], [7]],
-  ["a minute and then two after a secondary limit", [[403, secondary], [429, secondary]], [60, 120]],
+  [
+    "a minute and then two after a secondary limit",
+    [
+      [403, secondary],
+      [429, secondary],
+    ],
+    [60, 120],
+  ],
   ["a server that fails", [[502], [500]], [0, 2]],
 ])("a request waits for %s", async (_title, answers, expected) => {
   const { forge, faults, seconds } = await connect();
@@ -69,7 +94,8 @@ test.each<[string, Answer[], number[]]>([
 test("no request is sent during a rate limit, and the limit is not taken for a lack of access", async () => {
   const { forge, faults, requests } = await connect(true);
   faults.push({ on: /./, answer: [403, {}, usedUp] });
-  for (const login of ["writer", "reader"]) await expect(forge.canWrite(login)).rejects.toThrow("rate limit lasts until");
+  for (const login of ["writer", "reader"])
+    await expect(forge.canWrite(login)).rejects.toThrow("rate limit lasts until");
   expect(requests).toHaveLength(1);
 });
 
@@ -77,7 +103,10 @@ test("a refusal is explained, without the token, and is not repeated", async () 
   const { forge, faults, token } = await connect();
   const cases: [Answer, string][] = [
     [[401, { message: `Bad ${token}` }], "401: Bad [token]"],
-    [[403, { message: "Resource not accessible" }, { "x-accepted-github-permissions": "issues=write" }], "needs issues=write"],
+    [
+      [403, { message: "Resource not accessible" }, { "x-accepted-github-permissions": "issues=write" }],
+      "needs issues=write",
+    ],
     [[422, { message: "Validation Failed", errors: [{ field: "head", code: "invalid" }] }], "Failed; head invalid"],
     [[200, Buffer.from("<html>")], "unexpected answer"],
   ];
@@ -91,27 +120,45 @@ test("there is one comment after a lost answer, a redirect and an edit, and anot
   const { forge, faults, add, list } = await connect();
   const [path, marker] = ["/issues/7/comments", "<!-- cotal:outcome -->"];
   for (const login of ["a", "b"]) add(path, { body: marker }, login);
-  faults.push({ on: /^POST/, answer: [307, {}, { location: "?moved" }] }, { on: /^POST.*moved/, answer: [502], isPerformed: true });
+  faults.push(
+    { on: /^POST/, answer: [307, {}, { location: "?moved" }] },
+    { on: /^POST.*moved/, answer: [502], isPerformed: true },
+  );
   expect(await forge.comment(7, "outcome", "Open")).toBe(await forge.comment(7, "outcome", "Merged"));
   expect([faults, list(path).map(({ body }) => body)]).toEqual([[], [marker, marker, `${marker}\nMerged`]]);
 });
 
-test.each(["checks", "actions"])("failures are read from statuses and %s, and the log's host gets no token", async (source) => {
-  const { forge, add, faults, authority } = await connect();
-  const storage = await startGitHub(undefined, authority);
-  for (const [context, state] of [["fixed", "failure"], ["fixed", "success"], ["slow", "pending"], ["lint", "error"]])
-    add("/commits/abc/statuses", { context, state });
-  if (source === "actions") faults.push({ on: /check-runs/, answer: [403, { message: "Resource not accessible" }] });
-  add("/actions/runs", { id: 90, conclusion: "failure" });
-  for (const conclusion of [null, "skipped", "failure"])
-    add(source === "checks" ? "/commits/abc/check-runs" : "/actions/runs/90/jobs", { name: "unit", conclusion, app: { slug: "github-actions" } });
-  faults.push({ on: /logs/, answer: [302, {}, { location: `${storage.url}/log` }] });
-  storage.faults.push({ on: /log/, answer: [200, Buffer.from("2026-01-01T00:00:00.1Z 1 != 2\n##[error]exit 1\nCleaning")] });
-  const failed = await failedChecks(forge, "abc");
-  expect(failed.map(({ name }) => name)).toEqual(["lint", "unit"]);
-  expect(await failed[1]?.details()).toMatch(/\n1 != 2\n##\[error\]exit 1$/);
-  expect(storage.requests).toMatchObject([{ authorization: undefined }]);
-});
+test.each(["checks", "actions"])(
+  "failures are read from statuses and %s, and the log's host gets no token",
+  async (source) => {
+    const { forge, add, faults, authority } = await connect();
+    const storage = await startGitHub(undefined, authority);
+    for (const [context, state] of [
+      ["fixed", "failure"],
+      ["fixed", "success"],
+      ["slow", "pending"],
+      ["lint", "error"],
+    ])
+      add("/commits/abc/statuses", { context, state });
+    if (source === "actions") faults.push({ on: /check-runs/, answer: [403, { message: "Resource not accessible" }] });
+    add("/actions/runs", { id: 90, conclusion: "failure" });
+    for (const conclusion of [null, "skipped", "failure"])
+      add(source === "checks" ? "/commits/abc/check-runs" : "/actions/runs/90/jobs", {
+        name: "unit",
+        conclusion,
+        app: { slug: "github-actions" },
+      });
+    faults.push({ on: /logs/, answer: [302, {}, { location: `${storage.url}/log` }] });
+    storage.faults.push({
+      on: /log/,
+      answer: [200, Buffer.from("2026-01-01T00:00:00.1Z 1 != 2\n##[error]exit 1\nCleaning")],
+    });
+    const failed = await failedChecks(forge, "abc");
+    expect(failed.map(({ name }) => name)).toEqual(["lint", "unit"]);
+    expect(await failed[1]?.details()).toMatch(/\n1 != 2\n##\[error\]exit 1$/);
+    expect(storage.requests).toMatchObject([{ authorization: undefined }]);
+  },
+);
 
 test("pending and dismissed reviews, an approval's text and Cotal's own replies are not feedback", async () => {
   const { forge, add } = await connect();
@@ -120,13 +167,25 @@ test("pending and dismissed reviews, an approval's text and Cotal's own replies 
     add("/pulls/1/comments", { pull_request_review_id: id, body: `line of ${state}`, path: "a.txt", line: 3 });
   }
   await forge.comment(1, "reply", "Done");
-  expect(await remarksOn(forge, 1)).toMatchObject([{ body: "CHANGES_REQUESTED" }, { body: "line of APPROVED", place: "a.txt:3" }, { body: "line of CHANGES_REQUESTED" }]);
+  expect(await remarksOn(forge, 1)).toMatchObject([
+    { body: "CHANGES_REQUESTED" },
+    { body: "line of APPROVED", place: "a.txt:3" },
+    { body: "line of CHANGES_REQUESTED" },
+  ]);
 });
 
 test("the description fills the template, and an update replaces only the evidence and the review", () => {
-  const template = "\uFEFF---\r\nname: PR\r\n---\r\n<!--\r\n# Summary\r\n-->\r\n## Description\r\n## Testing\r\n- [ ] Done\r\n";
-  const body = writeBody(template, { summary: "Sum <!-- cotal:evidence -->", evidence: "passed", review: "fine", issue: "Closes #7" });
-  expect(body).toMatch(/^<!--\n# Summary\n-->\n## Description[^]*Sum[^]*## Testing[^]*passed[^]*- \[ \] Done[^]*## Review[^]*Closes #7/);
+  const template =
+    "\uFEFF---\r\nname: PR\r\n---\r\n<!--\r\n# Summary\r\n-->\r\n## Description\r\n## Testing\r\n- [ ] Done\r\n";
+  const body = writeBody(template, {
+    summary: "Sum <!-- cotal:evidence -->",
+    evidence: "passed",
+    review: "fine",
+    issue: "Closes #7",
+  });
+  expect(body).toMatch(
+    /^<!--\n# Summary\n-->\n## Description[^]*Sum[^]*## Testing[^]*passed[^]*- \[ \] Done[^]*## Review[^]*Closes #7/,
+  );
   expect(updateBody(`Edited\n${body}`, { evidence: "$& FAILED" })).toBe(
     `Edited\n${body.replace("passed", "$$& FAILED").replace("fine", "The latest commit was not reviewed.")}`,
   );

@@ -170,21 +170,58 @@ const later = { ...merged, after: "1d" };
 const withSecret = { result: { evidence: { findings: [{ kind: "secret", path: "a" }] } } };
 
 test.each<[string, object, string, Record<string, number>]>([
-  ["a comment, without a second question", { feedback: [open, merged] }, "landed as abc", { code: 2, land: 2, accept: 1 }],
-  ["a reply without a change", { feedback: [open, merged], test: { result: { evidence: { tree: "same" } } } }, "landed", { code: 2, land: 1 }],
-  ["a possible secret, with a question", { feedback: [open, merged], test: [{}, withSecret], end: later }, "landed", { accept: 2 }],
-  ["endless feedback", { feedback: open, decide: { result: { approved: false } }, end: later }, "after 5 rounds", { code: 5, decide: 1 }],
-  ["a merge during a question", { feedback: [{ error: "401" }, merged], decide: { after: "1d", result: { approved: false } } }, "landed", { decide: 1 }],
-  ["a merge during a round", { feedback: [open, merged], land: [{}, { result: { landed: false, ended: true } }] }, "landed", { decide: 0 }],
-  ["a closed pull request", { feedback: news("closed") }, "failed: the pull request was closed", { code: 1 }],
-  ["a refusal at the start", { repository: { error: "no token" } }, "The task failed.", { code: 0 }],
+  ["a comment, without a second question", { feedback: [open, merged] }, "landed", { code: 2, land: 2, accept: 1 }],
+  [
+    "a reply without a change",
+    { feedback: [open, merged], test: { result: { evidence: { tree: "same" } } } },
+    "landed",
+    { code: 2, land: 1 },
+  ],
+  [
+    "a possible secret, with a question",
+    { feedback: [open, merged], test: [{}, withSecret], end: later },
+    "landed",
+    { accept: 2 },
+  ],
+  [
+    "endless feedback",
+    { feedback: open, decide: { result: { approved: false } }, end: later },
+    "after 5 rounds",
+    { code: 5, decide: 1 },
+  ],
+  [
+    "a merge during a question",
+    { feedback: [{ error: "401" }, merged], decide: { after: "1d", result: { approved: false } } },
+    "landed",
+    { decide: 1 },
+  ],
+  [
+    "a merge during a round",
+    { feedback: [open, merged], land: [{}, { result: { landed: false, ended: true } }] },
+    "landed",
+    { decide: 0 },
+  ],
+  [
+    "an outage of the forge",
+    {
+      feedback: [{ result: { ...open.result, needsRebase: true } }, merged],
+      rebase: [{ error: "down" }, {}],
+      comment: [{ error: { kind: "unavailable", message: "down" } }, {}],
+      end: later,
+    },
+    "landed",
+    { rebase: 2, decide: 1, comment: 4 },
+  ],
+  ["a closed pull request", { feedback: news("closed") }, "the pull request was closed", { code: 1 }],
+  ["a refusal at the start", { repository: { error: "no token" } }, "no token", { code: 0 }],
 ])("a followed task handles %s, and tells its issue", async (_title, script, outcome, counts) => {
   const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
   const input = JSON.stringify({ task: "Fix it", pr: true, follow: true, issue: { number: 1, title: "Bug" } });
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script"];
   const items = (await runCommand([...args, JSON.stringify(script)])).items();
-  const named = (name: string) => items.filter((item) => item["name"] === name);
+  const named = (name: string) => items.filter((item) => String(item["key"]).includes(`:${name}#`));
   expect(items.at(-1)).toMatchObject({ state: outcome.startsWith("landed") ? "completed" : "failed" });
   expect(Object.fromEntries(Object.keys(counts).map((name) => [name, named(name).length]))).toEqual(counts);
-  expect(JSON.stringify(named("comment").at(-1))).toContain(outcome);
+  expect(JSON.stringify(items.at(-1))).toContain(outcome);
+  expect(named("comment").at(-1)).toMatchObject({ key: expect.stringContaining("defer:report"), status: "ok" });
 });

@@ -13,6 +13,9 @@ import type { Upstream } from "./upstream.ts";
 
 const CHECK_MS = { usable: 300_000, unusable: 15_000 };
 
+/** GitHub does not say whether this account may push. */
+const Branch = z.object({ protected: z.boolean(), user_can_push: z.boolean().optional() });
+
 /** Returns the repository that branches are pushed to, if pull requests go to another. */
 export function forkOf({ pushUrl }: Upstream, { address }: Forge): Branches["fork"] {
   const pushed = addressOf(pushUrl) ?? address;
@@ -45,7 +48,6 @@ export async function checkAccess(
 ): Promise<RepositoryInfo> {
   const { git, remotes } = tools;
   const { via, follow = false }: RepositoryArgs = way === "any" ? {} : way;
-  await remotes.prepare();
   const target = await requireTarget(tools, repository);
   const upstream = await remotes.upstream(repository, target, signal);
   const [url, tip, warnings] = [withoutCredential(upstream.url), await requireTip(upstream), [] as Problem[]];
@@ -65,10 +67,15 @@ export async function checkAccess(
       });
   } else if (via === "pr" || follow) warnings.push(...(await checkPullRequests(upstream, forge, follow)));
   else if (way === "any") await forge.repository();
-  else if (forge.kind === "gitea") {
-    const path = `/branches/${encodeURIComponent(upstream.base)}`;
-    if (!(await forge.call("GET", path, z.object({ user_can_push: z.boolean() }))).user_can_push)
-      throw refusal(`the branch ${upstream.base} of ${url} is protected`, "open a pull request instead, with --pr");
+  else {
+    const branch = await forge.call("GET", `/branches/${encodeURIComponent(upstream.base)}`, Branch);
+    const [message, next] = [
+      `the branch ${upstream.base} of ${url} is protected`,
+      "open a pull request instead, with --pr",
+    ];
+    if (branch.user_can_push === false) throw refusal(message, next);
+    if (branch.protected && branch.user_can_push === undefined)
+      warnings.push({ message: `${message}, and may refuse the push`, next });
   }
   return { url, branch: upstream.base, forge: forge?.kind, warnings };
 }
@@ -128,6 +135,7 @@ async function diagnose(tools: Tools, signal: AbortSignal): Promise<{ isUsable: 
       next: "set COTAL_MANAGER_REPOSITORY, or on a local space COTAL_MANAGER_FORGE_URL",
     });
   try {
+    await tools.remotes.prepare();
     if (repository !== undefined) problems.push(...(await checkAccess(tools, tools.workspace, "any", signal)).warnings);
     return { isUsable: true, problems };
   } catch (thrown) {
