@@ -58,6 +58,10 @@ export async function checkAccess(
   }
   await upstream.assertWritable(tip);
   const forge = await remotes.forge(repository, upstream.url, { signal, failsIfLimited: true });
+  // Gitea lets a reader start a push, and refuses only the branch.
+  const pushed = await forge?.repository(forkOf(upstream, forge));
+  if (forge?.kind === "gitea" && pushed?.permissions?.push === false)
+    throw refusal(`the manager's account may not push to ${pushed.full_name}`, "give it write access");
   if (forge === undefined) {
     if (follow) throw noForgeError(url, "omit --follow, or set COTAL_MANAGER_FORGE");
     if (via === "pr")
@@ -66,8 +70,7 @@ export async function checkAccess(
         next: "open the pull request yourself then",
       });
   } else if (via === "pr" || follow) warnings.push(...(await checkPullRequests(upstream, forge, follow)));
-  else if (way === "any") await forge.repository();
-  else {
+  else if (way !== "any") {
     const branch = await forge.call("GET", `/branches/${encodeURIComponent(upstream.base)}`, Branch);
     const [message, next] = [
       `the branch ${upstream.base} of ${url} is protected`,

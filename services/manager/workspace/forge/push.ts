@@ -12,7 +12,7 @@ import type { Upstream } from "./upstream.ts";
 
 const HOOK_OUTPUT_CHARACTERS = 6000;
 const RUN_HOOK =
-  'hook=$("$1" rev-parse --path-format=absolute --git-path hooks/pre-push) && shift && if [ -x "$hook" ]; then exec "$hook" "$@" >&2; fi';
+  'hook=$("$1" rev-parse --git-path hooks/pre-push) && shift && if [ -x "$hook" ]; then exec "$hook" "$@" >&2; fi';
 
 /** `from` is the remote branch's present commit. */
 type Push = {
