@@ -237,6 +237,10 @@ declare const cotal: {
   ): Promise<Cotal.LandResult>;
   /** Runs this program, or `source`, as a child run with the given input, and returns its output. */
   child(input: unknown, options: Cotal.Named & { source?: string }): Promise<Cotal.Data>;
+  /** Appends a value to a topic of this run, or of its parent. */
+  signal(topic: string, value: unknown, options: Cotal.Named & { to?: "parent" }): Promise<{ readonly index: number; readonly value: Cotal.Data }>;
+  /** Waits for a topic's signal with this index, counted from 0. `from` is a run's id, or `owner.actor`. */
+  receive(topic: string, index: number, options: Cotal.Named): Promise<{ readonly value: Cotal.Data; readonly from: string }>;
   /** Ends this run and starts the program again as a new run with the given input. */
   continueAsNew(input?: unknown): never;
   /**

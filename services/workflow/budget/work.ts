@@ -7,7 +7,7 @@ import { participantOfTurn } from "../effects/participant.ts";
 import { changeBudget } from "./store.ts";
 
 /** Beside a question or a child run, these are usually its timeout. A conclave only contains other steps. */
-const PASSIVE: ReadonlySet<string> = new Set(["sleep", "wait", "conclave", "defer", "waitUntil"]);
+const PASSIVE: ReadonlySet<string> = new Set(["sleep", "wait", "receive", "conclave", "defer", "waitUntil"]);
 
 /** A child run reports its own work. */
 const waitsForOthers = (entry: JournalEntry): boolean =>

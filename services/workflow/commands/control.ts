@@ -1,17 +1,19 @@
 /** Answers, cancels and resumes runs. Each changes stored state, and whichever host drives the run then reacts. */
+import { randomUUID } from "node:crypto";
 import { z } from "zod";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { type JournalEntry, foldJournal } from "../../../shared/workflows/language/index.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
-import type { AnswerArgs, Answered, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import type { AnswerArgs, Answered, RunSummary, SignalArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { BUDGET_STEP, openQuestion } from "../budget/question.ts";
 import type { HostContext } from "../context.ts";
 import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
 import { ignoreRejection } from "../effects/failures.ts";
 import { participantOfTurn } from "../effects/participant.ts";
 import { latestRun } from "../store/chains.ts";
+import { appendSignal, countSignals } from "../store/signals.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
 
@@ -69,6 +71,12 @@ const noCheckpoint = (runId: string): CotalError =>
     `run ${runId} is not waiting at such a checkpoint`,
     `see what it is waiting for with cotal run show ${runId}`,
   );
+
+export async function signalRun(host: HostContext, caller: Caller, args: SignalArgs): Promise<{ index: number }> {
+  assertUnfinished(await requireRun(host, caller, args.runId));
+  const signal = { id: randomUUID(), value: args.value ?? null, from: dotForm(caller.principal), at: host.now() };
+  return { index: await appendSignal(host.store, args, await countSignals(host.store, args), signal) };
+}
 
 /** Cancels the latest run that continues this one, if there is any. */
 export async function cancelRun(

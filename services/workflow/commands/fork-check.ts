@@ -21,6 +21,11 @@ type Fork = {
 type Hazard = { readonly key: string; readonly message: string; readonly advice: string };
 
 export async function assertSafeFork(host: HostContext, fork: Fork): Promise<void> {
+  const receives = fork.journal.some(({ kind }) => kind === "receive");
+  if (receives && fork.copied.some(({ kind }) => kind === "signal" || kind === "receive")) {
+    const next = "fork before its first signal, or start a new run";
+    throw notExecuted(ErrorCode.FailedPrecondition, "a fork would not have the signals of this run", next);
+  }
   const reuse = reuseAt(fork.journal, fork.step, fork.copied);
   const found = [...(await undoneSteps(host, fork, reuse)), ...(await repeatedChildren(host, fork, reuse))];
   const hazards = found.filter(({ key }) => !isOverridden(key, fork.overrides));

@@ -6,7 +6,7 @@ import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import type { HostContext } from "../context.ts";
 import { isOperator } from "./access.ts";
-import { answerRun, cancelRun, resumeRun } from "./control.ts";
+import { answerRun, cancelRun, resumeRun, signalRun } from "./control.ts";
 import { listRuns, listSteps, showRun } from "./inspect.ts";
 import { migrateRun } from "./migrate.ts";
 import { pruneRuns } from "./prune.ts";
@@ -38,6 +38,7 @@ export function workflowHandlers(host: HostContext): HandlerTable {
       shownTo(caller, await cancelRun(host, caller, runId, reason)),
     "run-resume": async ({ runId }, { caller }) => shownTo(caller, await resumeRun(host, caller, runId)),
     "run-migrate": (args, { caller }) => changing(migrateRun, host, caller, args),
+    "run-signal": (args, { caller }) => signalRun(host, caller, args),
     "run-prune": async ({ olderThanMs }) => {
       const result = await pruneRuns(host, olderThanMs);
       // The space is free only once the broker has dropped the markers that replace the removed rows.

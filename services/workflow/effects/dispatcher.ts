@@ -31,6 +31,7 @@ import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } f
 import { notify } from "./notices.ts";
 import { participant } from "./participant.ts";
 import { post } from "./post.ts";
+import { receive, signal } from "./signals.ts";
 import { turnWait } from "./turn-wait.ts";
 import { sleep, wait } from "./waits.ts";
 import { diff, exec, land } from "./workspace.ts";
@@ -53,6 +54,8 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   diff,
   land,
   child,
+  signal,
+  receive,
 };
 
 /** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */

@@ -71,6 +71,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     },
     follow: (runId, options = {}) => follow(runs, runId, options),
     answer: (runId, answer) => call("run-answer", { ...answer, runId }, shape.Answered),
+    signal: async (runId, topic, value) => (await call("run-signal", { runId, topic, value }, shape.Signalled)).index,
     cancel: (runId, reason) => call("run-cancel", { runId, reason }, shape.RunSummary),
     resume: (runId) => call("run-resume", { runId }, shape.RunSummary),
     migrate: (runId, args) => call("run-migrate", { ...args, runId }, shape.Migrated),

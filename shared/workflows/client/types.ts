@@ -42,6 +42,8 @@ export type Runs = {
   readonly follow: (runId: string, options?: FollowOptions) => AsyncIterable<RunEvent>;
   /** Answers an open checkpoint, or with the step `budget` the budget's question. Requires the capability `approve`. */
   readonly answer: (runId: string, answer?: Omit<shape.AnswerArgs, "runId">) => Promise<shape.Answered>;
+  /** Appends a value to a topic of an unfinished run, for its `cotal.receive`. Returns the index of that signal. */
+  readonly signal: (runId: string, topic: string, value: unknown) => Promise<number>;
   /** Ends a run, stops its steps and despawns its agents. Throws `failed-precondition` if it has already ended. */
   readonly cancel: (runId: string, reason?: string) => Promise<shape.RunSummary>;
   /** Continues a paused run. */

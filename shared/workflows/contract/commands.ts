@@ -10,7 +10,7 @@ import * as shape from "./shapes.ts";
 export const WORKFLOW_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Workflow,
   urn: "ai.cotal.workflow.v1",
-  revision: 3,
+  revision: 4,
   commands: [
     write("run-start", shape.StartRequest, shape.Started, { callers: ["cap:run"] }),
     write("run-fork", shape.ForkArgs, shape.Started, { callers: ["cap:run"] }),
@@ -21,6 +21,7 @@ export const WORKFLOW_CLUSTER = defineBuiltinCluster({
     write("run-cancel", shape.CancelArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),
     write("run-resume", shape.RunArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),
     write("run-migrate", shape.MigrateArgs, shape.Migrated, { callers: ["cap:run"] }),
+    write("run-signal", shape.SignalArgs, shape.Signalled, { callers: ["cap:run"] }),
     write("run-prune", shape.PruneArgs, shape.Pruned, { callers: ["operator"] }),
     write("schedule-set", shape.ScheduleSetRequest, shape.Schedule, { callers: ["cap:run"] }),
     read("schedule-list", z.strictObject({}), shape.ScheduleList, { callers: ["cap:run", "operator"] }),

@@ -206,6 +206,10 @@ export type AnswerArgs = z.infer<typeof AnswerArgs>;
 export const Answered = z.object({ runId, step: z.string(), by: z.string() });
 export type Answered = z.infer<typeof Answered>;
 
+export const SignalArgs = RunArgs.extend({ topic: z.string().regex(ID_TOKEN), value: z.unknown() });
+export type SignalArgs = z.infer<typeof SignalArgs>;
+export const Signalled = z.object({ index: count });
+
 export const CancelArgs = RunArgs.extend({ reason: label.optional() });
 
 export const MigrateArgs = RunArgs.extend({

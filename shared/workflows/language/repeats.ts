@@ -27,6 +27,7 @@ const TARGETS: ReadonlyMap<string, readonly string[]> = new Map([
   ["land", []],
   ["notify", []],
   ["child", []],
+  ["signal", ["topic"]],
 ]);
 /** Ends the simulation of an endless program this many steps after it could have repeated every recorded one. */
 const EXTRA_STEPS = 1000;

@@ -191,6 +191,10 @@ export type EffectInputs = {
   };
   /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */
   child: { input: Json; source?: string };
+  /** Appends a value to a topic of this run, or of its parent. Result: `{ index, value }`. */
+  signal: { topic: string; value: Json; to?: "parent" };
+  /** Result: `{ value, from }`, once the topic has a signal with that index. */
+  receive: { topic: string; index: number };
 };
 
 export type EffectKind = keyof EffectInputs;

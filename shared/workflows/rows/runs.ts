@@ -25,6 +25,7 @@ export const workflowKey = {
   log: (runId: string) => `data.${idToken(runId)}.log`,
   posts: (runId: string) => `data.${idToken(runId)}.posts`,
   child: (runId: string, childId: string) => `data.${idToken(runId)}.child.${idToken(childId)}`,
+  signal: (runId: string, topic: string, index: number) => `data.${idToken(runId)}.signal.${idToken(topic)}.${index}`,
   descendants: (runId: string) => `data.${idToken(runId)}.descendants`,
   chunks: (runId: string) => `chunk.${idToken(runId)}.*`,
   chunk: (runId: string, firstOrdinal: number) => `chunk.${idToken(runId)}.${firstOrdinal}`,
@@ -168,6 +169,10 @@ export const ChildRow = z.object({
 });
 /** Every run that has been started below a run, at any depth. */
 export const DescendantsRow = z.object({ runs: z.array(z.string()) });
+
+/** `id` identifies the request that sent the signal. `from` is a run's id, or `owner.actor`. */
+export const SignalRow = z.object({ id: z.string(), value: z.unknown(), from: z.string(), at: z.number() });
+export type SignalRow = z.infer<typeof SignalRow>;
 
 export const ProgramRow = z.object({ source: z.string(), input: z.unknown() });
 export type ProgramRow = z.infer<typeof ProgramRow>;

@@ -86,6 +86,8 @@ const COTAL_FUNCTIONS = {
   diff: effect("diff"),
   land: step("land", runLand),
   child: effect("child"),
+  signal: effect("signal"),
+  receive: effect("receive"),
   defer: step("defer", runDefer),
   continueAsNew: builtin(([input = null], branch) => {
     if (branch.path !== "") throw unsupported("L2032", "a branch cannot continue the run; return from the scope first");

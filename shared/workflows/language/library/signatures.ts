@@ -308,6 +308,8 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     ["change", "check", "via", "squash", "sign", "author", "pullRequest"],
   ),
   child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
+  signal: signature({ topic: { schema: Name }, value: anyJson }, { name, to: { schema: z.literal("parent") } }, ["topic", "value", "to"]),
+  receive: signature({ topic: { schema: Name }, index: { schema: z.int().min(0) } }, { name }, ["topic", "index"]),
   defer: signature(
     { body: { code: "L4011" } },
     {

@@ -60,6 +60,7 @@ type Start = {
   readonly seed: string;
   readonly startedAt: number;
   readonly depth: number;
+  readonly parent?: Simulator;
 };
 type Simulated = Pick<Simulation, "result" | "steps" | "logs" | "elapsed">;
 
@@ -134,13 +135,14 @@ function withCleanUps(program: Program, result: RunResult, steps: readonly StepV
 async function simulateRun(program: Program, start: Start, shared: Shared): Promise<Simulated> {
   const { runId, input, seed, startedAt } = start;
   const simulator = new Simulator(shared.script, startedAt, shared.defaults, shared.uses);
+  [simulator.runId, simulator.parent] = [runId, start.parent];
   const logs: SimulatedLog[] = [];
   let afterSteps = 0;
   const host: Host = {
     now: () => simulator.now(),
     prepare: (request) =>
       request.kind === "child" && labelFor(shared.script, request) === undefined
-        ? simulateChild(program, request, start, shared)
+        ? simulateChild(program, request, { ...start, simulator }, shared)
         : undefined,
     perform: (request) => simulator.perform(request),
     cancel: (request) => simulator.cancel(request),
@@ -183,7 +185,7 @@ async function simulateRun(program: Program, start: Start, shared: Shared): Prom
 async function simulateChild(
   program: Program,
   { input: { input, source }, key, name, startedAt }: EffectRequest<"child">,
-  parent: Start,
+  parent: Start & { readonly simulator: Simulator },
   shared: Shared,
 ): Promise<Json> {
   if (parent.depth >= CHILD_LIMITS.depth || (shared.children += 1) > CHILD_LIMITS.count)
@@ -196,7 +198,7 @@ async function simulateChild(
     return { error: failure("L4000", `${error.message}; ${error.next}`, error.code).error };
   }
   const start = { runId: nextRunId(shared), input, seed: `${parent.seed}${key}`, startedAt, depth: parent.depth + 1 };
-  const { result, steps, elapsed } = await simulateChain(child, start, shared);
+  const { result, steps, elapsed } = await simulateChain(child, { ...start, parent: parent.simulator }, shared);
   if (shared.unscripted) return null;
   const notes = { run: start.runId, after: elapsed, failedCleanUps: failedCleanUpsOf(steps) };
   if (result.state === "completed") return { ...notes, result: result.output };

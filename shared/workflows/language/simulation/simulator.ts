@@ -31,6 +31,8 @@ export class Simulator implements Host {
   /** The first effect that had no answer. */
   unscripted: EffectRequest | undefined;
   time: number;
+  runId = "simulation";
+  parent: Simulator | undefined;
   readonly #script: Script;
   readonly #usePlaceholders: boolean;
   /** Outcomes by request id, so that a resumed effect gets the same one. */
@@ -38,6 +40,9 @@ export class Simulator implements Host {
   readonly #timers = new Map<string, Timer>();
   readonly #agents = new Map<string, Permits>();
   readonly #despawned = new Set<string>();
+  readonly #signals = new Map<string, JsonRecord[]>();
+  /** The `receive` steps whose signal has not been sent. */
+  readonly #receivers = new Set<EffectRequest<"receive">>();
 
   constructor(script: Script, startedAt: number, usePlaceholders = false, uses = new Map<string, number>()) {
     this.uses = uses;
@@ -56,7 +61,8 @@ export class Simulator implements Host {
   }
 
   perform(request: EffectRequest): Promise<EffectOutcome> {
-    const outcome = this.#outcomes.get(request.requestId) ?? this.#decide(request);
+    const isUnscripted = request.kind === "receive" && labelFor(this.#script, request) === undefined;
+    const outcome = this.#outcomes.get(request.requestId) ?? (isUnscripted ? this.#receive(request) : this.#decide(request));
     if (outcome === undefined) {
       this.unscripted ??= request;
       return Promise.resolve({ status: "refused", reason: "the script has no answer" });
@@ -116,6 +122,32 @@ export class Simulator implements Host {
     return { status: "ok", result: this.#resultOf(request, result, endedAt), endedAt };
   }
 
+  #receive(request: EffectRequest<"receive">): Timed {
+    const result = this.#signals.get(request.input.topic)?.[request.input.index];
+    if (result !== undefined) return { status: "ok", result, endedAt: this.time };
+    this.#receivers.add(request);
+    return { ...failure("L6001", `nothing sends the signal that ${request.name} waits for`), endedAt: Infinity };
+  }
+
+  /** Stores a signal, wakes the steps that wait for it, and returns its index. */
+  signal(topic: string, value: Json, from: string): number {
+    const signals = this.#signals.get(topic) ?? [];
+    this.#signals.set(topic, signals);
+    const index = signals.push({ value, from }) - 1;
+    for (const request of this.#receivers) {
+      if (request.input.topic !== topic || request.input.index !== index) continue;
+      this.#receivers.delete(request);
+      const [timer, outcome] = [this.#timers.get(request.requestId), this.#receive(request)];
+      this.#outcomes.set(request.requestId, outcome);
+      if (timer !== undefined) this.#timers.set(request.requestId, { ...timer, outcome });
+    }
+    return index;
+  }
+
+  #send({ topic, value, to }: EffectInputs["signal"]): Json {
+    return { index: (to === "parent" ? this.parent : this)?.signal(topic, value, this.runId) ?? 0, value };
+  }
+
   #usePermit(request: EffectRequest): boolean {
     const permits =
       request.kind === "turn" || request.kind === "ask" ? this.#agents.get(request.input.agent) : undefined;
@@ -158,6 +190,8 @@ export class Simulator implements Host {
         return isObject(answer) ? { ...answer, at } : answer;
       case "conclave":
         return { channel: request.input.channel ?? `conclave.${request.name}` };
+      case "signal":
+        return this.#send(request.input);
       case "post":
         return { id: request.requestId };
       case "exec":

@@ -4,7 +4,7 @@ import { STEP_SIGNATURES } from "../library/signatures.ts";
 import type { Bindings } from "./bindings.ts";
 import { type FunctionNode, type Node, isFunction, keyName } from "./tree.ts";
 
-const COTAL_STEPS = ["call", "post", "despawn", "exec", "diff", "land", "child"];
+const COTAL_STEPS = ["call", "post", "despawn", "exec", "diff", "land", "child", "signal", "receive"];
 export const COTAL_MEMBERS = ["input", "output", ...COTAL_STEPS, "continueAsNew", "defer"];
 
 /** Starts the names of the functions that `promises.ts` calls instead of `Promise`. No program can write them. */
