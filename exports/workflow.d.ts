@@ -223,6 +223,7 @@ declare const cotal: {
     worktree: string,
     options: Cotal.Named & {
       persona?: string;
+      from?: { worktree: string; run?: string; use: "branch" | "target" };
       reset?: Pick<Cotal.Change, "worktree" | "run" | "base" | "commit">;
       message?: string;
       rebase?: boolean;
@@ -233,14 +234,22 @@ declare const cotal: {
   /** Lands a change on the branch that its worktree started from. After a rebase, the command `check` must pass. */
   land(
     change: Cotal.Change,
-    options: Cotal.Named & { check?: string; squash?: boolean | string; sign?: false; via?: "pr" },
+    options: Cotal.Named & { check?: string; squash?: boolean | string; target?: string; sign?: false; via?: "pr" },
   ): Promise<Cotal.LandResult>;
   /** Runs this program, or `source`, as a child run with the given input, and returns its output. */
   child(input: unknown, options: Cotal.Named & { source?: string }): Promise<Cotal.Data>;
   /** Appends a value to a topic of this run, or of its parent. */
-  signal(topic: string, value: unknown, options: Cotal.Named & { to?: "parent" }): Promise<{ readonly index: number; readonly value: Cotal.Data }>;
+  signal(
+    topic: string,
+    value: unknown,
+    options: Cotal.Named & { to?: "parent" },
+  ): Promise<{ readonly index: number; readonly value: Cotal.Data }>;
   /** Waits for a topic's signal with this index, counted from 0. `from` is a run's id, or `owner.actor`. */
-  receive(topic: string, index: number, options: Cotal.Named): Promise<{ readonly value: Cotal.Data; readonly from: string }>;
+  receive(
+    topic: string,
+    index: number,
+    options: Cotal.Named,
+  ): Promise<{ readonly value: Cotal.Data; readonly from: string }>;
   /** Ends this run and starts the program again as a new run with the given input. */
   continueAsNew(input?: unknown): never;
   /**

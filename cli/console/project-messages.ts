@@ -19,7 +19,13 @@ export const PROJECT_REQUESTS = {
   },
   /** Does what `cotal do` does before it starts its run. */
   prepareTask: {
-    args: z.strictObject({ task: z.string(), sandbox: z.boolean().optional(), files: TurnFiles.optional() }),
+    args: z.strictObject({
+      task: z.string(),
+      sandbox: z.boolean().optional(),
+      /** Makes the task the goal of a plan. */
+      approve: z.enum(["each", "end"]).optional(),
+      files: TurnFiles.optional(),
+    }),
     result: z.object({ args: StartArgs, plan: z.array(z.array(z.string())), notes: z.array(z.string()) }),
   },
 };

@@ -12,6 +12,7 @@ import type { Target } from "../core/connection/target.ts";
 import { type Output, createOutput } from "../core/output/output.ts";
 import { prepareTask } from "../workflows/do/prepare.ts";
 import { parseTask } from "../workflows/do/task.ts";
+import { preparePlan } from "../workflows/plan/prepare.ts";
 import { findWorkflows } from "../workflows/run/find-workflows.ts";
 import type { ProjectRequest } from "./messages.ts";
 import { PROJECT_REQUESTS, type ProjectArgs, type ProjectRequestName, type ProjectResult } from "./project-messages.ts";
@@ -41,7 +42,11 @@ const HANDLERS: Handlers = {
     const out = collectInto(notes);
     warnOfUnusedSettings(out, target.state);
     const prepared = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
-      prepareTask({ target, session, project: directory, out }, parseTask(task), options),
+      (options.approve === undefined ? prepareTask : preparePlan)(
+        { target, session, project: directory, out },
+        parseTask(task),
+        options,
+      ),
     );
     if (prepared === undefined)
       throw notExecuted(ErrorCode.FailedPrecondition, "the project's do.js has errors", notes.join("\n"));

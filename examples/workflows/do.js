@@ -21,6 +21,10 @@ assert(pr || !follow, "follow needs pr");
 const route = pr ? { via: "pr" } : {};
 // The `change` that the pull request has now, the `result` of pushing it, and the `feedback` on it so far.
 const pull = { change: null, result: null, feedback: "" };
+// do-plan.js sets `partOfPlan`. With an `integrationBranch`, the task lands there, and you decide on the whole plan.
+const { partOfPlan = null } = cotal.input;
+const integrationBranch = partOfPlan?.integrationBranch ?? null;
+const origin = partOfPlan === null ? route : { from: partOfPlan.from };
 const worktreeOf = (index) => (coders.length === 1 ? "work" : `attempt-${index + 1}`);
 const checking = check === null ? {} : { check };
 const fullTask = earlier.change === undefined ? task : `${earlier.task}\n\nFollow-up: ${task}`;
@@ -86,11 +90,30 @@ async function comment({ number, url }, key, body) {
   }
 }
 
+async function reportToPlan(state) {
+  try {
+    if (partOfPlan !== null) {
+      await cotal.signal("events", { id: partOfPlan.id, state }, { name: state, to: "parent" });
+    }
+  } catch (error) {
+    // A fork has no parent.
+    log(`The plan was not told: ${error.message}`);
+  }
+}
+
+async function askPerson(name, question, options) {
+  await reportToPlan("needs-you");
+  const answer = await checkpoint(name, question, options);
+  await reportToPlan("working");
+  return answer;
+}
+
 // Returns `{ landsAnyway }`, which is false for a retry, or `{ note }`. Fails the run if you stop it.
 async function askYou({ problem, output, change }, mayLand = (change?.files.length ?? 0) > 0) {
+  assert(integrationBranch === null, `${problem}.\n${endOf(output.trim(), 600)}`);
   const options = mayLand ? { change, choices: ["retry", "land anyway"] } : { choices: ["retry"] };
   const question = `The task needs you, because ${problem}:\n${endOf(output.trim(), 1500)}`;
-  const { value, note = "" } = await whileOpen(() => checkpoint("decide", question, options));
+  const { value, note = "" } = await whileOpen(() => askPerson("decide", question, options));
   if (value.approved !== false) {
     return { landsAnyway: mayLand && value.choice === "land anyway" };
   }
@@ -206,6 +229,7 @@ async function land(change, isChecked, description) {
         squash: true,
         ...(author === null ? {} : { author }),
         ...(pr ? { ...route, pullRequest } : isChecked ? checking : {}),
+        ...(integrationBranch === null ? {} : { target: integrationBranch }),
         ...(isSigned ? {} : { sign: false }),
       });
     } catch (error) {
@@ -273,13 +297,19 @@ async function finishRound(agents, work, checked) {
     return setback("the reviewer asks for changes", review.feedback, change);
   }
   const description = { summary: work.note ? summaryOf(work) : "", review };
+  if (integrationBranch !== null) {
+    // If a later task removed a secret, your final review would miss it, but the history would keep it.
+    if (!change.evidence.findings.some(({ kind }) => kind === "secret")) {
+      return land(change, true, description);
+    }
+  }
   // People review an update in the pull request, but a secret must not get that far.
   if (pull.change !== null && !change.evidence.findings.some(({ kind }) => kind === "secret")) {
     return land(change, true, description);
   }
   const action = pull.change === null ? "Open a pull request for" : "Update the pull request with";
   const question = `${pr ? action : "Land"} this change?`;
-  const { value, note = "" } = await whileOpen(() => checkpoint("accept", question, { change, review }));
+  const { value, note = "" } = await whileOpen(() => askPerson("accept", question, { change, review }));
   if (value.approved !== true) {
     assert(note.trim() !== "", "you declined the change");
     return { ...setback("the change was declined with a note", ""), note };
@@ -289,6 +319,8 @@ async function finishRound(agents, work, checked) {
 
 // Asks you until the change has landed or the coder has something to do. Returns `{ result }` or `{ prompt }`.
 async function settle(agents, { work, checked }, style, progress) {
+  // A later round usually describes only its correction.
+  progress.summary = endOf(`${progress.summary ?? ""}\n\n${summaryOf(work)}`.trim(), 4000);
   let outcome = await finishRound(agents, work, checked);
   while (outcome.result === undefined) {
     const { problem, output, change, needsYou } = outcome;
@@ -329,6 +361,7 @@ async function settle(agents, { work, checked }, style, progress) {
 function firstPrompt(before, conflicts) {
   return [
     task,
+    partOfPlan?.context ?? "",
     "Work only in your current directory. Do not commit: that is done for you.",
     check === null ? "" : `After your turn, your work is tested with: ${checkLabel}`,
     before?.status === "failed" ? `That fails already:\n${endOf(before.output, 2000)}` : "",
@@ -356,11 +389,12 @@ if (issue !== null) {
   cotal.defer((ending) => tellIssue(`${report[ending]}${link(ending)}`), { name: "report", timeout: "1h" });
 }
 
+await reportToPlan("working");
 // No agent is paid until the change is known to have a way out, and the tests are known to run.
 if (pr) {
   await cotal.call("manager", "repository", { ...route, follow, persona: coder }, { name: "repository" });
 }
-const base = await cotal.diff(worktreeOf(0), { name: "base", persona: coder, ...route, ...checking });
+const base = await cotal.diff(worktreeOf(0), { name: "base", persona: coder, ...origin, ...checking });
 const { tests: baseTests, recentSubjects } = base.evidence;
 if (baseTests?.before.status === "cannot-run") {
   const { reason, output } = baseTests.before;
@@ -564,7 +598,8 @@ try {
     result = await followPullRequest(agents, progress);
   }
   report.completed = describeResult(result);
-  cotal.output({ ...result, rounds: progress.rounds });
+  const forPlan = partOfPlan === null ? {} : { partOfPlan: partOfPlan.id, summary: progress.summary };
+  cotal.output({ ...result, ...forPlan, rounds: progress.rounds });
   running = [];
 } catch (error) {
   // The other lines can have test output, and the issue may be public.

@@ -23,6 +23,7 @@ import { loadIdle } from "./load-idle.ts";
 import { loadRecovery } from "./load-recovery.ts";
 import { loadSlow } from "./load-slow.ts";
 import { manager } from "./manager.ts";
+import { plan } from "./plan.ts";
 import { prepare } from "./prepare.ts";
 import { recovery } from "./recovery.ts";
 import { repeated } from "./rounds.ts";
@@ -51,6 +52,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   "load-copies": (report) => loadSlow(report, "load-copies"),
   manager,
   land,
+  plan,
   prepare,
   cli,
   console: consoleBench,

@@ -23,6 +23,7 @@ import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nat
 import { fixedKey } from "../support/fixed-keys.ts";
 import type { Targets } from "./target.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
+import { parseChecklist } from "../../cli/workflows/plan/checklist.ts";
 
 const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
 
@@ -129,6 +130,10 @@ export const USER_TARGETS: Targets = {
     seeds: [PERSONA],
     regressions: [`---\nx: { ${"a: ".repeat(10_000)}1 }\n---\n`],
     parse: ({ text }) => parsePersona(text, "coder.md"),
+  },
+  checklist: {
+    seeds: ["# Goal\n- [x] A\n- [ ] B (after: 1)\n  id: b\n  ```\n  c\n  ```\n<!-- d -->\n"],
+    parse: ({ text }) => parseChecklist(text, "tasks.md"),
   },
   team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },
   workflow: {

@@ -1,5 +1,6 @@
 // An ACP agent that stands in for a model in `cotal do`. The task's last line is `PLAN` and a JSON object:
 //   turns:    for each of the coder's turns, the files to write, or a shell script, in which $ATTACHED lists files
+//             and $PROMPT is the prompt
 //   messages: the commit messages that it offers, in order
 //   reviews:  for each review, a shell script. It approves if that succeeds.
 import { spawnSync } from "node:child_process";
@@ -29,6 +30,7 @@ async function takeTurn({ prompt }) {
   // It does not announce that it takes images.
   if (prompt.length > 1) throw new Error("the prompt has an image");
   process.env.ATTACHED = attachedFiles.map(({ path }) => path).join(" ");
+  process.env.PROMPT = text;
   plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(/^PLAN (.*)/m.exec(text)[1]) };
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema) await answer({ approved: run(plan.reviews.shift() ?? ":"), feedback: "Read." });

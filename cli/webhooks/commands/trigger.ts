@@ -20,6 +20,7 @@ import { oneLine, table, tableWithHeader } from "../../core/output/text.ts";
 import { OWN_ACTOR } from "../../identity/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { doTask, registerDo } from "../../workflows/commands/do.ts";
+import { planOptions } from "../../workflows/plan/start.ts";
 import type { AgentOptions } from "../../workflows/do/agents.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
@@ -61,7 +62,8 @@ export function registerTrigger(run: Command): void {
   const original = new Command();
   registerDo(original);
   for (const option of original.commands[0]?.options ?? [])
-    if (!["--detach", "--continue"].includes(option.long ?? "")) doCommand.addOption(option);
+    if (!["--detach", "--continue", ...planOptions().map(({ long }) => long)].includes(option.long ?? ""))
+      doCommand.addOption(option);
   handle(doCommand, setTask);
 
   handle(trigger.command("list").description("List the triggers in this state directory."), list);

@@ -17,6 +17,7 @@ import { requireBranch } from "../do/checkout.ts";
 import { prepareTask } from "../do/prepare.ts";
 import { startSpace } from "../do/start-space.ts";
 import { MAX_ATTEMPTS, type TaskOptions, parseAttempts, parseTask } from "../do/task.ts";
+import { type PlanFlags, doPlan, planOptions, wantsPlan } from "../plan/start.ts";
 import { budgetOption } from "../run/budget.ts";
 import { withProjectRuns } from "../run/connect.ts";
 import { followRun, printRun, runItem } from "../run/progress.ts";
@@ -67,10 +68,14 @@ export function registerDo(program: Command): void {
         'do "Make the login test pass" --sandbox',
         'do "Add a --verbose flag" --coder claude --check "make test" --pr',
         'do "Fix this layout" --attach screenshot.png --attempts 2 --coder claude,codex',
+        'do --plan "Move the API from callbacks to promises"',
         'do --continue "Also update the README"',
       ),
     );
-  handle<DoOptions>(command, (invocation, task) => doTask(invocation, task));
+  for (const option of planOptions()) command.addOption(option);
+  handle<DoOptions & PlanFlags>(command, (invocation, task) =>
+    (wantsPlan(invocation.options) ? doPlan : doTask)(invocation, task),
+  );
 }
 
 /** With `store`, it prepares the run and passes it on instead of starting it. */

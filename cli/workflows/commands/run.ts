@@ -1,6 +1,7 @@
 /** `cotal run`: the commands for workflows. */
 import type { Command } from "commander";
 import { registerTrigger } from "../../webhooks/commands/trigger.ts";
+import { registerPlan } from "../plan/command.ts";
 import { registerCheck } from "../run/check.ts";
 import { registerDiff } from "../run/diff.ts";
 import { registerSimulate } from "../run/simulate.ts";
@@ -16,6 +17,7 @@ export function registerRun(program: Command): void {
   registerSimulate(run);
   registerStart(run);
   registerShow(run);
+  registerPlan(run);
   registerDiff(run);
   registerControl(run);
   registerSchedule(run);

@@ -45,6 +45,7 @@ const EDIT_WORKTREE = { decision: "allow", tool: "edit", path: "**" } as const;
 const INSTRUCTIONS = {
   coder: "You implement changes in this project. Keep each change small, and summarise what you did.",
   reviewer: "You review changes in this project. Name the file and line of each problem. Do not edit files.",
+  planner: "You split goals into small tasks for coders in this project. You only read files.",
 };
 
 const presetNamed = (name: string | undefined): (typeof PRESETS)[number] | undefined =>
@@ -91,10 +92,16 @@ function readFilePersona(directories: readonly string[], name: string): Persona 
   return file === undefined ? undefined : readPersonaFile(file).persona;
 }
 
+function forbidEdits(persona: Persona): void {
+  Object.assign(persona, { permissions: "deny" });
+  if (persona.permissionRules !== undefined)
+    persona.permissionRules = persona.permissionRules.filter(({ decision }) => decision === "deny");
+}
+
 /** Returns the persona that the workflow spawns for a job, given the name of a preset or persona. */
 export async function installAgent(
   place: Place,
-  job: Job,
+  job: Job | "planner",
   name: string,
 ): Promise<{ persona: string; label: string; isScripted: boolean; isSandboxed: boolean }> {
   const { agents, target, project, permissions, sandbox = false } = place;
@@ -138,6 +145,7 @@ export async function installAgent(
     if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
     if (isScripted) persona.launchOptions = { [EDIT_OPTION]: "true" };
   }
+  if (job === "planner") forbidEdits(persona);
   const next = fallback ?? base.fallback;
   if (next !== undefined) persona.fallback = await installFallback(place, directories, persona, [name, next]);
   const text = formatPersona(persona);
@@ -177,6 +185,7 @@ async function installFallback(
     ...(file === undefined || isOverridden ? { permissions: own.permissions } : {}),
   };
   if (persona.agent === "scripted" && own.name === "coder") persona.launchOptions = { [EDIT_OPTION]: "true" };
+  if (own.name === "planner") forbidEdits(persona);
   if (copy.fallback !== undefined) {
     persona.fallback = await installFallback(place, directories, own, [...chain, copy.fallback]);
   }

@@ -165,6 +165,18 @@ function reportRun(out: Output, run: Run): Exit {
   return run.state === "completed" ? Exit.Done : Exit.Refused;
 }
 
+/** Makes Ctrl-C say that the run continues, until the returned function is called. */
+export function noteOnInterrupt(out: Output, runId: string): () => void {
+  const interrupt = (): void => {
+    if (process.stdin.isRaw) process.stdin.setRawMode(false);
+    out.note("", `The run continues. Resume with: cotal run show ${runId} --follow`);
+    // Ending by the signal lets a calling shell stop too.
+    if (process.off("SIGINT", interrupt).listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
+  };
+  process.on("SIGINT", interrupt);
+  return () => void process.off("SIGINT", interrupt);
+}
+
 /** Prints progress, and on a terminal takes answers, until the run ends or pauses. Returns the command's exit code. */
 export async function followRun(
   context: RunContext,
@@ -192,13 +204,7 @@ export async function followRun(
   const mayAsk = (): boolean => budgetApproval !== undefined || hasPending(waitsForAgent) || hasPending(takesKey);
   const asking = watch(QUESTION_POLL_MS, mayAsk, askQuestions);
   const describeBase = baseDescriber();
-  const interrupt = (): void => {
-    if (process.stdin.isRaw) process.stdin.setRawMode(false);
-    out.note("", `The run continues. Resume with: cotal run show ${runId} --follow`);
-    // Ending by the signal lets a calling shell stop too.
-    if (process.off("SIGINT", interrupt).listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
-  };
-  process.on("SIGINT", interrupt);
+  const stopListening = noteOnInterrupt(out, runId);
   try {
     for await (const event of runs.follow(runId)) {
       if (event.kind === "log" && event.approval !== undefined) {
@@ -225,7 +231,7 @@ export async function followRun(
     }
     return Exit.Refused;
   } finally {
-    process.off("SIGINT", interrupt);
+    stopListening();
     ended.abort();
   }
 }

@@ -35,6 +35,8 @@ type Question = {
   readonly lines: readonly string[];
   readonly noteLabel: string;
   readonly mayRemember: boolean;
+  /** Edits the plan that the question is about, which withdraws the question. */
+  readonly edit?: (() => Promise<void>) | undefined;
   readonly choices?: readonly string[] | undefined;
 };
 
@@ -98,6 +100,20 @@ export async function questionAsker(
       lastProblem = problem;
     }
   };
+}
+
+/** Asks one question of a run or of its `agents`. */
+export async function askAbout(
+  context: Context,
+  approval: Approval,
+  agents: AgentInfo[],
+  edit: Question["edit"],
+): Promise<void> {
+  const agent = agents.find((each) => isRequestOf(each, approval));
+  const question = agent
+    ? toolQuestion(context.out, approval, agent)
+    : { ...(await checkpointQuestion(context, approval, agents)), edit };
+  await ask(context, approval, question, new AbortController().signal);
 }
 
 function toolQuestion(out: Output, request: Approval, { name }: AgentInfo): Question {
@@ -176,6 +192,7 @@ async function ask(
   const answer = hasKeyboard() ? await readAnswer(out, question, signal) : undefined;
   const isGone = signal.aborted;
   closed.abort();
+  if (answer === "edit") return question.edit?.();
   const gone = "This question was answered elsewhere, or has ended.";
   if (answer === undefined) {
     return out.lines(...(isGone ? [gone] : answerLines(approval)));
@@ -191,9 +208,9 @@ async function ask(
 }
 
 /** The keys that answer a question. An answer of "note" asks for one. */
-type Menu = Map<string, readonly [label: string, answer: CheckpointResponse | "note" | undefined]>;
+type Menu = Map<string, readonly [label: string, answer: CheckpointResponse | "note" | "edit" | undefined]>;
 
-export function menuOf({ choices, mayRemember }: Pick<Question, "choices" | "mayRemember">): Menu {
+export function menuOf({ choices, mayRemember, edit }: Pick<Question, "choices" | "mayRemember" | "edit">): Menu {
   const menu: Menu = new Map();
   if (choices === undefined) {
     menu.set("y", ["yes", {}]).set("n", ["no", "note"]);
@@ -207,6 +224,7 @@ export function menuOf({ choices, mayRemember }: Pick<Question, "choices" | "may
     }
     menu.set("n", ["send a note", "note"]).set("s", ["stop", { deny: true }]);
   }
+  if (edit !== undefined) menu.set("e", ["edit the plan", "edit"]);
   return menu.set("l", ["later", undefined]);
 }
 
@@ -215,7 +233,7 @@ async function readAnswer(
   out: Output,
   question: Question,
   signal: AbortSignal,
-): Promise<CheckpointResponse | undefined> {
+): Promise<CheckpointResponse | "edit" | undefined> {
   const menu = menuOf(question);
   const labels = [...menu].map(([key, [label]]) => `[${key}] ${label}`);
   const key = await readKey(out.style("bold", `${labels.join("  ")}: `), [...menu.keys()], signal);

@@ -1,6 +1,7 @@
 /** `cotal run list` and `show`: list workflow runs, and print one run's timeline and result. */
 import { type Command, Option } from "commander";
-import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
+import { PLAN_WORKFLOW } from "../../../shared/workflows/contract/plan.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
@@ -10,6 +11,7 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { followPlan } from "../plan/follow.ts";
 import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
@@ -84,7 +86,10 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
   const { options, out } = invocation;
   return withRuns(invocation, async (runs, _caller, session) => {
     const context = { runs, session, target: invocation.target(), out };
-    if (options.follow === true) return followRun(context, runId);
+    if (options.follow === true) {
+      const { name } = await retryOutages(() => runs.get(runId), {});
+      return name === PLAN_WORKFLOW && session ? followPlan({ ...context, session }, runId) : followRun(context, runId);
+    }
     const run = await runs.get(runId, { program: options.source });
     if (run.program !== undefined) {
       out.item(runItem(run), indented(run.program.source.replaceAll("\r\n", "\n").trimEnd(), 0));
@@ -103,6 +108,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
       : undefined;
     if (awaited.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
     await askQuestions?.();
+    if (run.name === PLAN_WORKFLOW) out.note(`See its tasks with: cotal run plan ${runId}`);
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");
     return Exit.Done;
   });

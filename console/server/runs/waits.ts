@@ -88,4 +88,9 @@ function subjectOf({ kind, name, input }: RunStep): string {
   return name === undefined ? subject : `${subject}: ${name}`;
 }
 
-const SUBJECTS: Readonly<Record<string, string>> = { wait: "an event", waitUntil: "a condition", child: "a child run" };
+const SUBJECTS: Readonly<Record<string, string>> = {
+  wait: "an event",
+  receive: "a signal",
+  waitUntil: "a condition",
+  child: "a child run",
+};

@@ -32,6 +32,7 @@ function TaskForm({ project, problem }: Props): VNode {
   const [{ task, key, files = [] }, setDraft] = useSaved<Draft>("draft task", { task: "", key: "" });
   const [wantsSandbox, setSandbox] = useSaved("task sandbox", false);
   const sandbox = wantsSandbox && project?.canSandbox !== false;
+  const [mode, setMode] = useState<"task" | "each" | "end">("task");
   const [started, setStarted] = useState<Result<"startTask">>();
   const action = useAction();
   const setTask = (text: string, attached = files): void =>
@@ -49,7 +50,15 @@ function TaskForm({ project, problem }: Props): VNode {
     if (task.trim() === "" || isBusy) return;
     action.run(async () => {
       setStarted(undefined);
-      setStarted(await call("startTask", { task, key, sandbox, ...(files.length > 0 && { files }) }));
+      setStarted(
+        await call("startTask", {
+          task,
+          key,
+          sandbox,
+          ...(mode !== "task" && { approve: mode }),
+          ...(files.length > 0 && { files }),
+        }),
+      );
       setTask("", []);
     });
   };
@@ -97,6 +106,15 @@ function TaskForm({ project, problem }: Props): VNode {
           or drop a screenshot or log file to attach it.
           {!sandbox && " The coder's code runs with your rights."}
         </small>
+        <select
+          aria-label="Kind of work"
+          value={mode}
+          onChange={(event) => setMode(event.currentTarget.value as typeof mode)}
+        >
+          <option value="task">One change</option>
+          <option value="each">Plan, review each change</option>
+          <option value="end">Plan, review at the end</option>
+        </select>
         {project?.canSandbox && (
           <label title="Confine the agents and the tests to the task's worktree">
             <input type="checkbox" checked={sandbox} onChange={(event) => setSandbox(event.currentTarget.checked)} />

@@ -2,10 +2,12 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
+import { PLAN_WORKFLOW } from "../../../shared/workflows/contract/plan.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import type { Outcome } from "../../server/runs/outcome.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
+import { useModule } from "../approvals/on-demand.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, useAction, useLive, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
@@ -59,11 +61,19 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
           <ApprovalCard key={item.id} item={item} />
         ))}
         {approvals.length > MAX_APPROVALS && <a href="/approvals">{approvals.length - MAX_APPROVALS} more to answer</a>}
-        {isActive && approvals.length === 0 && <Waits runId={runId} />}
+        {run.name === PLAN_WORKFLOW ? (
+          <LoadedBoard run={run} />
+        ) : (
+          isActive && approvals.length === 0 && <Waits runId={runId} />
+        )}
         <Tabs run={run} steps={steps} program={program} />
       </div>
     </>
   );
+}
+
+function LoadedBoard({ run }: { run: Run }): VNode {
+  return <Loaded live={useModule(() => import("./board.tsx"))}>{({ Board }) => <Board run={run} />}</Loaded>;
 }
 
 function Actions({ run, program }: { run: Run & Outcome; program: Result<"program"> | undefined }): VNode {

@@ -63,6 +63,8 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
     throw badRequest("a pull request is not rebased, so check would never run", "omit check or via");
   if (request.pullRequest !== undefined && via !== "pr")
     throw badRequest("pullRequest is set, but the change would land directly", 'add via: "pr"');
+  if (request.target !== undefined && request.target !== target)
+    throw badRequest(`the change would land on ${target}, and not on ${request.target}`, "start the task again");
   // A misspelt name must fail now, and not only when the target has moved.
   if (check !== undefined) commands.require(check);
   if (!(await git.isAncestor(repository, change.base, change.commit)))

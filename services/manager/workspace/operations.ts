@@ -119,6 +119,17 @@ function requireRecord(context: Context, owner: string, ref: WorktreeRef): Workt
   return record;
 }
 
+/** Applies the option `from`. Another worktree's own branch is never fetched or pushed. */
+function targetOf(context: Context, owner: string, step: JobRequest["step"]): Pick<Creator, "target" | "tracksRemote"> {
+  const from = step.kind === "diff" ? step.args.from : undefined;
+  if (from === undefined) return {};
+  const { branch, target, tracksRemote } = requireRecord(context, owner, from);
+  if (from.use === "branch") return { target: branch, tracksRemote: undefined };
+  if (target !== undefined) return { target, tracksRemote };
+  const message = `the worktree ${from.worktree} started from a detached HEAD`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "switch to a branch, and start again");
+}
+
 /** Returns the worktree of a step, and the settings with which it is created if necessary. */
 async function planWorktree(
   context: Context,
@@ -137,6 +148,7 @@ async function planWorktree(
     sandbox,
     tracksRemote: step.kind === "diff" && step.args.via === "pr" ? true : undefined,
     shell: name === undefined ? undefined : worktrees.tools.shellOf(name),
+    ...targetOf(context, owner, step),
   };
   if (record !== undefined && record.state !== "deleted") return [record, creator];
   if (!mayCreate) throw noWorktreeError(ref);

@@ -34,7 +34,7 @@ import { type SandboxLimits, strictest } from "../../../shared/agents/files/sand
 import { hasOwnDirectory } from "../sandbox/repository.ts";
 
 /** Whom a new worktree belongs to. */
-export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "tracksRemote">;
+export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote">;
 
 const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
 const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
@@ -297,8 +297,8 @@ export class Worktrees {
     creator: Creator,
   ): Promise<Pick<WorktreeRecord, "target" | "tracksRemote" | "start">> {
     const { git, remotes } = this.tools;
-    const target = await remotes.targetOf(repository);
-    const tracksRemote = remotes.isShared(repository) || creator.tracksRemote;
+    const target = creator.target ?? (await remotes.targetOf(repository));
+    const tracksRemote = (creator.target === undefined && remotes.isShared(repository)) || creator.tracksRemote;
     const fetched =
       tracksRemote === true ? await newestOf(this.tools, { repository, target, tracksRemote }) : undefined;
     const revision = fetched ?? (target === undefined ? "HEAD" : `refs/heads/${target}`);

@@ -64,6 +64,8 @@ export const DiffArgs = WorktreeRef.extend({
   persona: added(2, id),
   /** With `pr`, a new worktree starts from the remote's branch, and `rebase` later fetches that branch. */
   via: added(3, z.enum(["pr"])),
+  /** Makes a new worktree start from, and land on, the own `branch` or the `target` of another worktree. */
+  from: added(3, WorktreeRef.extend({ use: z.enum(["branch", "target"]) })),
   /** Discards the worktree's work, and replaces it with this change. */
   reset: added(2, ChangeRef),
   /** The commit message for uncommitted work. */
@@ -126,6 +128,8 @@ export const LandArgs = z.strictObject({
   via: z.enum(["pr"]).optional(),
   /** Lands one commit, with this message, or for `true` with the messages of the change's commits. */
   squash: added(2, z.union([z.boolean(), message])),
+  /** Refuses to land on any branch but this one. */
+  target: added(3, z.string().min(1).max(1024)),
   /** With `false`, commits are not signed even if `commit.gpgSign` is set. */
   sign: added(2, z.literal(false)),
   /** Lands one commit, by this author. */

@@ -149,7 +149,7 @@ function* budgetEvents(before: shape.Run["budget"], now: shape.Run["budget"]): G
   if (id !== undefined && id !== before?.question?.id) yield { kind: "log", text: prompt, approval: id };
 }
 
-function retryOutages<T>(read: () => Promise<T>, { signal, outageMs = 300_000 }: FollowOptions): Promise<T> {
+export function retryOutages<T>(read: () => Promise<T>, { signal, outageMs = 300_000 }: FollowOptions): Promise<T> {
   // `expired` is a reply from a host that has since been replaced.
   const retryIf = (error: CotalError): boolean => mayRetryCall(error, "read") || error.code === ErrorCode.Expired;
   return retry({ retryIf, delay: RETRY_MS, timeoutMs: outageMs, wakeSignal: signal, wrapsErrors: true }, () => {

@@ -174,6 +174,7 @@ export type EffectInputs = {
     message?: string;
     persona?: string;
     via?: "pr";
+    from?: { worktree: string; run?: string; use: "branch" | "target" };
     reset?: ChangeRef;
     rebase?: boolean;
     squash?: boolean;
@@ -185,6 +186,7 @@ export type EffectInputs = {
     check?: string;
     via?: "pr";
     squash?: boolean | string;
+    target?: string;
     sign?: false;
     author?: Json;
     pullRequest?: Json;

@@ -11,6 +11,7 @@ import { createRepository, git, writeFiles } from "../../support/repository.ts";
 import { click, expectText } from "../browser.ts";
 import { numbered } from "../sizes.ts";
 import { linkOf } from "../space.ts";
+import { expectFinishedPlan } from "./plan.ts";
 import { MARKUP, alice, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
 
 const PATIENT = { timeout: 80_000, interval: 200 };
@@ -18,6 +19,7 @@ const inRoot = (name: string): string => join(space.root, name);
 
 /** Signs in through a command whose PATH has no agent program, so that tasks get the scripted agent. */
 async function openWithoutAgents(): Promise<Page> {
+  rmSync(inRoot("bin"), { recursive: true, force: true });
   mkdirSync(inRoot("bin"));
   for (const name of ["git", "sh", "rm", "mkdir", "touch", "sleep"])
     symlinkSync(execaSync("which", [name]).stdout, inRoot(`bin/${name}`));
@@ -61,6 +63,10 @@ export function reviewCases(): void {
     const commands = { test: { command: ["sh", "-c", script], repeatable: true }, write: ["cp", "-R"] };
     createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
   });
+
+  test("takes a goal through an edited plan to a finished board", async () => {
+    await expectFinishedPlan(await openWithoutAgents());
+  }, 300_000);
 
   test("takes a task through line comments and a broker restart to a landed commit", async () => {
     const own = await openWithoutAgents();

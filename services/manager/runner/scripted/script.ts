@@ -23,6 +23,10 @@ export type Abilities = {
 export const EDIT_OPTION = "edit-for-cotal-do";
 const EDITED_FILE = "SCRIPTED.md";
 const HELP = 'Try "ask NAME QUESTION", "post CHANNEL TEXT", "work 10" or "run npm test".';
+const SAMPLE_PLAN = [
+  { id: "first", text: "Note the first half of the goal", check: `${EDITED_FILE} mentions it`, after: [] },
+  { id: "second", text: "Note the second half of the goal", check: `${EDITED_FILE} mentions it`, after: ["first"] },
+];
 const MAX_WORK_SECONDS = 3600;
 
 const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[]) => Promise<string>])[] = [
@@ -72,7 +76,11 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
   if (line.schema !== undefined) {
     const fields = Object.entries(line.schema).map(([field, type]) => [
       field,
-      field === "commitMessage" ? commitMessage(text) : sampleValue(agent.name, type),
+      field === "commitMessage"
+        ? commitMessage(text)
+        : field === "tasks" && text.startsWith("Plan this goal: ")
+          ? SAMPLE_PLAN
+          : sampleValue(agent.name, type),
     ]);
     const value = JSON.stringify(Object.fromEntries(fields));
     await agent.callTool("cotal_answer", { value });

@@ -62,7 +62,8 @@ export class Simulator implements Host {
 
   perform(request: EffectRequest): Promise<EffectOutcome> {
     const isUnscripted = request.kind === "receive" && labelFor(this.#script, request) === undefined;
-    const outcome = this.#outcomes.get(request.requestId) ?? (isUnscripted ? this.#receive(request) : this.#decide(request));
+    const outcome =
+      this.#outcomes.get(request.requestId) ?? (isUnscripted ? this.#receive(request) : this.#decide(request));
     if (outcome === undefined) {
       this.unscripted ??= request;
       return Promise.resolve({ status: "refused", reason: "the script has no answer" });
