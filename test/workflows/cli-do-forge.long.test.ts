@@ -54,8 +54,7 @@ test(
       "1",
     ]);
     const runId = branch.split("/")[1] ?? "";
-    const usedTime = async () =>
-      /"spent":(\d+)/.exec(await cotal("run", "show", runId, "--json"))?.[1] ?? NaN;
+    const usedTime = async () => /"spent":(\d+)/.exec(await cotal("run", "show", runId, "--json"))?.[1] ?? NaN;
     await expect.poll(async () => (await usedTime()) === (await usedTime()), PATIENCE).toBe(true);
     git(server, "branch", "--force", "main", branch);
     Object.assign(pull, { state: "closed", merged_at: "2026-01-01T00:00:00Z" });

@@ -1,5 +1,6 @@
 /** Finds which task a run works on, and whether its changes landed. A run can complete although they did not. */
 import { LRUCache } from "lru-cache";
+import { Feedback } from "../../../shared/agents/contract/forge.ts";
 import { LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
@@ -38,11 +39,20 @@ export async function outcomeOf(session: Session, { runId, programHash, endedAt 
 
 /** Only the last attempt counts for each worktree. A failure is reported in preference to a success. */
 export function landingOf(steps: readonly RunStep[]): Landing | undefined {
-  const worktreeOf = ({ input }: RunStep): unknown =>
-    isObject(input) && isObject(input["change"]) ? input["change"]["worktree"] : undefined;
-  const attempts = steps.filter(({ kind }) => kind === "land");
-  const last = [...new Map(attempts.map((step) => [worktreeOf(step), attemptOf(step)])).values()];
+  const worktreeOf = ({ input }: RunStep): unknown => {
+    const place = isObject(input) && (input["change"] ?? input["args"]);
+    return isObject(place) ? place["worktree"] : undefined;
+  };
+  const attempts = steps.filter((step) => step.kind === "land" || endOfPullRequest(step) !== undefined);
+  const last = [
+    ...new Map(attempts.map((step) => [worktreeOf(step), endOfPullRequest(step) ?? attemptOf(step)])).values(),
+  ];
   return last.find(({ hasFailed }) => hasFailed) ?? last.at(-1);
+}
+
+function endOfPullRequest({ kind, result }: RunStep): Landing | undefined {
+  const { state = "open", url } = (kind === "call" && Feedback.safeParse(result).data) || {};
+  return state === "open" ? undefined : { hasFailed: state === "closed", text: `The pull request ${url} was ${state}` };
 }
 
 function attemptOf({ state, result, error }: RunStep): Landing {

@@ -1,13 +1,12 @@
 /** Creates, resets and deletes the directory of a Git worktree. */
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import pLimit from "p-limit";
 import { CHECKOUT_FILE, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
 import { isWithin, realPath } from "../sandbox/mounts.ts";
 import { commonDirectory, ownGitDirectory } from "../sandbox/repository.ts";
 import type { Commands } from "./commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
-import { type Git, GitError } from "./git.ts";
+import { type Git, GitError, withWorktreeList } from "./git.ts";
 import type { Remotes } from "./forge/remotes.ts";
 import type { Shell } from "./shell.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
@@ -39,9 +38,6 @@ export function rootProblems({ workspace, root }: Tools): { message: string; nex
     },
   ];
 }
-
-/** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
-export const withWorktreeList = pLimit(1);
 
 /** Returns the directory of a checkout that corresponds to the workspace, where commands run. */
 export function commandDirectory({ workspace }: Tools, { repository, path }: Checkout): string {

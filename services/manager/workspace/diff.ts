@@ -17,7 +17,7 @@ import { entryFinder } from "./extra-files.ts";
 import { findInChange } from "./findings.ts";
 import { describeEvidence } from "../../../shared/agents/contract/evidence-text.ts";
 import { addPushedWork } from "./forge/pull-request.ts";
-import { newestOf } from "./forge/push.ts";
+import { newestOf } from "./forge/fetch.ts";
 import { type Signer, signCommits } from "./signing.ts";
 import { testChange } from "./test-evidence.ts";
 

@@ -1,4 +1,5 @@
 /** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
+import pLimit from "p-limit";
 import { OLD_WORKTREE_FOLDER } from "../../../shared/agents/files/worktree-folder.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../runner/command.ts";
@@ -23,6 +24,9 @@ const IDENTITY_VARIABLES = [
 ];
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
+
+/** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
+export const withWorktreeList = pLimit(1);
 
 export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile"> & {
   /** Runs the repository's hooks. */

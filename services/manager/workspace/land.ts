@@ -14,9 +14,9 @@ import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queu
 import type { LandArgs, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
-import { type Tools, addCheckout, discardCheckout, withWorktreeList } from "./checkouts.ts";
+import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
 import { fitPaths } from "./diff.ts";
-import { type Git, GitError } from "./git.ts";
+import { type Git, GitError, withWorktreeList } from "./git.ts";
 import { checkRebased } from "./check-rebased.ts";
 import type { Copy } from "./sandboxed.ts";
 import { signCommits } from "./signing.ts";

@@ -15,17 +15,10 @@ import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queu
 import type { RemovedWorktree } from "../../../shared/agents/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
-import {
-  type Tools,
-  addCheckout,
-  discardCheckout,
-  isCommitted,
-  packObjects,
-  restoreCheckout,
-  withWorktreeList,
-} from "./checkouts.ts";
+import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, restoreCheckout } from "./checkouts.ts";
+import { withWorktreeList } from "./git.ts";
 import { moveFiles } from "./extra-files.ts";
-import { newestOf } from "./forge/push.ts";
+import { newestOf } from "./forge/fetch.ts";
 import { prepareCheckout } from "./prepare.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./worktree-records.ts";

@@ -80,6 +80,14 @@ test("a completed run says whether the last attempt for each worktree landed", (
   expect(shown(land("a", conflict), land("a", landed))).toEqual(["completed", "Landed aaaaaaaaaaaa"]);
   expect(shown(land("a", conflict), land("b", landed))).toEqual(["not landed", "Not landed: a.js conflicts"]);
   expect(shown(land("a", { landed: false, url: "u" }))).toEqual(["completed", "Opened the pull request u"]);
+  for (const [state, text] of [
+    ["merged", "completed"],
+    ["closed", "not landed"],
+  ]) {
+    const result = { state, number: 1, url: "u", items: [], needsRebase: false, ignored: [] };
+    const end = step("call", { state: "ok", input: { args: { worktree: "a" } }, result });
+    expect(shown(land("a", conflict), end)).toEqual([text, `The pull request u was ${state}`]);
+  }
   const failed = land("a", undefined, { state: "failed", error: { message: "no manager" } });
   expect(shown(failed)).toEqual(["not landed", "Landing was not confirmed: no manager"]);
 });

@@ -7,6 +7,7 @@ import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { HostContext } from "../../host/context.ts";
 import type { Tools } from "../checkouts.ts";
+import { requireTip } from "./fetch.ts";
 import type { Problem } from "./remotes.ts";
 import { refusal } from "./settings.ts";
 import type { Upstream } from "./upstream.ts";
@@ -31,12 +32,6 @@ export async function requireTarget({ remotes }: Tools, repository: string): Pro
   const target = await remotes.targetOf(repository);
   if (target === undefined) throw refusal(`no branch is checked out in ${repository}`, "switch to one");
   return target;
-}
-
-export async function requireTip({ fetch, url, base }: Upstream): Promise<string> {
-  const tip = await fetch();
-  if (tip === undefined) throw refusal(`${withoutCredential(url)} has no branch ${base}`, "push it first");
-  return tip;
 }
 
 /** Throws if a change cannot land in this way. */

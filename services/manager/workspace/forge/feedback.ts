@@ -16,9 +16,9 @@ import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { GitError, unlessGitFails } from "../git.ts";
 import type { WorktreeRecord } from "../worktree-records.ts";
 import type { Worktrees } from "../worktrees.ts";
-import { forkOf, noForgeError, problemOf, requireTip } from "./access.ts";
+import { forkOf, noForgeError, problemOf } from "./access.ts";
 import { shorten } from "./body.ts";
-import { newestOf } from "./push.ts";
+import { newestOf, requireTip } from "./fetch.ts";
 import { DEFAULT_POLL_MS, refusal } from "./settings.ts";
 import type { Upstream } from "./upstream.ts";
 

@@ -10,8 +10,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import pLimit from "p-limit";
-import { withWorktreeList } from "../checkouts.ts";
-import { Git, type GitOptions } from "../git.ts";
+import { Git, type GitOptions, withWorktreeList } from "../git.ts";
 import type { RunProcess } from "../processes.ts";
 import { type ForgeSettings, readAuthorities, refusal } from "./settings.ts";
 import {

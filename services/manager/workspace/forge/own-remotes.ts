@@ -1,7 +1,6 @@
 /** The remotes of a checkout, chosen and signed in to as its user's Git and `gh` would. */
 import { addressOf, withoutCredential } from "../../../../shared/agents/forge/address.ts";
-import { withWorktreeList } from "../checkouts.ts";
-import { type Git, type GitOptions, unlessGitFails } from "../git.ts";
+import { type Git, type GitOptions, unlessGitFails, withWorktreeList } from "../git.ts";
 import { refusal } from "./settings.ts";
 import {
   FETCH,

@@ -7,21 +7,22 @@
  * 3. A pull request is looked for before it is opened, even among those that were merged or closed during a crash.
  */
 import { z } from "zod";
-import type { ChangeRef, LandResult } from "../../../../shared/agents/contract/workspace.ts";
+import type { ChangeRef, LandArgs, LandResult } from "../../../../shared/agents/contract/workspace.ts";
 import { addressOf, withoutCredential } from "../../../../shared/agents/forge/address.ts";
 import type { Forge, Pull } from "../../../../shared/agents/forge/forge.ts";
 import { moveOnto } from "../commit.ts";
 import { type Git, unlessGitFails } from "../git.ts";
-import type { LandRequest } from "../land.ts";
 import type { WorktreeRecord } from "../worktree-records.ts";
 import type { Worktrees } from "../worktrees.ts";
-import { forkOf, requireTip } from "./access.ts";
+import { forkOf } from "./access.ts";
+import { requireTip } from "./fetch.ts";
 import { type BodyParts, readTemplate, updateBody, writeBody } from "./body.ts";
 import { hookRefusal } from "./push.ts";
 import type { Upstream } from "./upstream.ts";
 
 const MAX_TITLE = 250;
 
+type LandRequest = LandArgs & { readonly signal: AbortSignal };
 type Published = NonNullable<WorktreeRecord["published"]>;
 /** Returns the commit to push. With `parents`, it is one commit on them. */
 type MakeCommit = (parents?: string[]) => Promise<string>;

@@ -1,13 +1,12 @@
-/** Fetches for a worktree, and pushes its commits past the repository's `pre-push` hook. */
+/** Pushes a worktree's commits past the repository's `pre-push` hook. */
 import type { LandResult } from "../../../../shared/agents/contract/workspace.ts";
 import { withoutCredential } from "../../../../shared/agents/forge/address.ts";
 import { missingProgram } from "../check-output.ts";
-import type { Tools } from "../checkouts.ts";
 import { GitError, gitCommand, unlessGitFails } from "../git.ts";
 import { endOf } from "../output.ts";
 import type { WorktreeRecord } from "../worktree-records.ts";
 import type { Worktrees } from "../worktrees.ts";
-import { requireTip } from "./access.ts";
+import { newestOf } from "./fetch.ts";
 import type { Upstream } from "./upstream.ts";
 
 const HOOK_OUTPUT_CHARACTERS = 6000;
@@ -21,22 +20,6 @@ type Push = {
   readonly from: string | undefined;
   readonly signal: AbortSignal;
 };
-
-/** Returns the commit that a worktree's work belongs on. */
-export async function newestOf(
-  { git, remotes }: Tools,
-  record: Pick<WorktreeRecord, "repository" | "target" | "tracksRemote">,
-): Promise<string | undefined> {
-  const { repository, target, tracksRemote } = record;
-  if (target === undefined || tracksRemote !== true) return git.tipOf(repository, target);
-  const tip = await requireTip(await remotes.upstream(repository, target));
-  // No task depends on the checkout, so it stays behind if it has work of its own.
-  if (remotes.isShared(repository) && (await git.currentBranch(repository)) === target) {
-    const merge = ["merge", "--quiet", "--ff-only", "--no-autostash", "--no-overwrite-ignore", tip];
-    await git.run(repository, merge, { settings: [`branch.${target}.mergeOptions=`] }).catch(unlessGitFails);
-  }
-  return tip;
-}
 
 /** A hook runs code that agents wrote, so it runs by itself: in the worktree and its sandbox, without a credential. */
 export async function hookRefusal(
