@@ -1,5 +1,7 @@
 /** The client of the forges' APIs, against the stand-in for GitHub, and the text of a pull request. */
 import { expect, test } from "vitest";
+import { workspaceHandlers } from "../../../services/manager/routing/workspace.ts";
+import { runActor } from "../../../shared/identity/rows/runs.ts";
 import { updateBody, writeBody } from "../../../services/manager/workspace/forge/body.ts";
 import { FORGE_SETTINGS } from "../../../services/manager/workspace/forge/settings.ts";
 import { addressOf, apiUrl, detectForge } from "../../../shared/agents/forge/address.ts";
@@ -190,3 +192,19 @@ test("the description fills the template, and an update replaces only the eviden
     `Edited\n${body.replace("passed", "$$& FAILED").replace("fine", "The latest commit was not reviewed.")}`,
   );
 });
+
+test.each(["repository", "feedback", "issues", "comment"])(
+  "%s is refused to a run that an agent started",
+  async (name) => {
+    const caller = { principal: { owner: "owner", actor: runActor("a".repeat(16)) }, uid: "u" };
+    const action = { caller, goalId: "g", seq: 1, signal, waitFor: (work: Promise<unknown>) => work };
+    const call = (isUsersRun: boolean): unknown => {
+      const state = { isUsersRun: async () => isUsersRun, placement: () => ({ read: async () => undefined }) };
+      const fleet = { gather: async () => ({ answers: [], failures: [] }) };
+      return workspaceHandlers({ state, fleet } as never)[name]?.({} as never, action as never);
+    };
+    await expect(call(false)).rejects.toThrow("cannot use the forge");
+    // A person's run gets as far as the choice of a manager.
+    await expect(call(true)).rejects.toThrow("runs no agents");
+  },
+);
