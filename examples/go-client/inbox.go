@@ -96,7 +96,7 @@ func (c *client) take(ctx context.Context, msg jetstream.Msg, id string, epoch *
 	msg.InProgress()
 	subject := c.subject("take", c.role, c.id())
 	replySubject := subject + ".reply." + nonce()
-	data, err := c.request(subject, replySubject, replySubject, map[string]any{
+	data, err := requestOn(c.nc, subject, replySubject, replySubject, map[string]any{
 		"from": c.ref(), "seq": meta.Sequence.Stream, "id": id, "count": meta.NumDelivered, "epoch": *epoch,
 	})
 	var reply struct {

@@ -13,12 +13,14 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-const usage = "the commands are: join CHANNEL, post CHANNEL TEXT, dm OWNER.ACTOR TEXT, anycast ROLE TEXT, who"
+const usage = "the commands are: join CHANNEL, post CHANNEL TEXT, dm OWNER.ACTOR TEXT, anycast ROLE TEXT, who, " +
+	"call ENDPOINT COMMAND JSON, submit ENDPOINT COMMAND JSON, work ENDPOINT POOL, serve ENDPOINT"
 
 type client struct {
 	identity
@@ -26,6 +28,9 @@ type client struct {
 	js       jetstream.JetStream
 	presence jetstream.KeyValue
 	joined   map[string]bool
+
+	following sync.WaitGroup
+	failed    atomic.Bool
 
 	mu   sync.Mutex
 	seen map[string]bool
@@ -68,18 +73,22 @@ func run(ctx context.Context, s settings) error {
 
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, int(c.nc.MaxPayload()))
-	failed := false
 	for lines.Scan() {
-		if err := c.execute(ctx, strings.TrimSpace(lines.Text())); err != nil {
-			failed = true
-			emit(event{"event": "error", "message": err.Error()})
-		}
+		c.report(c.execute(ctx, strings.TrimSpace(lines.Text())))
 	}
+	c.following.Wait()
 	// The flush sends the last acks.
-	if err := errors.Join(lines.Err(), c.nc.Flush()); err != nil || !failed {
+	if err := errors.Join(lines.Err(), c.nc.Flush()); err != nil || !c.failed.Load() {
 		return err
 	}
 	return errors.New("a command failed")
+}
+
+func (c *client) report(err error) {
+	if err != nil {
+		c.failed.Store(true)
+		emit(event{"event": "error", "message": err.Error()})
+	}
 }
 
 func (c *client) execute(ctx context.Context, line string) error {
@@ -94,6 +103,26 @@ func (c *client) execute(ctx context.Context, line string) error {
 		return c.send(ctx, command, target, text)
 	case "who":
 		return c.who(ctx)
+	case "call", "submit":
+		name, encoded, _ := strings.Cut(text, " ")
+		var args any
+		if encoded != "" {
+			if args = json.RawMessage(encoded); !json.Valid([]byte(encoded)) {
+				return errors.New("the arguments are not JSON")
+			}
+		}
+		if command == "submit" {
+			return c.submit(ctx, target, name, args)
+		}
+		var data json.RawMessage
+		if err := c.call(target, name, args, &data); err != nil {
+			return err
+		}
+		return emit(event{"event": "reply", "data": data})
+	case "work":
+		return c.work(target, text)
+	case "serve":
+		return c.serve(target)
 	}
 	return errors.New(usage)
 }

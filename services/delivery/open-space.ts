@@ -5,6 +5,7 @@
  * 1. A member group is reported as served only while this process holds it and its front connection is up.
  * 2. A failure of the membership feed or of its credential file affects nothing else.
  * 3. Shutdown aborts connection checks in progress instead of waiting for them.
+ * 4. JetStream API requests are answered before the service registers or is ready, and so before `cotal up` returns.
  */
 import { currentGroupCount } from "../../shared/messaging/server/markers.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";

@@ -10,7 +10,7 @@ import { type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/g
 import { planeGrants } from "../endpoints/contract/wire/planes.ts";
 import * as journal from "./contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
-import { Account, type Row, pub, queueSub, sub } from "../core/contract/permission-row.ts";
+import { Account, type Row, extra, pub, queueSub, sub } from "../core/contract/permission-row.ts";
 import type { Caller } from "../core/contract/principals.ts";
 
 const { Front: front, Store: store } = Account;
@@ -34,6 +34,7 @@ export function submitterRows(
     ),
     sub(front, journal.noticeFilter(space, { submitter }), "§13.4 own decisions and results"),
     sub(front, journal.progressGrant(space, submitter), "§13.6 progress of own goals"),
+    ...journal.ownFactFilters(space, { submitter }).map((filter) => extra(sub(front, filter, "§13.4 own facts"))),
   ];
 }
 
@@ -62,7 +63,9 @@ export function canonicalizerRows(
   return [
     sub(front, all, "§13.6 commit for executors"),
     pub(front, all, "§13.6 commit for executors"),
-    pub(front, journal.noticeFilter(space), "§13.4 notify callers"),
+    ...[journal.noticeFilter(space), ...journal.ownFactFilters(space), journal.waitingEventFilter(space)].map(
+      (filter) => pub(front, filter, "§13.4 notify callers"),
+    ),
     ...journal.goalCommandFilters(space).map((filter) => queueSub(front, filter, journal.JOURNAL_QUEUE, why)),
     ...journal.goalCommandReplies(space, instanceId, epoch).map((subject) => pub(front, subject, why)),
     ...[front, store].map((account) => sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox")),

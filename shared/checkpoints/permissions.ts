@@ -6,7 +6,7 @@ import { jsAck, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
 import { spaceSubjects } from "../core/contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
-import { settlementFilter, timerDurables } from "./rows.ts";
+import { checkpointEventFilter, settlementFilter, timerDurables } from "./rows.ts";
 import { WATCHED_RECORDS, customRecordFilter } from "../endpoints/rows/records.ts";
 import { Account, type HolderScope, type Row, pub, sub, inbox } from "../core/contract/permission-row.ts";
 import { eventFilter } from "../endpoints/contract/events.ts";
@@ -66,6 +66,7 @@ export function stateWriterRows(scope: HolderScope): Row[] {
       (subject) => pub(store, subject, "§13.1 order commits against takeovers"),
     ),
     pub(store, settlementFilter(space), "§13.6 settle checkpoints"),
+    pub(store, checkpointEventFilter(space), "§13.6 publish checkpoint events"),
     sub(store, settlementFilter(space), "wake endpoints that wait for a checkpoint"),
     pub(store, subjects.eptArmed, "§13.2 schedule timers"),
     ...consumerRows(eptRequest, durables.requests, subjects.eptSchedule),

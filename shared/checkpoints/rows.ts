@@ -75,6 +75,12 @@ export function settlementFilter(space: string, endpoint?: string): string {
   return joinSubject([ROOT, spaceToken(space), "epf", name, "cp", ">"]);
 }
 
+/** Matches the events of one checkpoint, or of all. */
+export function checkpointEventFilter(space: string, ref?: CheckpointRef): string {
+  const name = ref === undefined ? "*" : endpointToken(ref.endpoint);
+  return joinSubject([ROOT, spaceToken(space), "epe", name, "*", "*", "cp", ref?.token ?? "*", ">"]);
+}
+
 export function timerSubject(
   space: string,
   { endpoint, instanceId, epoch, token }: CallingInstance & CheckpointRef,

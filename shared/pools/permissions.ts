@@ -5,7 +5,7 @@ import { spaceSubjects } from "../core/contract/subjects.ts";
 import { endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { JOURNAL_QUEUE, factFilter } from "../actions/contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
-import { WorkerCommand, workerEndpointsOf, workerCommandFilters } from "./contract/subjects.ts";
+import { WorkerCommand, describeFilters, workerEndpointsOf, workerCommandFilters } from "./contract/subjects.ts";
 import { Account, type HolderScope, type Row, pub, queueSub } from "../core/contract/permission-row.ts";
 
 const { Front: front, Store: store } = Account;
@@ -34,6 +34,9 @@ export function poolOwnerRows({ space }: HolderScope): Row[] {
   const rows = [recordFilter("lease", "status"), recordFilter("reserved")].map((key) => kvKey(bucket.records, key));
   return [
     ...workerCommandFilters(space).map((filter) => queueSub(front, filter, JOURNAL_QUEUE, "§13.5 answer workers")),
+    ...describeFilters(space).map((filter) =>
+      queueSub(front, filter, JOURNAL_QUEUE, "§13.7 describe virtual endpoints"),
+    ),
     ...queues.map((subject) => pub(store, subject, "§13.5 run the queues of work pools")),
     ...[...rows, factFilter(space, "wrk")].map((subject) => pub(store, subject, "§13.5 write leases and results")),
   ];

@@ -16,7 +16,7 @@ import { jsAck, jsApi, kvAll, kvKey } from "../core/contract/broker-subjects.ts"
 import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../core/contract/names.ts";
 import { dotForm } from "../core/contract/principals.ts";
 import { submitterRows } from "../actions/permissions.ts";
-import { Account, type HolderScope, type Row, pub, sub } from "../core/contract/permission-row.ts";
+import { Account, type HolderScope, type Row, extra, pub, sub } from "../core/contract/permission-row.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/names.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { workerRows } from "../pools/permissions.ts";
@@ -24,6 +24,9 @@ import { type GrantedCommand, callerRows } from "../endpoints/permissions.ts";
 import { standardClientRows } from "../messaging/permissions/jetstream-api.ts";
 import { callRows } from "./command-rows.ts";
 import { CALLER_CAPABILITIES } from "../endpoints/contract/builtin.ts";
+import { eventFilter } from "../endpoints/contract/events.ts";
+import { endpointCapabilities } from "../endpoints/contract/wire/capabilities.ts";
+import { anyInstanceGrant } from "../endpoints/contract/wire/rail-grants.ts";
 
 /** The `AgentScope` fields of an agent that may neither call nor serve user-defined endpoints. */
 export const NO_COMMANDS: Pick<AgentScope, "commands" | "serves"> = { commands: [], serves: false };
@@ -83,6 +86,10 @@ export function agentRows(scope: AgentScope): Row[] {
     ...CALLER_CAPABILITIES.filter((name) =>
       name === "serve" ? scope.serves : scope.capabilities?.includes(name),
     ).flatMap((name) => callRows(scope, `cap:${name}`)),
+    ...instanceRows(scope),
+    ...endpointCapabilities(scope.capabilities ?? []).map(({ endpoint, capability }) =>
+      extra(sub(front, eventFilter(scope.space, endpoint, capability), "§13.5 events, by capability")),
+    ),
     ...workerRows(scope, scope.capabilities ?? []),
   ];
 }
@@ -93,6 +100,23 @@ const TARGETS: Partial<Record<AuthzMode, (owner: string) => TargetBlock>> = {
   [AuthzMode.Owner]: (owner) => ({ mode: AuthzMode.Owner, owner }),
 };
 
+/** One target per grantable mode. `[undefined]` stands for a command that takes no target. */
+const targetsOf = ({ modes }: GrantedCommand, owner: string): (TargetBlock | undefined)[] =>
+  modes?.flatMap((mode) => TARGETS[mode]?.(owner) ?? []) ?? [undefined];
+
+/** Whoever may call a command may also choose its instance, and ask that instance to describe itself. */
+function instanceRows({ space, holder, commands }: AgentScope): Row[] {
+  const subjects = commands
+    .filter(({ journal }) => journal !== true)
+    .flatMap((granted) =>
+      targetsOf(granted, holder.principal.owner).flatMap((target) => [
+        anyInstanceGrant(space, holder, granted.endpoint, granted.command, target),
+        anyInstanceGrant(space, holder, granted.endpoint, DESCRIBE),
+      ]),
+    );
+  return [...new Set(subjects)].map((subject) => extra(pub(front, subject, "§13.5 by capability, one instance")));
+}
+
 function capabilityRows({ space, holder }: HolderScope, granted: GrantedCommand): Row[] {
   const { endpoint, command, modes, scatter } = granted;
   if (isCoreEndpoint(endpoint) || !isDeclarableCommand(command)) {
@@ -100,9 +124,9 @@ function capabilityRows({ space, holder }: HolderScope, granted: GrantedCommand)
   }
   const ep = endpointSubjects(space);
   if (granted.journal === true) {
-    // One target per grantable mode. `[undefined]` stands for a command that takes no target.
-    const targets = modes?.flatMap((mode) => TARGETS[mode]?.(holder.principal.owner) ?? []) ?? [undefined];
-    return targets.flatMap((target) => submitterRows({ space, holder }, endpoint, [command], target));
+    return targetsOf(granted, holder.principal.owner).flatMap((target) =>
+      submitterRows({ space, holder }, endpoint, [command], target),
+    );
   }
   if (modes === undefined) {
     const routes = [Route.One, ...(scatter ? [Route.All] : [])] as const;

@@ -9,7 +9,7 @@
  */
 import type { Account } from "../core/contract/permission-row.ts";
 import { type BuiltProfile, PROFILES, type ScopeOf, isBuilt, profileRows } from "./matrix.ts";
-import { MAX_GRANT_BYTES, checkGrantSize, checkJwtSize } from "./size-limits.ts";
+import { MAX_GRANT_BYTES, checkGrantSize, checkJwtSize, withoutExtras } from "./size-limits.ts";
 import { type Permissions, permissionsOf } from "./permissions.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../core/contract/errors.ts";
 import { USER_NKEY } from "../core/contract/grammar.ts";
@@ -17,6 +17,7 @@ import { type Principal, dotForm } from "../core/contract/principals.ts";
 import type { ConnectionLimits } from "../core/contract/space-settings.ts";
 import { type SigningKey, isPublicKey } from "../core/keys/keys.ts";
 import { signedJwt } from "../core/keys/nats-jwt.ts";
+import { MAX_JWT_BYTES } from "../identity/keys/user-jwt.ts";
 
 export type MintRequest<Name extends BuiltProfile> = {
   readonly profile: Name;
@@ -61,7 +62,7 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
     );
   }
   if (!isPublicKey(USER_NKEY, request.userKey)) throw badRequest("the subject of a user JWT must be a public user key");
-  const permissions = permissionsOf(profileRows(request.profile, request.scope), request.account);
+  const rows = profileRows(request.profile, request.scope);
   const { holder, inboxNonce, space } = request.scope;
   const tags = [
     `profile:${request.profile}`,
@@ -72,27 +73,33 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
     ...(request.name === undefined ? [] : [`name:${Buffer.from(request.name).toString("hex")}`]),
     ...(request.capabilities ?? []).map((capability) => `may:${capability}`),
   ];
-  const jwt = signedJwt(
-    {
-      sub: request.userKey,
-      // The NATS JWT library's default. A broker in operator mode ignores it.
-      aud: "NATS",
-      name: dotForm(request.listedAs ?? holder.principal),
-      iat: request.issued ?? Math.floor(Date.now() / 1000),
-      exp: request.expires,
-      nats: {
-        ...permissionClaims(permissions, profile),
-        subs: request.limits.subs,
-        payload: request.limits.payload,
-        data: -1,
-        bearer_token: false,
-        issuer_account: request.accountKey,
-        tags,
-        type: "user",
+  const sign = (permissions: Permissions): MintedJwt => ({
+    permissions,
+    jwt: signedJwt(
+      {
+        sub: request.userKey,
+        // The NATS JWT library's default. A broker in operator mode ignores it.
+        aud: "NATS",
+        name: dotForm(request.listedAs ?? holder.principal),
+        iat: request.issued ?? Math.floor(Date.now() / 1000),
+        exp: request.expires,
+        nats: {
+          ...permissionClaims(permissions, profile),
+          subs: request.limits.subs,
+          payload: request.limits.payload,
+          data: -1,
+          bearer_token: false,
+          issuer_account: request.accountKey,
+          tags,
+          type: "user",
+        },
       },
-    },
-    request.signer,
-  );
+      request.signer,
+    ),
+  });
+  const full = sign(permissionsOf(rows, request.account));
+  const { jwt, permissions } =
+    full.jwt.length <= MAX_JWT_BYTES ? full : sign(permissionsOf(withoutExtras(rows), request.account));
   const { scope } = request;
   // The grant limit applies to agents, the only scope with `serves`. A JWT is longer than the grant that it contains,
   // so most logins can skip measuring the grant.

@@ -5,7 +5,7 @@
 import { type CotalError, ErrorCode, notExecuted } from "../core/contract/errors.ts";
 import type { AgentScope } from "./client-profiles.ts";
 import { type Permissions, permissionsOf } from "./permissions.ts";
-import { Account } from "../core/contract/permission-row.ts";
+import { Account, type Row } from "../core/contract/permission-row.ts";
 import { MAX_JWT_BYTES } from "../identity/keys/user-jwt.ts";
 import { profileRows } from "./matrix.ts";
 
@@ -72,8 +72,10 @@ export function checkGrantSize(scope: AgentScope): void {
   throw tooLarge("grant", size, MAX_GRANT_BYTES, [...allowSubscribe, ...allowPublish, ...commandNames]);
 }
 
+export const withoutExtras = (rows: readonly Row[]): Row[] => rows.filter(({ isExtra }) => isExtra !== true);
+
 function subjectBytes(scope: AgentScope): number {
-  const { pub, sub } = permissionsOf(profileRows("agent", scope), Account.Front);
+  const { pub, sub } = permissionsOf(withoutExtras(profileRows("agent", scope)), Account.Front);
   return Buffer.byteLength([...pub.allow, ...sub.allow, ...sub.deny].join(""));
 }
 

@@ -1,7 +1,7 @@
 /** The interoperability scenario of §12 between the SDK and examples/go-client, which uses only stock nats.go. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -12,6 +12,9 @@ import type { InboxItem, SessionOptions } from "../../shared/sdk/index.ts";
 import { type LocalSpace, createLocalSpace } from "../support/local-space.ts";
 import { printed } from "../support/printed.ts";
 import { until } from "../support/until.ts";
+import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
+import { withDaemons } from "../support/cli.ts";
+import { personaText } from "../support/managed-space.ts";
 
 /** `scripts/debian-go.sh` makes one for a machine without the Go module proxy. */
 const GO = process.env["GO_BIN"] ?? "go";
@@ -26,12 +29,19 @@ type GoEvent = Record<string, unknown>;
 type Login = { readonly flags: string[]; readonly sdk: Omit<SessionOptions, "servers"> };
 
 /** Step 1: gives an actor the channel and a role, and returns how each kind of client logs in as it. */
-async function provision(space: LocalSpace, mode: Mode, actor: string, role?: string): Promise<Login> {
+async function provision(
+  space: LocalSpace,
+  mode: Mode,
+  actor: string,
+  role?: string,
+  capabilities: string[] = [],
+): Promise<Login> {
   if (mode === "open") {
     const flags = ["-actor", actor, ...(role === undefined ? [] : ["-role", role])];
     return { flags, sdk: { credentials: { kind: "open", actor }, ...(role && { role }) } };
   }
   const rights = ["--subscribe", CHANNEL, "--publish", CHANNEL, ...(role === undefined ? [] : ["--role", role])];
+  rights.push(...capabilities.flatMap((capability) => ["--capability", capability]));
   if (mode === "static") {
     const file = join(space.state, `${actor}.creds`);
     await space.json("mint", "--owner", "acme", "--actor", actor, ...rights, "--out", file);
@@ -88,6 +98,79 @@ async function startSdk(space: LocalSpace, { sdk }: Login) {
   return { session, id: session.me.id, items, next };
 }
 
+/** Each side serves an endpoint that the other uses. */
+async function expectEndpoints(program: string, space: LocalSpace, mode: Mode): Promise<void> {
+  const [inGo, inSdk] = ["com.example.go", "com.example.sdk"];
+  const hostLogin = await provision(space, mode, "host", undefined, ["serve"]);
+  const server = await startGo(program, space, hostLogin);
+  const owner = mode === "static" ? "acme" : server.id.split(".")[0];
+  if (mode !== "open") for (const endpoint of [inGo, inSdk]) await space.call("endpoint-assign", { endpoint, owner });
+  const instance = String((await server.run(`serve ${inGo}`, "serving"))["instanceId"]);
+  const cluster = defineCluster({
+    urn: `${inSdk}.v1`,
+    revision: 1,
+    commands: [defineAction({ name: "deploy", input: z.string(), output: z.string() })],
+  });
+  const handlers = handlersOf(cluster, {
+    deploy: async (version, { progress, checkpoint }) => {
+      await progress("built");
+      await checkpoint("release", { timeoutMs: 600_000 });
+      return `released ${version}`;
+    },
+  });
+  const host = await hostEndpoint(
+    { ...hostLogin.sdk, servers: [space.url] },
+    { endpoint: inSdk, clusters: [cluster], handlers },
+  );
+
+  const login = await provision(space, mode, "user", undefined, [inGo, `${inGo}:worker`, inSdk]);
+  const [go, session] = [await startGo(program, space, login), await space.sessions.own(login.sdk)];
+  expect(await session.endpoints.call(inGo, "upper", "a call")).toMatchObject({ data: "A CALL" });
+  const as = mode === "static" ? ["--creds", login.flags[1]] : ["--as", "user"];
+  expect(
+    JSON.stringify(await space.json("call", inGo, "upper", "--args", '"one instance"', "--instance", instance, ...as)),
+  ).toContain("ONE INSTANCE");
+  expect(await (await session.submit(inGo, "upper-action", "an action")).result()).toBe("AN ACTION");
+
+  const { id: item } = await go.run(`submit ${inGo} upper-pool "an item"`, "accepted");
+  expect(await go.run(`work ${inGo} upper-pool`, "committed")).toMatchObject({ state: "succeeded" });
+  expect(await go.next({ event: "result", id: item })).toMatchObject({
+    result: { state: "succeeded", data: "AN ITEM" },
+  });
+
+  const { id, data } = await go.run(`submit ${inSdk} deploy "1.2"`, "waiting");
+  expect(await go.next({ event: "progress", id })).toMatchObject({ data: "built" });
+  expect(await go.run(`call ${inSdk} resume {"token":"${data.checkpoint}"}`, "result")).toMatchObject({
+    id,
+    result: { data: "released 1.2" },
+  });
+  const second = await go.run(`submit ${inSdk} deploy "1.3"`, "waiting");
+  expect(await go.run(`call ${inSdk} cancel ${JSON.stringify({ goalId: second.id })}`, "result")).toMatchObject({
+    result: { state: "cancelled" },
+  });
+  for (const line of [`submit ${inSdk} deploy 5`, `call ${inGo} upper 5`])
+    expect((await go.run(line, "error"))["message"]).toMatch(/^bad-request/);
+  await host.drain();
+  expect([await go.stop(), await server.stop()]).toEqual([1, 0]);
+}
+
+async function expectAgentsAndRuns(program: string, space: LocalSpace): Promise<void> {
+  const go = await startGo(program, space, await provision(space, "user", "lead", undefined, ["spawn", "run"]));
+  const { result } = await go.run('submit manager spawn {"persona":"helper"}', "result");
+  expect(result).toMatchObject({ state: "succeeded", data: { name: "helper" } });
+  expect(await go.run('submit manager turn {"agent":{"name":"helper"},"prompt":"Hello"}', "result")).toMatchObject({
+    result: { state: "succeeded" },
+  });
+  const { data } = await go.run(
+    'call workflow run-start {"source":"cotal.output(cotal.input + 1);","input":41,"key":"first"}',
+    "reply",
+  );
+  const show = async () =>
+    (await go.run(`call workflow run-show {"runId":"${data.runId}","waitMs":5000}`, "reply")).data;
+  await expect.poll(show, { timeout: WAIT_MS }).toMatchObject({ state: "completed", output: 42 });
+  expect(await go.stop()).toBe(0);
+}
+
 // In CI, a missing Go fails the build below.
 describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
   let folder: string;
@@ -95,6 +178,7 @@ describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "cotal-go-"));
     program = join(folder, "go-client");
+    writeFileSync(join(folder, "helper.md"), personaText("agent: scripted"));
     // The example has no go.sum, so Go must be allowed to write one. Debian's wrapper sets its own flags.
     const cwd = join(import.meta.dirname, "..", "..", "examples", "go-client");
     await execa(GO, ["build", "-o", program, "."], { cwd, env: { GOFLAGS: "-mod=mod" } });
@@ -107,7 +191,8 @@ describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
     async (mode) => {
       const space = await createLocalSpace();
       onTestFinished(() => space.stop());
-      await space.up(["--auth", mode]);
+      const withAgents = ["--personas", folder, withDaemons("manager", "workflow")];
+      await space.up(["--auth", mode, ...(mode === "user" ? withAgents : [])], { COTAL_MANAGER_WORKSPACE: folder });
       // `cotal up` returns only when `describe` works.
       expect(await space.call("describe", undefined, { endpoint: "delivery" })).toMatchObject({ endpoint: "delivery" });
       await space.audit();
@@ -173,6 +258,8 @@ describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
       expect(bob.messages("channel").filter(({ from }) => from === alice.id)).toHaveLength(2);
       const taken = [...bob.messages("anycast"), ...carol.items.filter(({ kind }) => kind === "ask")];
       expect(taken.map(({ id }) => String(id)).toSorted()).toEqual(requests.toSorted());
+      await expectEndpoints(program, space, mode);
+      if (mode === "user") await expectAgentsAndRuns(program, space);
       if (mode === "open") return;
 
       // A post to an offline member arrives as a durable copy, which passes the sender check.

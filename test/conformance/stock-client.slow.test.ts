@@ -191,7 +191,7 @@ function describeAuthenticated(getSpace, mode) {
   });
 
   test("W9.06 W9.16 W9.19 every other stream and consumer is refused, with advice", async () => {
-    const readable = ["CHAT_main", PRESENCE, CHANNELS];
+    const readable = ["CHAT_main", "EPF_main", "EPE_main", "KV_cotal_records_main", PRESENCE, CHANNELS];
     for (const stream of allStreams("main")) {
       const requests = [
         ...(readable.includes(stream) ? [] : [[`STREAM.INFO.${stream}`]]),
@@ -200,7 +200,8 @@ function describeAuthenticated(getSpace, mode) {
           : [
               [`STREAM.MSG.GET.${stream}`, { seq: 1 }],
               [`DIRECT.GET.${stream}`, { next_by_subj: ">", batch: 10 }],
-              [`CONSUMER.INFO.${stream}.${member.consumerName("dm")}`],
+              // In a bucket, any name is one of the client's own watches.
+              ...(stream === "KV_cotal_records_main" ? [] : [[`CONSUMER.INFO.${stream}.${member.consumerName("dm")}`]]),
             ]),
       ];
       for (const [request, body] of requests) {
@@ -294,6 +295,27 @@ function describeAuthenticated(getSpace, mode) {
     );
     expect(answers.map(({ subject }) => subject).filter((subject) => replies.includes(subject))).toEqual([]);
     everything.stop();
+  });
+
+  test("W9.05 a watch needs no name, as in nats.py, and belongs to its creator", async () => {
+    const deliver_subject = `${member.nc.options.inboxPrefix}.unnamed`;
+    const config = {
+      deliver_subject,
+      filter_subject: "$KV.cotal_channels_main.>",
+      ack_policy: "none",
+      flow_control: true,
+      idle_heartbeat: 5e9,
+    };
+    const create = async (client) =>
+      (await ask(client, `CONSUMER.CREATE.${CHANNELS}`, { stream_name: CHANNELS, config })).json();
+    const seen = await tap(member.nc, deliver_subject);
+    expect((await create(mallory)).error.code).toBe(403);
+    const { name } = await create(member);
+    await expect.poll(seen.subjects).toContain("$KV.cotal_channels_main.general");
+    expect(seen.subjects()).not.toContain("$KV.cotal_channels_main.secret");
+    expect(await member.jsm.consumers.info(CHANNELS, name)).toMatchObject({ name });
+    await expect(mallory.jsm.consumers.info(CHANNELS, name)).rejects.toThrow(/consumer not found/);
+    seen.stop();
   });
 
   test("an actor has a limited number of watches", async () => {

@@ -7,6 +7,7 @@
  * 2. A watch is stored under a name that starts with the client's lifecycle UID, so nobody else can address it.
  * 3. The read list is checked again at every pull of history.
  */
+import { createHash } from "node:crypto";
 import { z } from "zod";
 import { type Json, asObject } from "../../../shared/core/broker/api.ts";
 import { jsApi, kvAll, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
@@ -23,6 +24,7 @@ import { DEFAULTS_KEY } from "../../../shared/messaging/contract/channel-config.
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
 import { type ApiRequest, type Reply, askBroker, assertDeliverable, denied, jsonReply, parseBody } from "./request.ts";
 import { SubjectFilter, readableBucket } from "./streams.ts";
+import { READ_ADVICE, isRecords, readablePatterns } from "./endpoint-data.ts";
 
 const SECOND_NS = 1e9;
 const MAX_PULL_NS = 60 * SECOND_NS;
@@ -81,8 +83,9 @@ export async function consumerDelete(request: ApiRequest): Promise<Reply[]> {
 
 export async function consumerCreate(request: ApiRequest): Promise<Reply[]> {
   const { stream, rest, names } = request;
+  // nats.py names no consumer. The body has the watch's own inbox, and a repeated request gets the same name.
+  const [name = createHash("sha256").update(request.body).digest("hex").slice(0, 32)] = rest;
   // Refuse a forbidden stream before its options, whose errors would mislead.
-  const [name = ""] = rest;
   const stored = temporaryName(request, name);
   const { config: asked, action } = parseBody(request, CreateBody);
   const filters = asked.filter_subject ? [asked.filter_subject] : (asked.filter_subjects ?? []);
@@ -131,7 +134,7 @@ function temporaryName(request: ApiRequest, name: string): string {
     if (name === own) return own;
     throw denied(`you may not use the consumer ${name}`, `read history with a consumer named ${own}`);
   }
-  if (readableBucket(request) === undefined) {
+  if (readableBucket(request) === undefined && !isRecords(request)) {
     throw denied(`you may not manage consumers of the stream ${stream}`, "get your existing durable by its name");
   }
   if (!/^[\w-]{1,128}$/.test(name)) throw badRequest("a consumer's name must be 1 to 128 letters, digits, _ or -");
@@ -168,19 +171,17 @@ async function watchConfig(
   filters: readonly string[],
   name: string,
 ): Promise<Json> {
-  const { names, acl, stream, sender } = request;
+  const { stream, sender } = request;
   if (!asked.deliver_subject) throw badRequest("a watch needs a push consumer", "use your library's KV watch");
   assertDeliverable(request, asked.deliver_subject);
-  const { channels, presence } = names.bucket;
-  // A bare `>` would also match the space's own settings, which `isVisible` hides only for tidiness: any reader can
-  // get them with the `space` command.
-  const readable =
-    readableBucket(request)?.name === channels
-      ? [DEFAULTS_KEY, ...acl.list].map((pattern) => kvKey(channels, pattern))
-      : [kvAll(presence)];
+  const readable = await watchableKeys(request, filters);
   const wanted = filters.length === 0 ? [">"] : filters;
   const allowed = minimalList(wanted.flatMap((one) => readable.flatMap((other) => intersection(one, other) ?? [])));
-  if (allowed.length === 0) throw denied("you may not read those keys", "watch the channels in your read list");
+  if (allowed.length === 0)
+    throw denied(
+      "you may not read those keys",
+      isRecords(request) ? READ_ADVICE : "watch the channels in your read list",
+    );
 
   const listed = await askBroker(request, jsApi.consumerNames(stream), {});
   if (listed["error"] !== undefined) throw notExecuted(ErrorCode.Unavailable, "cannot count watches", "try again");
@@ -194,5 +195,17 @@ async function watchConfig(
     );
   }
   const { deliver_subject, idle_heartbeat } = asked;
-  return { filter_subjects: allowed, deliver_subject, idle_heartbeat, inactive_threshold: IDLE_NS.watch };
+  // For `watch-review.ts`.
+  const metadata = { ...sender.principal, uid: sender.uid };
+  return { metadata, filter_subjects: allowed, deliver_subject, idle_heartbeat, inactive_threshold: IDLE_NS.watch };
+}
+
+async function watchableKeys(request: ApiRequest, filters: readonly string[]): Promise<string[]> {
+  if (isRecords(request)) return readablePatterns(request, filters);
+  const { channels, presence } = request.names.bucket;
+  // A bare `>` would also match the space's own settings, which `isVisible` hides only for tidiness: any reader can
+  // get them with the `space` command.
+  return readableBucket(request)?.name === channels
+    ? [DEFAULTS_KEY, ...request.acl.list].map((pattern) => kvKey(channels, pattern))
+    : [kvAll(presence)];
 }

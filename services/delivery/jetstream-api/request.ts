@@ -14,6 +14,7 @@ import type { ReadAcl } from "../mediator/read-list.ts";
 import type { Sender } from "./senders.ts";
 
 export type ApiRequest = ApiAddress & {
+  readonly space: string;
   readonly store: NatsConnection;
   readonly names: SpaceNames;
   readonly subjects: SpaceSubjects;
@@ -41,7 +42,7 @@ export function parseBody<T>({ body }: ApiRequest, schema: z.ZodType<T>): T {
 }
 
 /** Returns the broker's response, even if it reports an error. */
-export async function askBroker({ store }: ApiRequest, subject: string, body?: object): Promise<Json> {
+export async function askBroker({ store }: Pick<ApiRequest, "store">, subject: string, body?: object): Promise<Json> {
   const text = body === undefined ? "" : JSON.stringify(body);
   const { data } = await request(store, subject, text, { timeoutMs: API_TIMEOUT_MS }).catch((thrown: unknown) => {
     throw fromNats(thrown, "ask the store");

@@ -34,6 +34,8 @@ import { costOf, createRateLimit } from "./rate-limit.ts";
 import { type ApiRequest, type Reply, askBroker, jsonReply, statusReply } from "./request.ts";
 import { MAX_REQUEST_BYTES, type Sender, createSenders, currentUid, senderOf } from "./senders.ts";
 import { directGet, messageGet, streamInfo } from "./streams.ts";
+import { isRecords } from "./endpoint-data.ts";
+import { reviewWatches } from "./watch-review.ts";
 
 const HANDLERS: Readonly<Record<ApiVerb, (request: ApiRequest) => Promise<Reply[]>>> = {
   "account-info": async (request) => jsonReply(await askBroker(request, jsApi.info)),
@@ -57,9 +59,10 @@ export async function serveJetStreamApi(scope: SpaceScope, identity: Identity, d
   const connect = async (name: string, account: Identity["front"]) =>
     (await scope.connect(name, await identity.credential("jetstream-responder", account, {}))).nc;
   const [front, store] = await Promise.all([connect("api", identity.front), connect("api-store", identity.store)]);
-  const context = { store, names: spaceNames(space), subjects: spaceSubjects(space) };
+  const context = { space, store, names: spaceNames(space), subjects: spaceSubjects(space) };
   const [addressOf, aclOf, senders] = [apiAddressParser(space), storedAcl(store, space), createSenders()];
   const rate = createRateLimit(scope, disconnect);
+  const onWatch = reviewWatches(scope, context, aclOf);
   const inTurn = pLimit(CONCURRENCY);
   const queues = new Map<string, ReturnType<typeof pLimit>>();
 
@@ -84,6 +87,7 @@ export async function serveJetStreamApi(scope: SpaceScope, identity: Identity, d
         });
       });
     } finally {
+      if (address.verb === "consumer-create" && isRecords({ ...address, ...context })) onWatch();
       if (queue.activeCount + queue.pendingCount === 0) queues.delete(who);
     }
   };

@@ -14,6 +14,7 @@ import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
 import { type ApiRequest, type Reply, askBroker, denied, jsonReply, parseBody, statusReply } from "./request.ts";
+import { isEndpointData, readEndpointData } from "./endpoint-data.ts";
 
 /** A bucket that clients may read, and which of its subjects the sender may. */
 type ReadableBucket = { readonly name: string; readonly isVisible: (subject: string) => boolean };
@@ -40,12 +41,12 @@ export async function streamInfo(request: ApiRequest): Promise<Reply[]> {
     stream === names.chat
       ? (subject: string): boolean => acl.covers(parseSubject(subject)?.rest ?? "")
       : readableBucket(request)?.isVisible;
-  if (isVisible === undefined && (stream !== names.task || acl.role === undefined)) {
+  if (isVisible === undefined && !isEndpointData(request) && (stream !== names.task || acl.role === undefined)) {
     throw denied(`you may not inspect the stream ${stream}`, "to read your inbox, get its consumer by name");
   }
   const { subjects_filter: filter, offset } = parseBody(request, InfoBody);
   if (filter === undefined) return jsonReply(await askBroker(request, jsApi.streamInfo(stream)));
-  if (isVisible === undefined) throw denied("you may not list the senders of role requests", "omit subjects_filter");
+  if (isVisible === undefined) throw denied(`you may not list the subjects of ${stream}`, "omit subjects_filter");
 
   const info = await askBroker(request, jsApi.streamInfo(stream), { subjects_filter: filter });
   const state = asObject(info["state"]);
@@ -117,6 +118,7 @@ function storedReply(stream: string, entry: StoredEntry) {
 async function readOne(request: ApiRequest, query: GetBody): Promise<StoredEntry | undefined> {
   const { store, stream, names } = request;
   const { last_by_subj: subject, seq = 0 } = query;
+  if (isEndpointData(request)) return readEndpointData(request, query);
   if (stream === names.epc && subject !== undefined) return leaderRead(store, stream, { last_by_subj: subject });
   if (subject === undefined && query.next_by_subj !== undefined) return (await scan(request, query, 1)).entries[0];
   const { isVisible } = bucketToRead(request);
@@ -162,6 +164,11 @@ async function scan(request: ApiRequest, query: GetBody, batch: number) {
 function bucketToRead(request: ApiRequest): ReadableBucket {
   const bucket = readableBucket(request);
   if (bucket !== undefined) return bucket;
+  if (isEndpointData(request))
+    throw denied(
+      `you may not get batches from ${request.stream}`,
+      "get one message at a time, with next_by_subj and seq",
+    );
   throw denied(
     `you may not get messages from the stream ${request.stream}`,
     "read history through your chathist_ consumer, your inbox through its durable, and a contract by its subject",

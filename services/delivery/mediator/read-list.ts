@@ -14,6 +14,7 @@ export type ReadAcl = {
   readonly list: readonly string[];
   /** The role whose queue the caller may read. */
   readonly role?: string | undefined;
+  readonly capabilities?: readonly string[] | undefined;
   /** Throws `permission-denied` unless every channel that the pattern matches is readable. */
   readonly assertReadable: (pattern: string) => void;
   readonly covers: (channel: string) => boolean;
@@ -31,7 +32,7 @@ export function storedAcl(nc: NatsConnection, space: string): AclReader {
     if (entry === undefined || entry.deleted) throw denied("this actor has no read permissions");
     const row = AclRow.safeParse(entry.value);
     if (!row.success) throw denied("this actor's stored read permissions cannot be parsed");
-    return { ...readAcl(row.data.allowSubscribe), role: row.data.role };
+    return { ...readAcl(row.data.allowSubscribe), role: row.data.role, capabilities: row.data.capabilities };
   };
 }
 

@@ -4,7 +4,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import type { FactReader } from "../../../shared/actions/server/facts.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { builtinContract, isBuiltinEndpoint } from "../../../shared/profiles/builtin-contracts.ts";
-import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type FetchArtifact, fetchSchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
@@ -18,6 +18,8 @@ import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts"
 import { RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
 import { batchReads } from "./batch-reads.ts";
+import { type Descriptor, PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { describeClusters } from "../../../shared/endpoints/contract/schema/registered.ts";
 
 export type RegisteredCommand = {
   readonly document: CommandDocument;
@@ -25,14 +27,21 @@ export type RegisteredCommand = {
   readonly checkArgs: (args: unknown) => void;
 };
 
-/** Both methods return every registered version of a command, latest first, as instances are upgraded one by one. */
+/** The lists have every registered version of a command, latest first, as instances are upgraded one by one. */
 export type Contracts = {
   readonly cached: (endpoint: string) => readonly RegisteredCommand[];
   readonly refresh: (endpoint: string) => Promise<readonly RegisteredCommand[]>;
+  /** Describes the latest registration that `refresh` has read. */
+  readonly describe: (endpoint: string) => Promise<Descriptor>;
 };
 
 /** Commands by cluster digest, from the registrations before the sequence `cursor`. */
-type Known = { readonly cursor: number; readonly clusters: ReadonlyMap<string, readonly RegisteredCommand[]> };
+type Known = {
+  readonly cursor: number;
+  readonly clusters: ReadonlyMap<string, readonly RegisteredCommand[]>;
+  readonly latest?: Latest | undefined;
+};
+type Latest = { readonly registrationRevision: number; readonly digests: readonly string[]; descriptor?: Descriptor };
 
 const MAX_CACHED_ENDPOINTS = 256;
 
@@ -57,21 +66,35 @@ export function createContracts({ store, space }: FactReader): Contracts {
 
   const readRegistrations = async (endpoint: string): Promise<Known> => {
     let cursor = known.get(endpoint)?.cursor ?? 1;
+    let latest = known.get(endpoint)?.latest;
     const clusters = new Map(known.get(endpoint)?.clusters);
     // Matches the registration of each of the endpoint's instances. Here `svc` is a record kind, not a role request.
     const filter = `svc.${endpointToken(endpoint)}.*.spec`;
     for await (const row of bucketOf({ store, names }, "records").rows({ filter, cursor, limit: 100, via: "leader" })) {
       cursor = row.seq + 1;
-      for (const digest of RegistrationSpec.safeParse(parseJson(row.data)).data?.clusterDigests ?? []) {
+      const digests = RegistrationSpec.safeParse(parseJson(row.data)).data?.clusterDigests ?? [];
+      if (digests.length > 0) latest = { registrationRevision: row.seq, digests };
+      for (const digest of digests) {
         if (clusters.has(digest)) continue;
         clusters.set(digest, await Promise.all((await fetchCluster(digest, fetch)).commands.map(loadCommand)));
       }
     }
-    return { cursor, clusters };
+    return { cursor, clusters, latest };
   };
 
   return {
     cached: (endpoint) => known.get(endpoint)?.commands ?? [],
+    describe: async (endpoint) => {
+      const latest = known.get(endpoint)?.latest;
+      if (latest === undefined)
+        throw notExecuted(ErrorCode.Unavailable, `the contract of ${endpoint} is not loaded`, "try again");
+      const identity = {
+        endpoint,
+        protocol: { v: PROTOCOL_VERSION },
+        registrationRevision: latest.registrationRevision,
+      } as const;
+      return (latest.descriptor ??= { ...identity, ...(await describeClusters(latest.digests, fetch)) });
+    },
     refresh: batchReads(async (endpoint) => {
       const found = isBuiltinEndpoint(endpoint) ? builtinCommands(endpoint) : await readRegistrations(endpoint);
       const commands = [...found.clusters.values()].toReversed().flat();

@@ -35,6 +35,7 @@ import { admissionOf } from "../pools/admission.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
+import { announceDecision, announceEarlierResult } from "./announce.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
@@ -77,10 +78,12 @@ async function record(
       );
   }
   notify(journal, ref, goalStatusOf(ref.endpoint, decision));
+  announceDecision(journal, ref, decision);
   if (checked.kind === "valid" && checked.target !== undefined && journal.ledger !== undefined) {
     await recordDecision(journal.ledger, ref, checked.target, decision);
   }
   const repeat = decision.fingerprint === checked.fingerprint ? "duplicate" : "conflict";
+  if (decision !== proposed && repeat === "duplicate") await announceEarlierResult(journal, ref, decision);
   journal.hooks.onDecision(decision === proposed ? decision.decision : repeat);
   return decision;
 }

@@ -51,6 +51,7 @@ import { GOALS } from "../endpoints/commit-log.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { announceWaiting } from "./announce.ts";
 
 type WorkRequest = Exclude<ExecutorRequest, { op: "open" }>;
 
@@ -95,6 +96,7 @@ async function check(
   if (!isChange) return instruct(journal, goal, status);
   const changed = await writeStatusRow({ ...journal, writer: commit }, goal, status, { state, checkpoint, prompt });
   notify(journal, goal, { ...goalStatusOf(goal.endpoint, goal.fact), state, checkpoint, prompt });
+  announceWaiting(journal, goal, changed.row);
   return instruct(journal, goal, changed);
 }
 

@@ -29,6 +29,7 @@ import {
   resultSubject,
 } from "../../../shared/actions/contract/subjects.ts";
 import { type Journal, authorize, notify } from "./context.ts";
+import { announce } from "./announce.ts";
 
 export type Accepted = SubmissionRef & { readonly fact: AcceptanceFact };
 export type AcceptedGoal = Accepted & GoalRef;
@@ -59,6 +60,7 @@ export async function completeGoal(
   status: StoredStatus,
   result: ResultFact,
 ): Promise<ResultFact> {
+  announce(journal, resultSubject(journal.space, goal), result);
   notify(journal, goal, { ...goalStatusOf(goal.endpoint, goal.fact, result), attempt: status.row.attempt });
   if (result.receipt !== undefined) await publishReceipt(journal, goal, result.receipt);
   for (let current = status; !isTerminal(current.row.state);) {
@@ -86,6 +88,7 @@ export async function finishEffect(
     EffectFact,
     proposed,
   );
+  announce(journal, effectSubject(journal.space, work), effect);
   notify(journal, work, goalStatusOf(work.endpoint, work.fact, effect));
   if (effect.receipt !== undefined) await publishReceipt(journal, work, effect.receipt);
   if (journal.ledger !== undefined) await closeObligation(journal.ledger, work, work.fact);

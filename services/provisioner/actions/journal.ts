@@ -60,7 +60,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
   const ensureCanonicalizer = async (endpoint: string): Promise<void> => {
     if (stopping.signal.aborted) return;
     if (!canonicalizers.has(endpoint)) canonicalizers.set(endpoint, startCanonicalizer(journal, endpoint));
-    await journal.contracts.refresh(endpoint);
+    await requests.refresh(endpoint);
   };
 
   const sweep = async (): Promise<void> => {
@@ -79,7 +79,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
   };
   void repeat({ delay: SWEEP_MS, signal: stopping.signal, onError: hooks.onFault }, sweep);
 
-  const stopRequests = serveRequests(journal, {
+  const requests = serveRequests(journal, {
     open: async (endpoint) => {
       await ensureConsumers(journal, endpoint);
       await ensureCanonicalizer(endpoint);
@@ -90,7 +90,7 @@ export function startJournal(journal: Journal): { readonly stop: () => Promise<v
       stopping.abort();
       await Promise.all([
         waitAtMost(
-          stopRequests().then(() => journal.commits.stop()),
+          requests.stop().then(() => journal.commits.stop()),
           STOP_MS,
         ),
         ...[...canonicalizers.values()].map(({ stop }) => stop()),

@@ -1,8 +1,9 @@
 /**
  * Receives the requests of executors, and the reserved commands, which the provisioner answers for every endpoint:
- * `cancel` and `resume` from callers, and `lease` and `commit` from pool workers.
+ * `cancel` and `resume` from callers, and `lease` and `commit` from pool workers. It also answers `describe` for a
+ * virtual endpoint, which has only pools and may have no instance.
  */
-import type { Msg } from "@nats-io/transport-node";
+import type { Msg, Subscription } from "@nats-io/transport-node";
 import type { z } from "zod";
 import { createKeyedLimiter } from "../../../shared/endpoints/server/fair-share.ts";
 import { headersOf } from "../../../shared/core/broker/headers.ts";
@@ -33,8 +34,9 @@ import { send } from "../../../shared/endpoints/server/send.ts";
 import { cancelGoal } from "./cancel.ts";
 import type { Journal } from "./context.ts";
 import { handleWork, isCurrent } from "./executors.ts";
-import { workerCommandFilters } from "../../../shared/pools/contract/subjects.ts";
+import { describeFilters, workerCommandFilters } from "../../../shared/pools/contract/subjects.ts";
 import { workerCommands } from "../pools/worker-commands.ts";
+import { RESERVED_DIGESTS } from "../../../shared/endpoints/contract/schema/reserved.ts";
 
 export type RequestDeps = {
   /** Creates an endpoint's consumers and starts deciding its submissions. */
@@ -44,10 +46,11 @@ export type RequestDeps = {
 /** Concurrent requests from the executors of one endpoint, or from the callers of one owner. */
 const MAX_CONCURRENT = 1024;
 const MAX_REQUEST_BYTES = MAX_GOAL_BYTES + 4096;
+const MAX_DESCRIBE_BYTES = 16 * 1024;
 
 type ReservedCommands = {
   readonly filters: readonly string[];
-  readonly run: (subject: EndpointRequestSubject, args: unknown) => Promise<unknown>;
+  readonly run: (subject: EndpointRequestSubject, args: unknown, id: string) => Promise<unknown>;
   readonly maxBytes: number;
   readonly limit: ReturnType<typeof createLimiter>;
 };
@@ -67,8 +70,14 @@ const reservedCommands = (journal: Journal): ReservedCommands[] => [
   },
 ];
 
-/** Returns the function that stops serving and waits for running requests. */
-export function serveRequests(journal: Journal, deps: RequestDeps): () => Promise<void> {
+export type ServedRequests = {
+  /** Reads the endpoint's contract again, and starts or stops describing it. Returns whether it is virtual. */
+  readonly refresh: (endpoint: string) => Promise<boolean>;
+  /** Waits for running requests. */
+  readonly stop: () => Promise<void>;
+};
+
+export function serveRequests(journal: Journal, deps: RequestDeps): ServedRequests {
   const { front, space, self, hooks } = journal;
   const limitExecutor = createLimiter();
   const running = new Set<Promise<void>>();
@@ -82,7 +91,10 @@ export function serveRequests(journal: Journal, deps: RequestDeps): () => Promis
     front.publish(reply, Buffer.from(JSON.stringify(instruction)));
   };
 
-  const answerCaller = async (message: Msg, { run, maxBytes, limit }: ReservedCommands): Promise<void> => {
+  const answerCaller = async (
+    message: Msg,
+    { run, maxBytes, limit }: Omit<ReservedCommands, "filters">,
+  ): Promise<void> => {
     const subject = parseRequestSubject(message.subject);
     if (subject === undefined) return;
     const parsed = readRequest(message.data);
@@ -90,10 +102,12 @@ export function serveRequests(journal: Journal, deps: RequestDeps): () => Promis
     const reply = await limit(subject.owner, async (): Promise<EndpointReply> => {
       if (!parsed.ok) throw parsed.error;
       if (message.data.length > maxBytes) throw badRequest(`the request exceeds ${maxBytes} bytes`);
-      // Like `describe`, a reserved command is in no contract, so it has no digests to compare.
-      const op = { ...parsed.request.op, inputDigest: "", outputDigest: "" };
-      checkRequest(subject, { ...parsed.request, op }, DESCRIBE_CONTRACT, self);
-      return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args) };
+      const contract = { ...DESCRIBE_CONTRACT, ...RESERVED_DIGESTS.get(subject.command) };
+      const { op } = parsed.request;
+      // Released clients send no digests.
+      const { inputDigest, outputDigest } = (op.inputDigest ?? op.outputDigest) === undefined ? contract : op;
+      checkRequest(subject, { ...parsed.request, op: { ...op, inputDigest, outputDigest } }, contract, self);
+      return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args, id) };
     }).catch((thrown: unknown) => errorReply(id, toCotalError(thrown)));
     if (replyExpected) send(front, deriveReply(subject, self), reply);
   };
@@ -118,9 +132,39 @@ export function serveRequests(journal: Journal, deps: RequestDeps): () => Promis
       group.filters.map((filter) => subscribe(filter, (message) => answerCaller(message, group))),
     ),
   ];
-  return async () => {
-    for (const subscription of subscriptions) subscription.unsubscribe();
-    await Promise.all(running);
+
+  // One subscription for all endpoints would keep callers from learning at once that an endpoint has no instance.
+  const virtual = new Map<string, Subscription[]>();
+  const describe = {
+    run: ({ endpoint }: EndpointRequestSubject) => journal.contracts.describe(endpoint),
+    maxBytes: MAX_DESCRIBE_BYTES,
+    limit: createLimiter(),
+  };
+  let isStopped = false;
+  const refresh = async (endpoint: string): Promise<boolean> => {
+    const commands = await journal.contracts.refresh(endpoint);
+    const isVirtual = commands.length > 0 && commands.every(({ document }) => document.pool !== undefined);
+    if (!isVirtual) {
+      for (const subscription of virtual.get(endpoint) ?? []) subscription.unsubscribe();
+      virtual.delete(endpoint);
+    } else if (!virtual.has(endpoint) && !isStopped) {
+      const answer = async (message: Msg): Promise<void> => {
+        if (await refresh(endpoint)) await answerCaller(message, describe);
+      };
+      virtual.set(
+        endpoint,
+        describeFilters(space, endpoint).map((filter) => subscribe(filter, answer)),
+      );
+    }
+    return isVirtual;
+  };
+  return {
+    refresh,
+    stop: async () => {
+      isStopped = true;
+      for (const subscription of [subscriptions, ...virtual.values()].flat()) subscription.unsubscribe();
+      await Promise.all(running);
+    },
   };
 }
 

@@ -33,6 +33,8 @@ import {
   settlementSubject,
 } from "../../../shared/checkpoints/rows.ts";
 import type { SpaceContext } from "../context.ts";
+import { encodeEvent } from "../../../shared/endpoints/contract/events.ts";
+import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
 
 export type CheckpointStore = Pick<SpaceContext, "space" | "names" | "store" | "writer" | "now"> & {
   /** Set in an instance's request. It makes the write that decides the request (`../endpoints/commit-log.ts`). */
@@ -105,7 +107,23 @@ export async function createCheckpoint(context: CheckpointStore, wanted: Checkpo
   }
   const status = { v: 1, state: "waiting", generation: 1, deadline: spec.deadline, observedSpecRevision } as const;
   const revision = await records(committing(context)).tryCreate(statusKey(spec), status);
-  return revision === undefined ? loadCheckpoint(context, spec) : { spec, status, revision };
+  return revision === undefined ? loadCheckpoint(context, spec) : announced(context, { spec, status, revision });
+}
+
+/**
+ * Publishes the event of a status that was just written. A crash can lose it. Built-in endpoints have no such events,
+ * which nobody could read and which would outlast a run's retention.
+ */
+function announced({ store, space }: CheckpointStore, stored: StoredCheckpoint): StoredCheckpoint {
+  const {
+    spec,
+    status: { state, generation, deadline },
+  } = stored;
+  if (isCoreEndpoint(spec.endpoint)) return stored;
+  store.publish(
+    ...encodeEvent(space, spec, { family: "cp", token: spec.token, step: state }, { generation, deadline }),
+  );
+  return stored;
 }
 
 const termsOf = (spec: CheckpointSpec): string => canonicalJson(CheckpointTerms.parse(spec));
@@ -121,7 +139,9 @@ export async function extendCheckpoint(
   assertWaiting(context, stored);
   const status = { ...stored.status, deadline, generation: stored.status.generation + 1 };
   const revision = await records(committing(context)).tryPut(statusKey(ref), status, { ifRevision: stored.revision });
-  return revision === undefined ? extendCheckpoint(context, ref, deadline) : { ...stored, status, revision };
+  return revision === undefined
+    ? extendCheckpoint(context, ref, deadline)
+    : announced(context, { ...stored, status, revision });
 }
 
 /** Returns `undefined` if the checkpoint was already settled. */
@@ -150,7 +170,9 @@ async function copySettlement(
       ? { ...settled, state: fact.outcome, settledAnswerId: fact.answerId }
       : { ...settled, state: fact.outcome };
   const revision = await records(context).tryPut(statusKey(stored.spec), status, { ifRevision: stored.revision });
-  return revision === undefined ? loadCheckpoint(context, stored.spec) : { ...stored, status, revision };
+  return revision === undefined
+    ? loadCheckpoint(context, stored.spec)
+    : announced(context, { ...stored, status, revision });
 }
 
 /** A checkpoint counts as expired from its deadline, even if its timer has not fired yet. */

@@ -2,8 +2,10 @@
 import { join } from "node:path";
 import { readIfThere } from "../../../shared/core/files.ts";
 import type { Artifact } from "../../../shared/endpoints/contract/schema/artifact.ts";
-import type { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { artifactsOf } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { reservedSchemas } from "./reserved-schemas.ts";
 
 export type ArtifactText = Pick<Artifact, "digest" | "text">;
 type Publication = { readonly clusterDigests: readonly string[]; readonly artifacts: readonly ArtifactText[] };
@@ -16,5 +18,10 @@ export function builtinPublication(endpoint: EndpointName): Publication {
   const built = readIfThere(join(import.meta.dirname, "..", publicationFile(endpoint)));
   if (built !== undefined) return JSON.parse(built) as Publication;
   const { clusterDigests, artifacts } = builtinContract(endpoint);
-  return { clusterDigests, artifacts: artifacts.map(({ digest, text }) => ({ digest, text })) };
+  const reserved = endpoint === EndpointName.Provisioner ? reservedSchemas() : [];
+  const all = [...artifacts, ...artifactsOf(reserved.flatMap(({ input, output }) => [input, output]))];
+  return {
+    clusterDigests,
+    artifacts: [...new Map(all.map(({ digest, text }) => [digest, { digest, text }])).values()],
+  };
 }

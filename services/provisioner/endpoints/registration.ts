@@ -45,6 +45,7 @@ import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
 import { assertKeepsTraits } from "../delegation/traits.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
+import { describeReserved } from "../../../shared/endpoints/contract/schema/descriptor.ts";
 
 export async function registerService(
   context: SpaceContext,
@@ -85,7 +86,7 @@ export async function registerService(
   const status = { epoch, state: "starting", observedSpecRevision: registrationRevision };
   await writeStatus(context, { endpoint, instanceId }, status);
   await closeCommits(context, { endpoint, instanceId, epoch });
-  const answer = { registrationRevision, instanceId, epoch };
+  const answer = { registrationRevision, instanceId, epoch, ...describeReserved(submitted.commands) };
   if (registration === undefined) return answer;
   await registration.ledger.open({ ...pending, endpoint, registrationRevision });
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };

@@ -50,7 +50,16 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
     if (!(await pool.writeLease(key, row, before))) return undefined;
     call.granted.set(pool.subjects.lease(key), row);
     const traceparent = request.correlation?.traceparent;
-    return { item: key, sourceSeq, fencingToken, leaseDeadline, args: request.args, traceparent };
+    return {
+      item: key,
+      sourceSeq,
+      fencingToken,
+      attempt: fencingToken,
+      worker,
+      leaseDeadline,
+      args: request.args,
+      traceparent,
+    };
   };
   // Without `before` the lease row is created, which fails if the item already has one.
   const first = await tryLease();

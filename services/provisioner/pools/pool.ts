@@ -31,6 +31,7 @@ import {
 } from "../../../shared/pools/contract/subjects.ts";
 import { type Journal, notify } from "../actions/context.ts";
 import type { RegisteredCommand } from "../actions/contracts.ts";
+import { announce } from "../actions/announce.ts";
 
 export type StoredLease = { readonly row: LeaseRow; readonly revision: number };
 
@@ -137,6 +138,7 @@ export class Pool {
     const ref = submissionOfItem(endpoint, key);
     const { state, data, error, ts: finishedAt, fencingToken: attempt } = result;
     const end = { state, data, error, finishedAt, attempt };
+    announce(journal, this.subjects.result(key), result);
     notify(journal, ref, { endpoint, id: ref.id, command, fingerprint, decidedAt: acceptedAt, ...end });
     return result;
   }

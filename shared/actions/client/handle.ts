@@ -7,10 +7,9 @@ import { backoffDelay } from "../../core/async/backoff.ts";
 import { GOAL_DETAIL, type GoalAnswer, type GoalArgs, GoalStatus } from "../contract/goal-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
-import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, replyError } from "../../endpoints/contract/wire/envelope.ts";
-import { Route } from "../../endpoints/contract/wire/request-subject.ts";
+import { ENVELOPE_VERSION, replyError } from "../../endpoints/contract/wire/envelope.ts";
 import { GoalCommand, type Submitter, progressFilter } from "../contract/subjects.ts";
-import { resultOf } from "../../endpoints/client/caller.ts";
+import { callOn } from "../../endpoints/client/caller.ts";
 import type { RequestTransport } from "../../endpoints/client/transport.ts";
 import { type Notices, isFinal } from "./notices.ts";
 import type { Goal, WaitOptions } from "./types.ts";
@@ -67,7 +66,7 @@ export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = f
     throw notExecuted(ErrorCode.NotFound, `you have no goal ${id} at ${endpoint}`, next);
   };
   const send = async (command: string, args: object): Promise<unknown> =>
-    resultOf(await transport.ask({ address: { route: Route.One, endpoint, command }, args }, DEFAULT_DEADLINE_MS)).data;
+    (await callOn(transport)(endpoint, command, args)).data;
 
   const outcome = async ({ signal }: WaitOptions = {}): Promise<GoalStatus> => {
     const watch = deps.watch(endpoint, id);

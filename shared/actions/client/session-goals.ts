@@ -3,9 +3,8 @@
  * endpoint's stored registration if none answers.
  */
 import { ErrorCode, Outcome, isUnreachable, toCotalError } from "../../core/contract/errors.ts";
-import { type FetchArtifact, documentClosure } from "../../endpoints/contract/schema/closure.ts";
-import { contractDocument } from "../../endpoints/contract/schema/contract.ts";
-import { fetchCluster } from "../../endpoints/contract/schema/resolve.ts";
+import type { FetchArtifact } from "../../endpoints/contract/schema/closure.ts";
+import { describeClusters } from "../../endpoints/contract/schema/registered.ts";
 import { createValidators } from "../../endpoints/contract/schema/validators.ts";
 import { DESCRIBE, EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { createArtifacts } from "../../endpoints/client/artifacts.ts";
@@ -99,15 +98,6 @@ export async function describeFromRegistry(call: Call, fetch: FetchArtifact, end
   const [latest] = instances.toSorted((a, b) => b.registrationRevision - a.registrationRevision);
   if (latest === undefined) return undefined;
   const { instanceId, epoch = 0, protocol, registrationRevision, clusterDigests } = latest;
-  const clusters = await Promise.all(
-    clusterDigests.map(async (digest) => ({ ...(await fetchCluster(digest, fetch)), digest })),
-  );
-  const commands = clusters.flatMap(({ urn, commands: declared }) =>
-    declared.map((command) => ({
-      ...command,
-      cluster: urn,
-      contractDigest: documentClosure(contractDocument(urn, command)).digest,
-    })),
-  );
-  return { data: { endpoint, protocol, registrationRevision, clusters, commands }, by: { instanceId, epoch } };
+  const contract = await describeClusters(clusterDigests, fetch);
+  return { data: { endpoint, protocol, registrationRevision, ...contract }, by: { instanceId, epoch } };
 }

@@ -107,6 +107,16 @@ export const resultFilters = (space: string, owner: string): string[] =>
     subject(space, "epf", "*", topic),
   );
 
+/** Match the decisions and results of one submitter, or of all. */
+export const ownFactFilters = (space: string, match: Pick<Match, "submitter"> = {}): string[] =>
+  ["dec", "goal", "eff", "wrk.*"].map((family) => subject(space, "epf", "*", family, matchSubmitter(match), ">"));
+
+/** Matches the events with which the provisioner reports that a goal waits. */
+export const waitingEventFilter = (space: string): string => subject(space, "epe.*.*.*.goal.*.*.*.*.waiting");
+
+export const ownStatusFilter = (space: string, submitter: Submitter): string =>
+  kvKey(spaceNames(space).bucket.records, `goal.*.${matchSubmitter({ submitter })}.*.status`);
+
 export function parseDecisionSubject(text: string): SubmissionRef | undefined {
   const [root, , plane, endpoint = "", family, ...tokens] = splitSubject(text);
   return root === ROOT && plane === "epf" && family === "dec" ? SUBMISSION.read([endpoint, ...tokens]) : undefined;

@@ -20,7 +20,7 @@ export type HolderScope = {
 export const Account = { Front: "front", Store: "store", Auth: "auth", System: "system" } as const;
 export type Account = (typeof Account)[keyof typeof Account];
 
-export type Row =
+export type Row = { readonly isExtra?: true } & (
   | {
       readonly account: Account;
       readonly op: "pub";
@@ -34,7 +34,14 @@ export type Row =
       /** Restricts the grant to this queue group. A plain subscription is denied. */
       readonly queue?: string;
       readonly why: string;
-    };
+    }
+);
+
+/**
+ * Marks a row that was added to grants after their size limit was released. It does not count towards that limit, and a
+ * credential that would be too large with such rows is minted without them, so that every existing grant stays valid.
+ */
+export const extra = (row: Row): Row => ({ ...row, isExtra: true });
 
 export const pub = (account: Account, subject: string, why: string): Row => ({ account, op: "pub", subject, why });
 

@@ -11,6 +11,7 @@ import { type TransportResponse, type RequestTransport, type TransportOptions, c
 import type { Digests } from "./request.ts";
 import type { Answer, BuiltinCluster } from "../contract/builtin.ts";
 import type { CommandName } from "../contract/schema/declare.ts";
+import { RESERVED_DIGESTS } from "../contract/schema/reserved.ts";
 
 export type CallerOptions = TransportOptions & {
   /** Returns the schema digests to send with a command. Defaults to those of the built-in commands. */
@@ -36,7 +37,7 @@ export function createCaller(options: CallerOptions): Call {
 /** Like `createCaller`, but shares an existing request transport. */
 export function callOn(transport: RequestTransport, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
   return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, traceparent } = {}) => {
-    const digests = digestsOf(endpoint, command, args);
+    const digests = digestsOf(endpoint, command, args) ?? RESERVED_DIGESTS.get(command);
     const response = await transport.ask(
       {
         address: { route: Route.One, endpoint, command },

@@ -3,9 +3,10 @@
  * marks all endpoint events, and `ev` the declared ones.
  */
 import { ROOT, spaceToken } from "../../core/contract/subjects.ts";
-import { joinSubject, writeToken } from "./wire/forms.ts";
+import { type Values, joinSubject, writeToken } from "./wire/forms.ts";
 import { endpointToken } from "./wire/names.ts";
-import { eventTopic } from "./wire/topics.ts";
+import { type EventTopic, eventTopic } from "./wire/topics.ts";
+import { planeSubject } from "./wire/planes.ts";
 
 export function declaredEventTopic(urn: string, event: string): string {
   return eventTopic({ family: "ev", cluster: urn.replaceAll(".", "_"), event });
@@ -16,4 +17,18 @@ export function eventFilter(space: string, endpoint?: string, event?: string): s
   const publisher = [endpoint === undefined ? "*" : endpointToken(endpoint), "*", "*"];
   const topic = event === undefined ? [">"] : ["*", writeToken("event", event)];
   return joinSubject([ROOT, spaceToken(space), "epe", ...publisher, "ev", ...topic]);
+}
+
+/** The subject and body of an event that the provisioner publishes in an instance's name. */
+export function encodeEvent(
+  space: string,
+  { endpoint, instanceId, epoch }: Values<"endpoint" | "instanceId" | "epoch">,
+  about: EventTopic,
+  data: object,
+): [subject: string, body: string] {
+  const topic = eventTopic(about);
+  return [
+    planeSubject(space, { plane: "epe", endpoint, instanceId, epoch, topic }),
+    JSON.stringify({ v: 1, topic, ts: Date.now(), data }),
+  ];
 }

@@ -43,5 +43,9 @@ export function endpointRecordFilter(endpoint: string, kind: string, id: string 
   return `${kindPrefix(endpoint, kind)}.${id === undefined ? "*" : writeToken("id", id)}.*`;
 }
 
+/** Matches the records that an endpoint declares, optionally of one kind. */
+export const declaredRecordFilter = (endpoint: string, kind = "*"): string =>
+  `${endpointToken(endpoint)}.record.${kind}.>`;
+
 /** The id in a key or subject that `endpointRecordFilter` matches. */
 export const recordIdOf = (key: string): string => key.split(".").at(-2) ?? "";

@@ -17,7 +17,9 @@ export function standardClientRows(scope: HolderScope): Row[] {
   const history = `${chat}.${historyConsumer(scope.holder.principal, scope.holder.uid)}`;
   const rows = (why: string, ...requests: string[]): Row[] =>
     requests.map((request) => pub(front, spaceSubjects(scope.space).jsApi(request), why));
-  const watches = [bucket.presence, bucket.channels].map((name) => `CONSUMER.*.${bucketStream(name)}.>`);
+  const watches = [bucket.presence, bucket.channels, bucket.records]
+    .map(bucketStream)
+    .flatMap((stream) => [`CONSUMER.*.${stream}.>`, `CONSUMER.CREATE.${stream}`]);
   return [
     ...rows("§9 ask the delivery service for info and rows", "INFO", "STREAM.>", "DIRECT.>", "CONSUMER.INFO.>"),
     ...rows("§9 ask the delivery service for a watch", ...watches),
@@ -32,8 +34,9 @@ export function standardClientRows(scope: HolderScope): Row[] {
 }
 
 export function jetstreamResponderRows(scope: HolderScope): Row[] {
-  const { chat, dm, dlv, task, epc, bucket } = spaceNames(scope.space);
+  const { chat, dm, dlv, task, epc, epe, epf, bucket } = spaceNames(scope.space);
   const buckets = [bucket.presence, bucket.channels].map(bucketStream);
+  const records = bucketStream(bucket.records);
   const requests = apiRequests(scope.space);
   return [
     inbox(front, scope),
@@ -49,7 +52,15 @@ export function jetstreamResponderRows(scope: HolderScope): Row[] {
       pub(store, jsApi.directGet(stream), "§6 §7 paged read of rows"),
       pub(store, jsApi.consumerNames(stream), "count watches"),
     ]),
-    ...[chat, ...buckets].flatMap((stream) =>
+    ...[epe, epf, records].flatMap((stream) =>
+      [jsApi.streamInfo, jsApi.messageGet].map((subject) =>
+        pub(store, subject(stream), "§13.9 read events, facts and records"),
+      ),
+    ),
+    ...[jsApi.consumerNames, jsApi.consumerList].map((subject) =>
+      pub(store, subject(records), "count and review watches"),
+    ),
+    ...[chat, records, ...buckets].flatMap((stream) =>
       [jsApi.consumerCreate, jsApi.consumerInfo, jsApi.consumerDelete].map((subject) =>
         pub(store, subject(stream, "*"), "§9 temporary consumers for history and watches"),
       ),

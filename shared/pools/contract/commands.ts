@@ -24,12 +24,18 @@ export type LeaseRef = z.infer<typeof LeaseRef>;
 
 export const Lease = LeaseRef.extend({
   leaseDeadline: count,
+  /** Counts the item's leases. Earlier releases omit it and `worker`. */
+  attempt: count.optional(),
+  worker: z.object({ id: z.string(), lifecycleUid: z.string() }).optional(),
   args: z.unknown().optional(),
   traceparent: z.string().optional(),
 });
 export type Lease = z.infer<typeof Lease>;
 
-/** Arguments of `lease` for new items. A retry with the same `key` gets the same leases while they are remembered. */
+/**
+ * Arguments of `lease` for new items. A retry with the same `key`, by default the request's id, gets the same leases
+ * while they are remembered.
+ */
 export const TakeArgs = z.strictObject({
   pool,
   max: count.min(1).max(MAX_BATCH).default(1),
@@ -48,6 +54,9 @@ export const Commit = LeaseRef.extend({
 });
 export type Commit = z.infer<typeof Commit>;
 export const CommitArgs = z.strictObject({ pool, results: batchOf(Commit) });
+/** Commits one lease. A refusal is then the call's error. */
+export const CommitOneArgs = Commit.extend({ pool });
+export const Committed = z.object({ state: z.enum(TERMINAL_STATES) });
 
 /** The answer to one renewal or commit: why it was refused, or else the new deadline or the stored state. */
 export const Verdict = z.object({

@@ -5,7 +5,7 @@ import { spaceNames } from "../../core/contract/names.ts";
 import { ROOT, spaceToken } from "../../core/contract/subjects.ts";
 import { parseCapability } from "../../endpoints/contract/wire/capabilities.ts";
 import { type Values, writeToken } from "../../endpoints/contract/wire/forms.ts";
-import { endpointName, endpointToken, isEndpointName } from "../../endpoints/contract/wire/names.ts";
+import { DESCRIBE, endpointName, endpointToken, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { Rail, railPrefix } from "../../endpoints/contract/wire/rails.ts";
 import type { SubmissionRef } from "../../actions/contract/subjects.ts";
 
@@ -17,6 +17,14 @@ export const WorkerCommand = { Lease: "lease", Commit: "commit" } as const;
 export const workerCommandFilters = (space: string): string[] =>
   Object.values(Rail).flatMap((rail) =>
     Object.values(WorkerCommand).map((command) => [...railPrefix(space, rail), "one", "*", command, ">"].join(".")),
+  );
+
+/** Matches `describe` sent to one endpoint, or to any. */
+export const describeFilters = (space: string, endpoint?: string): string[] =>
+  Object.values(Rail).map((rail) =>
+    [...railPrefix(space, rail), "one", endpoint === undefined ? "*" : endpointToken(endpoint), DESCRIBE, ">"].join(
+      ".",
+    ),
   );
 
 const WORKER = "worker";

@@ -18,6 +18,7 @@ import { type CallerViewAnswer, type CallerViewArgs } from "../../endpoints/cont
 import { AuthzMode } from "../../endpoints/contract/wire/grammar.ts";
 import type { ServiceView } from "../../user-services/contract.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
+import { WorkerCommand, workerEndpointsOf } from "../../pools/contract/subjects.ts";
 
 export type TrustedViewOptions = {
   /** Calls as the actor that hosts the endpoint, because the instance's own credential cannot send requests. */
@@ -103,6 +104,8 @@ function viewFromCapabilities(
     );
   return {
     admits: (command, mode) => {
+      if (command === WorkerCommand.Lease || command === WorkerCommand.Commit)
+        return workerEndpointsOf(capabilities).includes(endpoint);
       const document = contract.commands.get(command)?.document;
       if (document === undefined || (mode !== undefined && !ALLOWED_MODES.has(mode))) return false;
       // The owner of a user-owned service can allow commands without a capability.

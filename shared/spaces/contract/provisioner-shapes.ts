@@ -12,6 +12,7 @@ import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
 import { ChannelConfig } from "../../messaging/contract/channel-config.ts";
 import { groupCount } from "../../core/contract/space-settings.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 
 const channel = z.string().refine(isChannel, "not a concrete channel");
 const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
@@ -174,6 +175,8 @@ export const RegisterAnswer = z.looseObject({
   instanceId: z.string().regex(LIFECYCLE_UID),
   epoch: count,
   credential: ServeCredential.optional(),
+  /** For the descriptor of an endpoint that is not written with the SDK. */
+  reservedCommands: unlisted(z.array(z.looseObject({ name: z.string() }))),
 });
 export type RegisterAnswer = z.infer<typeof RegisterAnswer>;
 

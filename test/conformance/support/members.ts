@@ -13,8 +13,8 @@ export async function startMembers(options) {
     const auth = mode === "user" ? await startAuthService(space, { waitMs: 120_000 }) : undefined;
     await space.delivery.ready();
     const owner = (await auth?.signIn("cli"))?.owner;
-    const grant = async (actor, { subscribe, publish, role }) => {
-      const args = { owner, actor, allowSubscribe: subscribe, allowPublish: publish, role };
+    const grant = async (actor, { subscribe, publish, role, capabilities }) => {
+      const args = { owner, actor, allowSubscribe: subscribe, allowPublish: publish, role, capabilities };
       await space.call("actor-grant", args, { endpoint: "auth", deadlineMs: 45_000 });
     };
     const login = async (actor, more = {}) => {
@@ -32,18 +32,23 @@ export async function startMembers(options) {
       space.defer(() => client.nc.close());
       return client;
     };
+    const sdkCredentials = async (actor, more) => {
+      if (mode === "static") return { kind: "static", text: (await space.mint({ actor, ...LISTS, ...more })).text };
+      await grant(actor, { ...LISTS, ...more });
+      const idToken = async () => (await auth.post("/dev/token", {})).body.idToken;
+      return { kind: "user", space: "main", actor, idToken, exchange: () => auth.face() };
+    };
     return {
       auth,
+      owner: owner ?? "acme",
+      sdkCredentials,
       login,
       connectStock,
       stock: async (actor, more) => connectStock(await login(actor, more)),
       sdk: async (actor, more = {}) => {
         if (mode === "static") return space.sessions.minted({ actor, ...LISTS, ...more });
         if (mode === "open") return space.sessions.open(actor, more);
-        await grant(actor, { ...LISTS, ...more });
-        const idToken = async () => (await auth.post("/dev/token", {})).body.idToken;
-        const credentials = { kind: "user", space: "main", actor, idToken, exchange: () => auth.face() };
-        return space.sessions.own({ credentials, ...more });
+        return space.sessions.own({ credentials: await sdkCredentials(actor, more), ...more });
       },
     };
   });

@@ -66,7 +66,37 @@ export async function stockClient(servers, { id, uid, options, isOpen = false })
     await consumer.delete();
     return found.filter(({ seq }) => seq <= upTo).map((message) => ({ ...deliveryOf(message), historical: true }));
   };
+  const caller = `${id}.${uid}`;
+  const envelope = (op, args, more) =>
+    JSON.stringify({ v: 1, id: randomUUID(), op, args, from: { id, name }, deadlineMs: 20_000, ...more });
+  /** Returns the reply to a call, with its subject (§13.2). */
+  const invoke = async (op, args, { instance, ...more } = {}) => {
+    const [at, tail] = [op.endpoint.replaceAll(".", "_"), `${caller}.${randomUUID()}`];
+    const replies = nc.subscribe(`cotal.${S}.ep.reply.${at}.*.*.${tail}`, { max: 1, ...TIMEOUT });
+    const route = instance === undefined ? `one.${at}` : `inst.${at}.${instance}`;
+    nc.publish(
+      `cotal.${S}.ep.${route}.${op.command}.${tail}`,
+      envelope(op, args, { class: "ephemeral", replyExpected: true, ...more }),
+    );
+    const [reply] = await Array.fromAsync(replies);
+    return { ...reply.json(), subject: reply.subject };
+  };
+  const describe = async (endpoint) => (await invoke({ endpoint, command: "describe" })).data;
+  const resolve = async (endpoint, command) => {
+    const { commands, reservedCommands = [] } = await describe(endpoint);
+    const { inputDigest, outputDigest } = [...commands, ...reservedCommands].find((one) => one.name === command);
+    return { endpoint, command, inputDigest, outputDigest };
+  };
   return {
+    caller,
+    invoke,
+    describe,
+    resolve,
+    call: async (endpoint, command, args, more) => invoke(await resolve(endpoint, command), args, more),
+    submit: async (endpoint, command, args, ids) => {
+      const body = envelope(await resolve(endpoint, command), args, { class: "journal", replyExpected: false, ...ids });
+      return js.publish(`cotal.${S}.epj.${endpoint.replaceAll(".", "_")}.${command}.${caller}`, body);
+    },
     nc,
     js,
     jsm,

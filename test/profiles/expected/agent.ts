@@ -66,6 +66,10 @@ export function agent(who: Who): Expected[] {
           "goals",
         ),
         ...callsOf("com_example_echo", who, "say"),
+        ...["say", "describe", "stop.self", `stop.owner.${who.owner}`].flatMap((command) =>
+          pub(`cotal.${s}.ep.inst.com_example_echo.*.${command}.${caller(who)}.*`),
+        ),
+        ...sub(`cotal.${s}.epe.com_example_echo.*.*.ev.>`),
         ...pub(
           `cotal.${s}.ep.all.com_example_echo.say.${caller(who)}.*`,
           `cotal.${s}.ep.one.com_example_echo.stop.self.${caller(who)}.*`,
@@ -205,7 +209,9 @@ function beyondItsCapability(who: Who): Line[] {
       ask("one", endpoint, `say.${me}`),
     ),
     // The other routes, and the other rail.
-    ask(`inst.com_example_echo`, who.uid, `say.${me}`),
+    ask(`inst.com_example_echo`, who.uid, `log.${me}`),
+    ask(`inst.com_example_echo`, who.uid, `say.${caller(sibling)}`),
+    ask(`inst.com_example_echo`, who.uid, `stop.owner.${stranger.owner}.${me}`),
     ask("v1.one", "com_example_echo", `say.${me}`),
     ask("all", "com_example_echo", `log.${me}`),
     ask("all", "com_example_echo", `stop.self.${me}`),

@@ -5,7 +5,7 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
   const records = (...keys: string[]) => pub(...keys.map((key) => `$KV.cotal_records_${s}.${key}`));
   const rails = [`cotal.${s}.ep`, `cotal.${s}.ep.v1`];
   const reserved = rails.flatMap((rail) =>
-    ["cancel", "resume", "lease", "commit"].map((command) => `${rail}.one.*.${command}.>`),
+    ["cancel", "resume", "lease", "commit", "describe"].map((command) => `${rail}.one.*.${command}.>`),
   );
   const read = ["EPJ", "EPF", "EPC", "EPW", "KV_cotal_records", "KV_cotal_acl"];
   const mustNot = [
@@ -18,6 +18,8 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
     ...sub(`_INBOX_${connId}.>`, `cotal.${s}.epx.*.*.*.>`),
     ...reserved.map((subject) => ({ op: "sub" as const, subject, queue: "journal" })),
     ...pub(`cotal.${s}.epx.*.*.*.>`, `cotal.${s}.epn.*.*.*.*.>`),
+    ...pub(...["dec", "goal", "eff", "wrk.*"].map((family) => `cotal.${s}.epf.*.${family}.*.*.*.>`)),
+    ...pub(`cotal.${s}.epe.*.*.*.goal.*.*.*.*.waiting`),
     ...pub(...rails.map((rail) => `${rail}.reply.*.${uid}.${epoch}.>`)),
   ];
   const store = [

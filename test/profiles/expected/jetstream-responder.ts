@@ -6,6 +6,7 @@ export function jetstreamResponder(who: Who): Expected[] {
   const api = (verbs: readonly string[], streams: readonly string[], tail = "") =>
     pub(...verbs.flatMap((verb) => streams.map((stream) => `$JS.API.${verb}.${stream}${tail}`)));
   const buckets = [`KV_cotal_presence_${s}`, `KV_cotal_channels_${s}`];
+  const records = `KV_cotal_records_${s}`;
   const durables = [`DM_${s}`, `DLV_${s}`, `TASK_${s}`];
   const writes = pub(`cotal.${s}.chat.${dot(stranger)}.general`, `$KV.cotal_presence_${s}.${dot(stranger)}`);
   return [
@@ -29,7 +30,9 @@ export function jetstreamResponder(who: Who): Expected[] {
         ...api(["STREAM.MSG.GET"], [`KV_cotal_acl_${s}`, `EPC_${s}`, ...buckets]),
         ...api(["DIRECT.GET", "CONSUMER.NAMES"], buckets),
         ...api(["CONSUMER.INFO"], durables, ".*"),
-        ...api(["CONSUMER.CREATE", "CONSUMER.INFO", "CONSUMER.DELETE"], [`CHAT_${s}`, ...buckets], ".*"),
+        ...api(["CONSUMER.CREATE", "CONSUMER.INFO", "CONSUMER.DELETE"], [`CHAT_${s}`, records, ...buckets], ".*"),
+        ...api(["STREAM.INFO", "STREAM.MSG.GET"], [`EPF_${s}`, `EPE_${s}`, records]),
+        ...api(["CONSUMER.NAMES", "CONSUMER.LIST"], [records]),
         ...api(["CONSUMER.MSG.NEXT"], [`CHAT_${s}`], ".*"),
       ],
       deny: [],

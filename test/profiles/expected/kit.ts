@@ -115,6 +115,8 @@ export function standardClientMust(who: Who): Line[] {
     "CONSUMER.INFO.>",
     `CONSUMER.*.KV_cotal_presence_${s}.>`,
     `CONSUMER.*.KV_cotal_channels_${s}.>`,
+    `CONSUMER.*.KV_cotal_records_${s}.>`,
+    ...["presence", "channels", "records"].map((bucket) => `CONSUMER.CREATE.KV_cotal_${bucket}_${s}`),
     `CONSUMER.*.${history}`,
     `CONSUMER.CREATE.${history}.>`,
     `CONSUMER.MSG.NEXT.${history}`,
@@ -131,7 +133,7 @@ export function standardClientMust(who: Who): Line[] {
 export const exceptRedirected = (lines: readonly Line[]): Line[] =>
   lines.filter(({ subject }) => !REDIRECTED.test(subject));
 const REDIRECTED =
-  /^\$JS\.API\.(?:INFO$|STREAM\.(?:INFO|MSG\.GET)\.|DIRECT\.GET\.|CONSUMER\.INFO\.|CONSUMER\.(?:CREATE|DELETE)\.KV_cotal_(?:presence|channels)_[^.]+\.|CONSUMER\.CREATE\.(?:DM|TASK)_[^.]+\.)/;
+  /^\$JS\.API\.(?:INFO$|STREAM\.(?:INFO|MSG\.GET)\.|DIRECT\.GET\.|CONSUMER\.INFO\.|CONSUMER\.(?:CREATE|DELETE)\.KV_cotal_(?:presence|channels|records)_[^.]+\.|CONSUMER\.CREATE\.KV_cotal_(?:presence|channels|records)_[^.]+$|CONSUMER\.CREATE\.(?:DM|TASK)_[^.]+\.)/;
 
 /** Denied to every non-daemon client in front (§9). */
 export function untrustedMustNot(who: Who): Line[] {

@@ -33,7 +33,7 @@ export function stateWriter({ space: s, connId, uid, elsewhere }: Who): Expected
           "*.record.*.*.spec",
           "*.record.*.*.status",
         ),
-        ...pub(`$JS.API.STREAM.INFO.KV_cotal_records_${s}`),
+        ...pub(`cotal.${s}.epe.*.*.*.cp.*.>`, `$JS.API.STREAM.INFO.KV_cotal_records_${s}`),
         ...consumer(`EPT_REQ_${s}`, `timerw_${s}`, "schedule"),
         ...consumer(`EPT_${s}`, `timerf_${s}`, "fire"),
       ],

@@ -27,11 +27,11 @@ const { principal, uid } = ALICE.holder;
 const me = `${principal.owner}.${principal.actor}.${uid}`;
 const ECHO = "com.example.echo";
 
-/** The rows that these add to an agent, as text. */
-function added(commands: readonly GrantedCommand[], serves = false): string[] {
+/** The rows that these add to an agent, as text. `extras` selects those for calls to one instance. */
+function added(commands: readonly GrantedCommand[], serves = false, extras = false): string[] {
   const before = new Set(profileRows("agent", { ...ALICE, ...NO_COMMANDS }).map(({ subject }) => subject));
   return profileRows("agent", { ...ALICE, commands, serves })
-    .filter(({ subject }) => !before.has(subject))
+    .filter(({ subject, isExtra = false }) => !before.has(subject) && isExtra === extras)
     .map(({ account, op, subject }) => `${account} ${op} ${subject.replace(me, "<me>")}`);
 }
 
@@ -58,6 +58,15 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
   test.each(["any", "child", "ledger", "handle", "exact"] as const)("no capability grants mode %s", (mode) => {
     expect(added([{ ...say, modes: [mode], scatter: true }])).toEqual([]);
     expect(added([{ ...say, modes: [mode, "self"] }])).toEqual([`${one}.say.self.<me>.*`]);
+  });
+
+  test("W135.01 a command may be sent to one instance, in the same modes", () => {
+    const inst = "front pub cotal.main.ep.inst.com_example_echo.*";
+    const stop = { ...say, command: "stop", modes: Object.values(AuthzMode) };
+    expect(added([say, stop], false, true)).toEqual(
+      ["say", "describe", "stop.self", `stop.owner.${principal.owner}`].map((command) => `${inst}.${command}.<me>.*`),
+    );
+    expect(added([{ ...say, modes: ["any"] }], false, true)).toEqual([]);
   });
 
   test("serve allows only registration and caller lookup at the provisioner", () => {
@@ -180,7 +189,7 @@ describe("PD.12 the largest credentials", () => {
     expect(WORST_COMMANDS).toHaveLength(36);
     const [first, second] = await Promise.all([mintWorstAgent(), mintWorstAgent()]);
     expect(second.jwt).toBe(first.jwt);
-    expect(first.permissions.pub.allow.filter((entry) => /\.(self|owner)\./.test(entry))).toHaveLength(72);
+    expect(first.permissions.pub.allow.filter((entry) => /\.(self|owner)\./.test(entry))).toHaveLength(2 * 72);
     expect(first.jwt.length).toBeLessThanOrEqual(MAX_JWT_BYTES);
   });
 
@@ -211,6 +220,19 @@ describe("PD.12 the largest credentials", () => {
     const { jwt } = await mint({ ...worstAgent, ...names, commands: [], capabilities: CAPABILITY_WORDS });
     // JSON quoting and base64 add about half.
     expect(jwt.length + MAX_GRANT_BYTES * 1.5).toBeLessThan(MAX_JWT_BYTES);
+  });
+
+  test("the largest grant of commands still fits, without the rows for single instances", async () => {
+    const holder = { principal: { ...principal, actor: "a".repeat(64) }, uid: "u".repeat(32) };
+    const commands = Array.from({ length: 80 }, (_, at) => ({ ...say, command: `say-${at}` }));
+    const { permissions } = await mint({
+      ...worstAgent,
+      space: "s".repeat(32),
+      holder,
+      commands,
+      capabilities: CAPABILITY_WORDS,
+    });
+    expect(permissions.pub.allow.filter((entry) => entry.includes(".say-"))).toHaveLength(80);
   });
 
   test("too many commands are rejected, naming an entry and a remedy", async () => {

@@ -499,6 +499,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
     const own = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa-alice-alicealicealicealicealicea";
     expect(plain("agent").toSorted()).toEqual(
       [
+        ...["describe", "say", "stop.self", "stop.owner.u_aaaaaaaaaaaaaaaaaaaaaaaaaa"].map(
+          (command) => `pub cotal.main.ep.inst.com_example_echo.*.${command}.<me>.*`,
+        ),
         rail,
         "sub cotal.main.chat.*.*.general",
         "sub cotal.main.chat.*.*.team.>",

@@ -154,7 +154,7 @@ function clusterDocument(cluster: ClusterDeclaration, commands: readonly Compile
 
 const byName = (a: { readonly name: string }, b: { readonly name: string }) => (a.name < b.name ? -1 : 1);
 
-function artifactsOf(closures: readonly Closure[]): Artifact[] {
+export function artifactsOf(closures: readonly Closure[]): Artifact[] {
   const all = closures.flatMap(({ manifest, members }) => [manifest, ...members.values()]);
   const byDigest = new Map(all.map((artifact) => [artifact.digest, artifact]));
   return [...byDigest.values()].toSorted((a, b) => (a.digest < b.digest ? -1 : 1));

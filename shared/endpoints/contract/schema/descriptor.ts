@@ -16,6 +16,7 @@ import { type AuthzMode } from "../wire/modes.ts";
 import { isEndpointName } from "../wire/names.ts";
 import { type Contract } from "./contract.ts";
 import { CommandDocument, Urn, count } from "./documents.ts";
+import { RESERVED_DIGESTS } from "./reserved.ts";
 
 /** The discovery protocol version. Version 2 requires `effect` on every command. */
 export const PROTOCOL_VERSION = 2;
@@ -25,6 +26,8 @@ const digest = z.string().regex(DIGEST);
 export const DescribedCommand = z.looseObject({ ...CommandDocument.shape, cluster: Urn, contractDigest: digest });
 export type DescribedCommand = z.infer<typeof DescribedCommand>;
 
+const ReservedCommand = z.looseObject({ ...CommandDocument.shape, name: z.string() });
+
 export const Descriptor = z.looseObject({
   endpoint: z.string().refine(isEndpointName),
   protocol: z.looseObject({ v: z.literal(PROTOCOL_VERSION) }),
@@ -32,6 +35,8 @@ export const Descriptor = z.looseObject({
   registrationRevision: count,
   clusters: z.array(z.looseObject({ urn: Urn, revision: count, digest })),
   commands: z.array(DescribedCommand),
+  /** `cancel`, `resume`, `lease` and `commit`. Released clients reject a descriptor that has them in `commands`. */
+  reservedCommands: z.array(ReservedCommand).optional(),
   /** Digests of the schemas that reject some values which the endpoint accepts. Callers do not validate with them. */
   approximateSchemas: z.array(digest).optional(),
 });
@@ -72,8 +77,22 @@ function fullDescriptor({ endpoint, registrationRevision, contract }: Descriptor
       cluster,
       contractDigest,
     })),
+    ...describeReserved([...contract.commands.values()].map(({ document }) => document)),
     ...(contract.approximateSchemas && { approximateSchemas: [...contract.approximateSchemas] }),
   };
+}
+
+const isForWorkers = (name: string): boolean => name === "lease" || name === "commit";
+const hasSubmissions = (commands: readonly CommandDocument[]): boolean =>
+  commands.some((command) => command.class === "journal");
+
+/** The reserved commands of an endpoint that has these commands. */
+export function describeReserved(commands: readonly CommandDocument[]): Pick<Descriptor, "reservedCommands"> {
+  if (!hasSubmissions(commands)) return {};
+  const hasPool = commands.some(({ pool }) => pool !== undefined);
+  const common = { class: "ephemeral", effect: "write", targeted: false } as const;
+  const all = [...RESERVED_DIGESTS].map(([name, digests]) => ({ name, ...common, ...digests }));
+  return { reservedCommands: all.filter(({ name }) => hasPool || !isForWorkers(name)) };
 }
 
 /** Keeps only the commands and modes that the view allows, and their clusters. */
@@ -85,7 +104,15 @@ export function filterDescriptor(descriptor: Descriptor, view: TrustedView): Des
     return allowedModes.length === 0 ? [] : [{ ...command, modes: allowedModes }];
   });
   const visibleClusters = new Set(commands.map(({ cluster }) => cluster));
-  return { ...descriptor, commands, clusters: descriptor.clusters.filter(({ urn }) => visibleClusters.has(urn)) };
+  const reservedCommands = descriptor.reservedCommands?.filter(({ name }) =>
+    isForWorkers(name) ? view.admits(name, undefined) : hasSubmissions(commands),
+  );
+  return {
+    ...descriptor,
+    commands,
+    ...(reservedCommands && { reservedCommands }),
+    clusters: descriptor.clusters.filter(({ urn }) => visibleClusters.has(urn)),
+  };
 }
 
 const Versioned = z.looseObject({ protocol: z.looseObject({ v: count }) });

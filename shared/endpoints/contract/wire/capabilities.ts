@@ -60,6 +60,10 @@ export function parseCapability(text: string): Capability | undefined {
   return { kind: "endpoint", endpoint, scatter, ...(capability === undefined ? {} : { capability }) };
 }
 
+/** Parses the capabilities that name an endpoint, and leaves out the others. */
+export const endpointCapabilities = (list: readonly string[]): Extract<Capability, { kind: "endpoint" }>[] =>
+  list.map(parseCapability).filter((parsed) => parsed?.kind === "endpoint");
+
 export const isCapability = (text: string): boolean => parseCapability(text) !== undefined;
 
 const capability = z.string().refine(isCapability, "not a valid capability: expected WORD or ENDPOINT[:NAME][@all]");

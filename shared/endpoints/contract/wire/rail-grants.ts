@@ -11,7 +11,7 @@
  */
 import { badRequest } from "../../../core/contract/errors.ts";
 import { form, joinSubject, writeToken } from "./forms.ts";
-import { grantBlockTokens } from "./modes.ts";
+import { type TargetBlock, grantBlockTokens } from "./modes.ts";
 import { DESCRIBE, endpointToken } from "./names.ts";
 import { Rail, callerTokens, railOf, railPrefix } from "./rails.ts";
 import type { Incarnation } from "./reply-subject.ts";
@@ -35,9 +35,21 @@ export function callGrant(space: string, caller: Caller, call: CallAddress): str
   ]);
 }
 
-/** Publish grant for one untargeted command, sent to any instance by its id. */
-export function anyInstanceGrant(space: string, caller: Caller, endpoint: string, command: string): string {
-  const address = [Route.Inst, endpointToken(endpoint), "*", writeToken("command", command)];
+/** Publish grant for one command, sent to any instance by its id. */
+export function anyInstanceGrant(
+  space: string,
+  caller: Caller,
+  endpoint: string,
+  command: string,
+  target?: TargetBlock,
+): string {
+  const address = [
+    Route.Inst,
+    endpointToken(endpoint),
+    "*",
+    writeToken("command", command),
+    ...grantBlockTokens(target),
+  ];
   return joinSubject([...railPrefix(space, railOf(caller)), ...address, ...callerTokens(caller), "*"]);
 }
 
