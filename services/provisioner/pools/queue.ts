@@ -10,6 +10,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import type { TakeArgs } from "../../../shared/pools/contract/commands.ts";
 import { MAX_ITEM_BYTES } from "../../../shared/pools/rows.ts";
 import { differs } from "../check/finding.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
 
 /** Fits the largest item with its subject and headers, and keeps a reply within the broker's `max_payload`. */
 const MAX_PULL_BYTES = MAX_ITEM_BYTES + 4096;
@@ -36,8 +37,14 @@ export async function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, w
   const messages: Msg[] = [];
   const body = JSON.stringify({ batch: max, max_bytes: MAX_PULL_BYTES, no_wait: true, expires: waitMs * 1e6 });
   const pull = { subject: jsApi.next(spec.stream, spec.name), body, reply, timeoutMs: waitMs + GRACE_MS, ref: false };
-  // A pulled message keeps its stored subject. Anything else is a status, which ends the pull.
-  await receiveReplies(nc, pull, (message) => message.subject === reply || messages.push(message) === max);
+  let expected = max;
+  await receiveReplies(nc, pull, (message) => {
+    // A pulled message keeps its stored subject. Anything else is a status, which ends the pull. A cluster sends messages
+    // only after it has replicated their delivery, so the status can come first, and says how many will not follow.
+    if (message.subject !== reply) messages.push(message);
+    else expected = max - Number(message.headers?.get(Header.PendingMessages) || max);
+    return messages.length >= expected;
+  });
   return messages;
 }
 
