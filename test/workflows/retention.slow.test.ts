@@ -195,9 +195,11 @@ describe("retention", () => {
     expect(await space.json("limits", "show")).toMatchObject([{ work: { retentionSeconds: null } }]);
 
     await limit("work", "--age", "1s");
+    // The checkpoint's two events have no content, and leave with their stream's age limit.
+    const event = expect.stringMatching(/^epe /);
     await expect
       .poll(async () => kindsOf(await subjectsWith(".once", ".question")), POLL)
-      .toEqual(["epf dec", "epf goal", "records cp"]);
+      .toEqual([event, event, "epf dec", "epf goal", "records cp"]);
     await expect.poll(() => space.runs.get(finished.runId).catch(String), POLL).toMatch(/no run/);
     const removed = { code: "expired", outcome: "executed", message: matching(/already ended as succeeded/) };
     // The first session still remembers the result.
