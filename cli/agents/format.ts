@@ -1,5 +1,5 @@
 /** Formats managed agents for output. */
-import { personaLabel } from "../../shared/agents/contract/persona-label.ts";
+import { agentLabel, personaLabel } from "../../shared/agents/contract/persona-label.ts";
 import type { AgentInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import type { Usage } from "../../shared/agents/contract/usage.ts";
 import type { RunUsage } from "../../shared/workflows/contract/shapes.ts";
@@ -16,14 +16,15 @@ export function agentItem(agent: AgentInfo): Item {
 
 export function formatCost(cost: AgentInfo["cost"]): string {
   if (cost === undefined) return "unknown";
-  return `${cost.amount < 0.01 ? "<0.01" : cost.amount.toFixed(2)} ${oneLine(cost.currency)}`;
+  return `${cost.amount > 0 && cost.amount < 0.01 ? "<0.01" : cost.amount.toFixed(2)} ${oneLine(cost.currency)}`;
 }
 
 export const usageCells = ({ tokens, cost }: Usage): string[] => [String(tokens ?? "unknown"), formatCost(cost)];
 
 /** Returns what each of a run's agents has used, and the total if there are several. */
 export function usageTable({ agents, ...total }: RunUsage): string[] {
-  const rows = agents.map((each) => [oneLine(each.agent), ...usageCells(each)]);
+  const names = agents.map(({ agent }) => agent);
+  const rows = agents.map((each) => [oneLine(agentLabel(each.agent, names)), ...usageCells(each)]);
   return tableWithHeader(
     ["agent", "tokens", "cost"],
     rows.length > 1 ? [...rows, ["total", ...usageCells(total)]] : rows,

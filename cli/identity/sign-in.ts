@@ -34,9 +34,10 @@ import { deploymentOf, setupCommand } from "../../shared/core/keys/deployment.ts
 import { addSpaceAdvice } from "../core/connection/connect.ts";
 import { profileOf } from "../../shared/identity/contract/profile.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
+import { PERSON_ACTOR } from "../../shared/identity/contract/people.ts";
 
 /** The actor used when `--as` is omitted (§10). */
-export const OWN_ACTOR = "cli";
+export const OWN_ACTOR = PERSON_ACTOR;
 
 const REQUEST_TIMEOUT_MS = 10_000;
 

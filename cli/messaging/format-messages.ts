@@ -9,11 +9,12 @@ import { MessageKind } from "../../shared/messaging/contract/message.ts";
 import { AUTOMATIC_PART } from "../../shared/messaging/contract/parts.ts";
 import type { Item, Output, WriteResult } from "../core/output/output.ts";
 import { indented, oneLine } from "../core/output/text.ts";
+import type { Names } from "../../shared/identity/contract/people.ts";
 
 const WIRE_KINDS = { chat: MessageKind.Channel, dm: MessageKind.Dm, ask: MessageKind.Anycast } as const;
 
-export function printMessage(out: Output, item: InboxItem, viewerOwner: string): Promise<WriteResult> {
-  return out.write(toJson(item), toLine(out, item, viewerOwner));
+export function printMessage(out: Output, item: InboxItem, viewerOwner: string, names: Names): Promise<WriteResult> {
+  return out.write(toJson(item), toLine(out, item, viewerOwner, names));
 }
 
 function toJson(item: InboxItem): Item {
@@ -35,12 +36,12 @@ function toJson(item: InboxItem): Item {
   };
 }
 
-function toLine(out: Output, item: InboxItem, viewerOwner: string): string {
+function toLine(out: Output, item: InboxItem, viewerOwner: string, names: Names): string {
   const source =
     item.kind === "chat" ? `#${oneLine(item.channel)}` : item.kind === "dm" ? "dm" : `ask ${oneLine(item.role)}`;
   const notice = item.kind === "dm" ? item.notice : undefined;
   const body = indented(notice === undefined ? textOf(item) : describeNotice(notice, viewerOwner), 2);
-  const prefix = `${formatTime(item.ts)} ${out.style("cyan", source)} ${out.style("bold", oneLine(peerLabel(item.from, viewerOwner)))}:`;
+  const prefix = `${formatTime(item.ts)} ${out.style("cyan", source)} ${out.style("bold", oneLine(peerLabel(item.from, viewerOwner, names)))}:`;
   return item.historical ? `${prefix} ${body} ${out.style("dim", "(earlier)")}` : `${prefix} ${body}`;
 }
 

@@ -5,6 +5,7 @@ import { containedIn } from "../../shared/core/contract/channels.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { DEFAULT_CHANNELS } from "../identity/minting.ts";
 import type { Output } from "../core/output/output.ts";
+import { grantAdvice } from "../../shared/core/contract/grant-advice.ts";
 
 /** #general, or the channels that the credential may read if it may not read #general. */
 export function defaultChannels({ me }: Session): readonly string[] {
@@ -39,14 +40,11 @@ async function joinOne(session: Session, channel: string): Promise<Joined> {
   } catch (thrown) {
     const readList = session.me.allowSubscribe;
     if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.PermissionDenied) throw thrown;
-    const next = readList === undefined ? SIGNED_IN_HINT : readListHint(readList);
+    const next =
+      readList === undefined ? grantAdvice(session.me.principal, "subscribe", channel) : readListHint(readList);
     throw new CotalError(thrown.code, thrown.message, { outcome: Outcome.NotExecuted, next, cause: thrown });
   }
 }
-
-/** A signed-in client does not know its read list, which is stored in the ledger. */
-const SIGNED_IN_HINT =
-  "choose a permitted channel with --channel (see cotal actor list), or add this one with cotal actor grant";
 
 function readListHint(readList: readonly string[]): string {
   const readable = readList.length === 0 ? "no channels" : readList.slice(0, 20).join(", ");

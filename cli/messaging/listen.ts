@@ -13,6 +13,7 @@ import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { Exit } from "../core/exit.ts";
 import { printMessage } from "./format-messages.ts";
 import { type Output, outputFailureSignal, writeErrorExit } from "../core/output/output.ts";
+import { namesFor } from "../../shared/messaging/client/presence/people.ts";
 
 export type ListenFor = {
   readonly count?: number | undefined;
@@ -46,7 +47,9 @@ export async function listen(session: Session, out: Output, options: ListenFor):
         item.nak(REDELIVERY_MS);
         continue;
       }
-      const result = await unlessAborted(printMessage(out, item, session.me.principal.owner), stop);
+      const names = out.json ? {} : await unlessAborted(namesFor(session, [item.from.id]), stop);
+      if (names === undefined) break;
+      const result = await unlessAborted(printMessage(out, item, session.me.principal.owner, names), stop);
       if (result === undefined) break;
       if (result !== "written") return writeErrorExit(result);
       item.ack();

@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { eachPage } from "../../shared/core/async/each-page.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
-import { parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
+import { personAddress, parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
 import { defaultAgentName } from "../../shared/core/contract/agent-names.ts";
@@ -18,12 +18,16 @@ import { isUserSpace } from "../identity/sign-in.ts";
 import { storedIdentities } from "../identity/stored-identities.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
+import { listPeople, namesOf } from "../../shared/messaging/client/presence/people.ts";
 
 const MAX_SUGGESTIONS = 5;
 
 /** Throws if `who` is unknown, is ambiguous, or could never receive a message sent now. */
 export async function findRecipient(target: Target, session: Session, who: string): Promise<Principal> {
-  const id = dotForm(parseAddress(who) ?? parseDotForm(who) ?? (await findByName(target, session, who)));
+  const mayNamePerson = who.includes(".") && isUserSpace(target);
+  const address =
+    parseAddress(who) ?? (mayNamePerson ? personAddress(namesOf(await listPeople(session)), who) : undefined);
+  const id = dotForm(address ?? parseDotForm(who) ?? (await findByName(target, session, who)));
   try {
     return await resolveRecipient(session, id);
   } catch (error) {
@@ -50,7 +54,7 @@ async function findByName(target: Target, session: Session, name: string): Promi
   const quoted = JSON.stringify(name.slice(0, 128));
   if (own.length > 0) throw notExecuted(ErrorCode.Conflict, `several of your actors are named ${quoted}`, suggest(own));
 
-  // Fall back to another owner's actor only if it is online or the user has stored its credentials here.
+  // Fall back to another owner's actor only if it is a person, is online or has its credentials stored here.
   const other = resolved ?? (hasSignIn ? undefined : single(known));
   if (other !== undefined) return other;
   throw notExecuted(

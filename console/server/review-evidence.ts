@@ -18,6 +18,7 @@ import type { CheckStatus, TestEvidence, Verdict } from "../../shared/agents/con
 import { Change, ExecResult } from "../../shared/agents/contract/workspace.ts";
 import { isObject } from "../../shared/core/contract/json.ts";
 import type { RunStep } from "../../shared/workflows/contract/shapes.ts";
+import { agentLabel } from "../../shared/agents/contract/persona-label.ts";
 
 /** `output` is what a command printed. */
 type Entry = Fact & { readonly output?: string };
@@ -178,7 +179,7 @@ function testFinding(runs: readonly TestEvidence[], tests: readonly Entry[], oth
 }
 
 function reviewEntry({ input, result, state }: RunStep): Entry {
-  const agent = textOf(input, "agent") ?? "";
+  const agent = agentLabel(textOf(input, "agent") ?? "");
   if (!isObject(result) || typeof result["approved"] !== "boolean")
     return { tone: "warn", text: `${agent} ${state === "pending" ? "is still reviewing" : "gave no verdict"}.` };
   return verdictEntry(result, agent);

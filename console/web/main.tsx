@@ -25,7 +25,7 @@ function App({ linkError }: { linkError: Failure | undefined }): VNode {
 }
 
 function SignedIn(): VNode {
-  return <Loaded live={useQuery("me", {}, ["connection"])}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
+  return <Loaded live={useQuery("me", {}, ["connection", "people"])}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
 }
 
 function SignIn({ error }: { error: Failure | undefined }): VNode {

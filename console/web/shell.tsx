@@ -17,7 +17,7 @@ import logo from "./logo.svg";
 import { RunList } from "./runs/list.tsx";
 import { RunView } from "./runs/run.tsx";
 import { Empty } from "./ui/elements.tsx";
-import { capitalise } from "./ui/format.ts";
+import { shortId, capitalise } from "./ui/format.ts";
 import { Icon } from "./ui/icon.tsx";
 
 const SECTIONS = ["inbox", "conversations", "agents", "approvals", "runs", "health"] as const;
@@ -49,7 +49,7 @@ export function Shell({ me }: { me: Me }): VNode {
         </nav>
         <div class="account">
           <span class="grow clip muted" title={me.id}>
-            Acting as <strong>{me.actor}</strong>
+            Acting as <strong>{shortId(me.id, me)}</strong>
           </span>
           <button class="quiet" title="Switch theme" aria-label="Switch theme" onClick={switchTheme}>
             <Icon name="theme" />

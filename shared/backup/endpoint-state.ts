@@ -27,8 +27,8 @@ const STATE_KINDS = Object.entries(RECORD_KINDS)
   .map(([name]) => name)
   .filter((name) => name !== "statelog");
 
-/** In the order of saving: answers follow the checkpoints that refer to them. */
-const KINDS = [...MANAGER_KINDS, ...STATE_KINDS.filter((kind) => kind !== "answer"), "answer"];
+/** In the order of saving: answers follow the checkpoints that refer to them, and reserved names their people. */
+const KINDS = ["person", "username", ...MANAGER_KINDS, ...STATE_KINDS.filter((kind) => kind !== "answer"), "answer"];
 
 export async function* endpointStateRows(nc: NatsConnection, space: string): AsyncGenerator<StoredEntry> {
   const { records } = spaceNames(space).bucket;

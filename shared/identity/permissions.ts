@@ -105,6 +105,8 @@ export function authLedgerRows(scope: HolderScope): Row[] {
     pub(store, sys.ping("STATSZ"), "check that every server answered"),
     ...AUTH_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "§10 and §13.1 ledger rows")),
     pub(store, kvKey(bucket.records, recordFilter("authority")), "§13.1 instance authorities"),
+    pub(store, kvKey(bucket.records, recordFilter("person")), "people's names"),
+    pub(store, kvKey(bucket.records, recordFilter("username")), "people's names"),
     ...RECORD_FAMILIES.map((family) =>
       pub(store, kvKey(bucket.records, `${family}.>`), "§13.1 reservation, head, frontier"),
     ),

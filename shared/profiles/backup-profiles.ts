@@ -25,7 +25,16 @@ const WRITTEN_BUCKETS: readonly BucketKey[] = ["channels", "members", "acl"];
 /** Key prefixes that a restore writes in the auth bucket (see `../identity/rows/families.ts`). */
 const LEDGER_FAMILIES = ["gate", "stage", "actor"] as const;
 /** Key prefixes that it writes in the records bucket (see `../endpoints/rows/record-kinds.ts`). */
-const RECORD_FAMILIES = ["uid", "lifecycle", "frontier", "epname", "personas", "authority"] as const;
+const RECORD_FAMILIES = [
+  "uid",
+  "lifecycle",
+  "frontier",
+  "epname",
+  "personas",
+  "authority",
+  "person",
+  "username",
+] as const;
 
 const inbox = (scope: HolderScope): Row =>
   sub(store, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");

@@ -45,6 +45,8 @@ export type { Content, MessageOptions } from "../messaging/client/publish/compos
 export { type Audience, AudienceReason, type Destination } from "../messaging/contract/recipients-shapes.ts";
 export { describeAudience } from "../messaging/client/publish/audience.ts";
 export { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
+export { listPeople } from "../messaging/client/presence/people.ts";
+export type { Person } from "../identity/rows/people.ts";
 export { resolveRecipient } from "../messaging/client/publish/recipient.ts";
 export type { AskItem, ChatItem, DmItem, InboxItem, Notice } from "../messaging/client/inbox/item.ts";
 export type { Handler, Handling, Inbox } from "../messaging/client/inbox/inbox.ts";

@@ -135,7 +135,7 @@ describe("a running agent", () => {
     expect((await agents.turn({ agent: builder, prompt: "npm test" })).note).toBe("allow_once");
     await expect.poll(async () => (await agents.get(builder)).cost).toEqual({ amount: 1, currency: "USD" });
     const { out } = await space.run("ps");
-    expect([/^builder .* 1\.00 USD /m.test(out), /^team_lead .* unknown /m.test(out)]).toEqual([true, true]);
+    expect([/^builder .* 1\.00 USD /m.test(out), /^team_lead .* 0\.00 USD /m.test(out)]).toEqual([true, true]);
   });
 
   test("withdraws its request for permission when it is interrupted", async () => {

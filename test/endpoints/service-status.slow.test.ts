@@ -155,7 +155,7 @@ describe("the caller view", () => {
     for (const as of [friend, alice]) {
       expect(await failure(askedBy(as, NAME, friend))).toMatchObject({
         code: "permission-denied",
-        message: expect.stringMatching(/broker denied/) as string,
+        message: expect.stringMatching(/needs the capability serve/) as string,
       });
     }
   });

@@ -63,7 +63,9 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
   const first = await terminal.answer("n");
   expect(first).toContain("Back to the coder, because the tests fail");
   expect(first).toContain("+The scripted agent noted this, but did not do it: Add a greeting");
-  expect(first).toMatch(/Tests: passed \(! test .*\n.*Before the change: passed[^]*Review: approved[^]*Cost: unknown/);
+  expect(first).toMatch(
+    /Tests: passed \(! test .*\n.*Before the change: passed[^]*Review: approved[^]*Cost: 0\.00 USD/,
+  );
   expect(terminal.raw()).toContain("\u001b[32m+The scripted agent");
   await terminal.next("What should change?");
   terminal.type("Make it shorter\r");
@@ -74,6 +76,9 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
   const listed = (await cotal("ps")).out;
   expect(listed).toMatch(/^reviewer_\w+ +\w+ +reviewer /m);
   expect(listed + terminal.screen() + (await cotal("run", "show", runId)).out).not.toMatch(/do.(coder|reviewer|check)/);
+  const shown = (await cotal("run", "show", runId)).out;
+  expect(terminal.screen() + shown).not.toMatch(/(coder|reviewer)_[0-9a-f]{10}/);
+  expect(shown).toMatch(/turn code .* 0\.00 USD[^]*denied by cli[^]*^total .* 0\.00 USD$/m);
   const prompts = (await cotal("run", "show", runId, "--json")).items().filter(({ type }) => type === "turn");
   expect(JSON.stringify(prompts.at(-1)?.["input"])).toContain("Make it shorter");
   terminal.type("y");
@@ -195,6 +200,10 @@ test("tests that cannot run stop the task before any agent starts", async () => 
   const { code, out } = await cotal("do", "Anything", "--check", "nosuchrunner test");
   expect([code, out]).toEqual([1, expect.stringMatching(/nosuchrunner was not found.*install it/)]);
   expect(out).not.toContain("spawn");
+  const [latest] = (await cotal("run", "list", "--search", "anything", "--json")).items();
+  const shown = (await cotal("run", "show", String(latest?.["runId"]))).out;
+  expect(shown).toContain("\n  the tests cannot run");
+  expect(shown).not.toMatch(/\\n|assert\(|the condition/);
 });
 
 test("a suite that fails on main is asked about after one round, and retry uses the user's fix", async () => {

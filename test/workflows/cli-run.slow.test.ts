@@ -56,11 +56,10 @@ test("start and show say that an agent waits for an approval, or is paused", asy
     await turn(agent, { name: "second", prompt: "work 0" });`;
   const following = space.start("run", "start", program("ask.js", source));
   await following.waitForOutput("or cotal deny");
-  const [, name, id] = /^(\w+) is waiting for your approval: Run npm test[^]*cotal approve (\w+)/m.exec(
-    following.out(),
-  );
+  const [, id] = /^[a-z]+ is waiting for your approval: Run npm test[^]*cotal approve (\w+)/m.exec(following.out());
   const [{ runId }] = await space.json("run", "list", "--name", "ask.js");
   expect((await space.run("run", "show", runId)).out).toContain(`cotal approve ${id}`);
+  const { agent: name } = (await space.json("run", "show", runId)).find(({ type }) => type === "spawn");
   await space.json("agent", "pause", name);
   await space.json("approve", id);
   await following.waitForOutput(`${name}: paused by cli`);

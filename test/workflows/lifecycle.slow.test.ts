@@ -283,7 +283,11 @@ test("a migration that drops a child and a clean-up cancels the one, and reports
   await space.untilState(runId, "completed");
   expect(await space.runs.get(runId)).toMatchObject({
     output: "new",
-    error: { code: "L4104", message: "the clean-up unlock did not run" },
+    error: {
+      code: "L4104",
+      message: "the clean-up unlock did not run",
+      next: "check what each failed clean-up should have done, and do that by hand",
+    },
   });
   expect(space.callsWith("dropped")).toEqual([]);
 });

@@ -171,7 +171,7 @@ test("a run reports the tokens and cost of each step and agent, and its own", { 
     { tokens: 10 },
   ]);
   expect((await space.run("run", "show", runId)).out).toMatch(
-    /turn code .* 30 +0\.25 USD[^]*turn review .* 10 +unknown[^]*priced_\w+ +70 +0\.75 USD\n.* 10 +unknown\ntotal +80 +unknown/i,
+    /turn code .* 30 +0\.25 USD[^]*turn review .* 10 +unknown[^]*priced +70 +0\.75 USD\n.* 10 +unknown\ntotal +80 +unknown/i,
   );
 });
 

@@ -16,6 +16,8 @@ import { indented, oneLine } from "../../core/output/text.ts";
 import { formatAge, withIsoTimestamps } from "../../core/output/time.ts";
 import { shellQuote } from "../../core/own-command.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 
 type AnswerOptions = {
   readonly value?: string;
@@ -55,19 +57,26 @@ export function registerDeny(program: Command): void {
 
 async function withApprovals<T>(
   { options, out, target: getTarget }: Invocation<object>,
-  run: (approvals: Approvals) => Promise<T>,
+  run: (approvals: Approvals, session: Session) => Promise<T>,
 ): Promise<T> {
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
-  return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(approvalsOf(session)));
+  return withSession({ target, credentials, out, isLongRunning: false }, (session) =>
+    run(approvalsOf(session), session),
+  );
 }
 
 async function list(invocation: Invocation<object>, id?: string): Promise<Exit> {
   const { out } = invocation;
-  const found = await withApprovals(invocation, async (approvals) =>
-    id === undefined ? approvals.list() : [await approvals.get(id)],
-  );
-  for (const approval of found) print(out, approval);
+  const found = await withApprovals(invocation, async (approvals, session) => {
+    const items = id === undefined ? await approvals.list() : [await approvals.get(id)];
+    for (const item of items) {
+      const { owner } = item.approval;
+      const isOwn = owner === session.me.principal.owner;
+      print(out, item, isOwn ? undefined : ((await namesFor(session, [owner]))[owner] ?? owner));
+    }
+    return items;
+  });
   out.note(
     found.length === 0 ? "Nothing is waiting for your approval." : "Answer with cotal approve ID or cotal deny ID.",
   );
@@ -75,7 +84,7 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
 }
 
 /** Nothing is shortened, because the person must see everything that they approve. */
-function print(out: Output, item: Approval): void {
+function print(out: Output, item: Approval, otherOwner: string | undefined): void {
   const { id, endpoint, token, approval, schema, createdAt, deadline } = item;
   const { prompt, source, approver, details } = approval;
   const from = source === undefined ? endpoint : `${endpoint} (${oneLine(source)})`;
@@ -87,7 +96,7 @@ function print(out: Output, item: Approval): void {
   const expiry = hasDeadline(deadline) ? `expires in ${formatAge(deadline - Date.now())}` : "no deadline";
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
-    `${out.style("bold", id)}  from ${from}, ${expiry}`,
+    `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` for ${otherOwner}`}, ${expiry}`,
     `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
     ...field("details", isToolCall ? undefined : details),
     ...field("approver", approver),

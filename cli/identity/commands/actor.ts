@@ -36,6 +36,8 @@ import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type PeerLabels, peerLabels } from "../../messaging/format-peers.ts";
 import { examples } from "../../core/output/help.ts";
 import type { AuthCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
+import { listPeople, loadNames, namesOf } from "../../../shared/messaging/client/presence/people.ts";
+import { personAddress } from "../../../shared/messaging/client/publish/recipient.ts";
 
 type PermissionOptions = {
   readonly subscribe?: string[];
@@ -43,7 +45,7 @@ type PermissionOptions = {
   readonly role?: string;
   readonly capability?: string[];
 };
-type GrantOptions = PermissionOptions & { readonly name?: string };
+type GrantOptions = PermissionOptions & { readonly name?: string; readonly add?: boolean };
 type ListOptions = { readonly owner?: string };
 type RetireOptions = { readonly uid?: string };
 
@@ -55,16 +57,23 @@ export const CAPABILITY_HELP =
 export function registerActor(program: Command): void {
   const actor = program
     .command("actor")
-    .description("Manage actors in a space with sign-in. <who> is one of your own actors, or OWNER.ACTOR.");
+    .description(
+      "Manage actors in a space with sign-in. <who> is one of your own actors, PERSON.ACTOR or OWNER.ACTOR.",
+    );
   const grant = addPermissionOptions(
     actor
       .command("grant <who>")
       .description("Set an actor's permissions. Omitted permissions are removed.")
       .addHelpText(
         "after",
-        examples("actor grant reviewer --subscribe general,reviews --publish reviews --role review"),
+        examples(
+          "actor grant reviewer --subscribe general,reviews --publish reviews --role review",
+          "actor grant alice.cli --add --capability review",
+        ),
       ),
-  ).option("--name <name>", "display name (default: the actor)");
+  )
+    .option("--name <name>", "display name (default: the actor, or the person)")
+    .option("--add", "keep the permissions that it has");
   handle<GrantOptions>(grant, grantActor);
   const narrow = addPermissionOptions(
     actor
@@ -111,6 +120,7 @@ async function grantActor(invocation: Invocation<GrantOptions>, who = ""): Promi
     ...permissions,
     ...(role === undefined || role === null ? {} : { role }),
     ...(name === undefined ? {} : { name }),
+    ...(options.add === true && { add: true }),
   }));
   printActor(out, "granted", actor, who);
   warnIncompleteNarrowing(out, narrowing);
@@ -241,12 +251,15 @@ async function withActor<T>(
   assertUsesSignIn(target);
   const parsed = argument(() => parseWho(who));
   const credentials = await adminCredentials(target, options, out);
-  const actorId = typeof parsed === "string" ? principal(await signedInOwner(target), parsed) : parsed;
-  return withClient(target, credentials, (client) =>
-    withProgressNotice(out, SCAN_NOTICE, () =>
+  const known = typeof parsed === "string" ? principal(await signedInOwner(target), parsed) : parsed;
+  return withClient(target, credentials, async (client) => {
+    const actorId = known ?? personAddress(namesOf(await listPeople(client)), who);
+    if (actorId === undefined)
+      throw new UsageError(`${oneLine(who)} is not the actor of a known person`, { next: "see cotal who --people" });
+    return withProgressNotice(out, SCAN_NOTICE, () =>
       run(actorId, (command, args, replySchema) => client.askAuth(command, args, replySchema, REVOKE_DEADLINE_MS)),
-    ),
-  );
+    );
+  });
 }
 
 /** Sends the auth service one command about an actor. */
@@ -260,10 +273,11 @@ async function callAuthOnce<S extends z.ZodType>(
   return withActor(invocation, who, (actorId, callAuth) => callAuth(command, args(actorId), replySchema));
 }
 
-/** Parses `OWNER.ACTOR`, or returns the bare name of one of the user's own actors. */
-function parseWho(text: string): Principal | string {
+/** Parses `OWNER.ACTOR`, or returns the bare name of one of the user's own actors. `PERSON.ACTOR` gives undefined. */
+function parseWho(text: string): Principal | string | undefined {
   const address = parseDotForm(text);
   if (address !== undefined && DERIVED_OWNER_TOKEN.test(address.owner)) return address;
+  if (/^[a-z0-9-]+\.\w+$/i.test(text)) return undefined;
   // The owner is a placeholder: this call only validates the actor name.
   return principal("local", text).actor;
 }
@@ -301,7 +315,7 @@ async function listActors({ options, out, target: getTarget }: Invocation<ListOp
       }
       actors.push(...page.actors);
     }
-    const { label, footer } = peerLabels(actors.map(dotForm), owner);
+    const { label, footer } = peerLabels(actors.map(dotForm), owner, out.json ? {} : await loadNames(client));
     out.lines(...actorTable(actors, label), ...footer);
     if (actors.length === 0) out.note("No actors found.");
   });

@@ -10,6 +10,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { exchangeOnce, loginOf } from "../sign-in.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { oneLine, table } from "../../core/output/text.ts";
+import { displayName } from "../../../shared/identity/client/user-identity.ts";
 
 export function registerWhoami(program: Command): void {
   handle(program.command("whoami").description("Show your identity and how it is authenticated."), whoami);
@@ -17,6 +18,8 @@ export function registerWhoami(program: Command): void {
 
 type IdentitySummary = {
   readonly principal: string;
+  /** The display name, if it is not the actor's own. */
+  readonly name?: string | undefined;
   readonly uid?: string;
   readonly by: string;
   /** Unix seconds. */
@@ -26,18 +29,23 @@ type IdentitySummary = {
 async function whoami({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const identity = await identityOf(target, await memberCredentials(target, options, out));
-  const { principal, uid, by, expires } = identity;
+  const { principal, name, uid, by, expires } = identity;
   const item: Item = { kind: "whoami", space: target.space, ...identity };
   out.item(
     item,
     ...table([
       ["principal", oneLine(principal)],
+      ...(name === undefined ? [] : [["name", oneLine(name)]]),
       ["space", target.space],
       ...(uid === undefined ? [] : [["uid", uid]]),
       ["verified by", by],
       ...(expires === undefined ? [] : [["expires", new Date(expires * 1000).toISOString()]]),
     ]),
   );
+  if (name === undefined && by.startsWith("http") && options.as === undefined)
+    out.note(
+      "Your ID token has no name. Ask the operator to add profile and email to COTAL_IDP_SCOPES, and log in again.",
+    );
 }
 
 function wrongSpace(space: string, selected: string): CotalError {
@@ -53,10 +61,17 @@ const LOGIN_METHODS = { dev: "development issuer", token: "identity token" } as 
 async function identityOf(target: Target, credentials: Credentials): Promise<IdentitySummary> {
   switch (credentials.kind) {
     case "user": {
-      const { owner, actor, lifecycleUid, expiresAt } = await exchangeOnce(target, credentials.actor);
+      const { owner, actor, lifecycleUid, expiresAt, bearer } = await exchangeOnce(target, credentials.actor);
       const login = loginOf(target);
       const by = login.kind === "provider" ? login.issuer : LOGIN_METHODS[login.kind];
-      return { principal: dotForm({ owner, actor }), uid: lifecycleUid, by, expires: expiresAt };
+      const name = displayName(bearer);
+      return {
+        principal: dotForm({ owner, actor }),
+        ...(name !== actor && { name }),
+        uid: lifecycleUid,
+        by,
+        expires: expiresAt,
+      };
     }
     case "static": {
       const { view } = "file" in credentials ? readCredsFile(credentials.file) : parseCreds(credentials.text);

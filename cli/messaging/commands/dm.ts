@@ -8,11 +8,16 @@ import { type Invocation, handle } from "../../program.ts";
 import { printSent, textArgument } from "../send.ts";
 import { withSession } from "../../core/connection/session.ts";
 import { examples } from "../../core/output/help.ts";
+import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
+import { isUserSpace } from "../../identity/sign-in.ts";
+import { personAddress } from "../../../shared/messaging/client/publish/recipient.ts";
 
 export function registerDm(program: Command): void {
   const command = program
     .command("dm <who> <text...>")
-    .description("Send a direct message. <who> is one of your own actors, an online peer's name, or OWNER.ACTOR.")
+    .description(
+      "Send a direct message. <who> is one of your own actors, a person, an online peer's name, or OWNER.ACTOR.",
+    )
     .addHelpText("after", examples("dm bob 'Can you review this?' --as alice", "dm bob - < report.txt"));
   handle(command, dm);
 }
@@ -27,7 +32,12 @@ async function dm(
   const credentials = await memberCredentials(target, options, out);
   await withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
     const to = dotForm(await findRecipient(target, session, who));
-    const label = peerLabel({ id: to, name: who === to ? undefined : who }, session.me.principal.owner);
+    const names = isUserSpace(target) ? await namesFor(session, [to]) : {};
+    const name = who === to || personAddress(names, who) !== undefined ? undefined : who;
+    const label = peerLabel({ id: to, name }, session.me.principal.owner, names);
     printSent(out, await session.dm(to, text), { to }, label);
+    const namesakes = Object.values(names).filter((each) => each !== label && each.replace(/-\d+$/, "") === label);
+    if (namesakes.length > 0)
+      out.note(`There is also ${namesakes.join(", ")}. See who is who with: cotal who --people`);
   });
 }

@@ -7,6 +7,7 @@ import { printMessage } from "../format-messages.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withSession } from "../../core/connection/session.ts";
 import { examples } from "../../core/output/help.ts";
+import { loadNames } from "../../../shared/messaging/client/presence/people.ts";
 
 const DEFAULT_LIMIT = 50;
 
@@ -25,10 +26,14 @@ async function history({ options, out, target: getTarget }: Invocation<HistoryOp
   const channel = channelArgument(out, name, { existing: true });
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
-  const { items, owner } = await withSession({ target, credentials, out, isLongRunning: false }, async (session) => ({
-    items: await session.history(channel, { limit: options.limit ?? DEFAULT_LIMIT }),
-    owner: session.me.principal.owner,
-  }));
-  for (const item of items) await printMessage(out, item, owner);
+  const { items, owner, names } = await withSession(
+    { target, credentials, out, isLongRunning: false },
+    async (session) => ({
+      items: await session.history(channel, { limit: options.limit ?? DEFAULT_LIMIT }),
+      owner: session.me.principal.owner,
+      names: credentials.kind === "user" && !out.json ? await loadNames(session) : {},
+    }),
+  );
+  for (const item of items) await printMessage(out, item, owner, names);
   if (items.length === 0) out.note(`No messages in #${channel}.`);
 }

@@ -18,25 +18,30 @@ import { readFullRoster } from "../roster.ts";
 import { OWN_ACTOR, isUserSpace, userCredentials } from "../../identity/sign-in.ts";
 import { oneLine, tableWithHeader, plural } from "../../core/output/text.ts";
 import { peerLabels } from "../format-peers.ts";
+import { listPeople, loadNames } from "../../../shared/messaging/client/presence/people.ts";
+import { UsageError } from "../../core/exit.ts";
 
 export function registerWho(program: Command): void {
   const command = program
     .command("who [channel]")
     .description("List who is online. With a channel, list its subscribers (observers and admins only).")
-    .option("--all", "include peers that recently went offline");
+    .option("--all", "include peers that recently went offline")
+    .option("--people", "list the people who have signed in, online or not");
   handle<WhoOptions>(command, who);
 }
 
-type WhoOptions = { readonly all?: boolean };
+type WhoOptions = { readonly all?: boolean; readonly people?: boolean };
 
 async function who(invocation: Invocation<WhoOptions>, channel?: string): Promise<void> {
+  if (invocation.options.people === true) return printPeople(invocation, channel);
   if (channel !== undefined) return listSubscribers(invocation, channel);
   const { options, out, target: getTarget } = invocation;
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, {});
-  const { roster, me } = await withClient(target, credentials, async (client) => ({
+  const { roster, me, names } = await withClient(target, credentials, async (client) => ({
     roster: await readFullRoster(client.reads),
     me: client.me,
+    names: isUserSpace(target) ? await loadNames(client) : {},
   }));
   const entries = roster.entries
     .filter(({ live }) => live || options.all === true)
@@ -44,6 +49,7 @@ async function who(invocation: Invocation<WhoOptions>, channel?: string): Promis
   const { label, footer } = peerLabels(
     entries.map(({ id }) => id),
     isOperator(credentials) ? undefined : me.owner,
+    names,
   );
   const rows = entries.map((entry) => [
     label(entry),
@@ -55,6 +61,19 @@ async function who(invocation: Invocation<WhoOptions>, channel?: string): Promis
   if (rows.length === 0) out.lines("No one is online.");
   out.lines(...tableWithHeader(["name", "status", "role", "activity"], rows), ...footer);
   if (roster.unreadable > 0) out.note(`Skipped ${plural(roster.unreadable, "unreadable record")}.`);
+}
+
+async function printPeople(
+  { options, out, target: getTarget }: Invocation<WhoOptions>,
+  channel?: string,
+): Promise<void> {
+  if (channel !== undefined) throw new UsageError("--people does not take a channel", { next: "omit one of them" });
+  const target = getTarget();
+  const people = await withClient(target, await adminCredentials(target, options, out, {}), listPeople);
+  for (const person of people) out.item({ kind: "person", ...person });
+  const rows = people.map(({ name, fullName = "-", owner }) => [name, oneLine(fullName), owner]);
+  out.lines(...tableWithHeader(["name", "full name", "owner"], rows));
+  if (rows.length === 0) out.note("Nobody has a name. Names come from an identity provider, with the scope profile.");
 }
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);

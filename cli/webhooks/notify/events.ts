@@ -11,6 +11,7 @@ import { isObject } from "../../../shared/core/contract/json.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 export const EVENT_TYPES = ["approval.requested", "run.completed", "run.failed", "run.paused", "agent.paused"] as const;
 
@@ -46,7 +47,7 @@ export function approvalEvent(item: Approval): Event {
     typeof runId === "string" && typeof workflow === "string" && typeof step === "string"
       ? { runId: plain(runId), workflow: plain(workflow), step: plain(step) }
       : undefined;
-  const byEndpoint = agent === undefined ? `The endpoint ${plain(endpoint)}` : `Agent ${agent}`;
+  const byEndpoint = agent === undefined ? `The endpoint ${plain(endpoint)}` : `Agent ${agentLabel(agent)}`;
   return {
     type: "approval.requested",
     key: `approval/${endpoint}/${token}`,

@@ -7,9 +7,16 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 export const isRequestOf = ({ name, owner }: AgentInfo, { endpoint, approval }: Approval): boolean =>
   endpoint === EndpointName.Manager && approval.source === `agent ${name}` && approval.owner === owner;
+
+export const labelAmong = (agents: readonly AgentInfo[], { name }: AgentInfo): string =>
+  agentLabel(
+    name,
+    agents.map((each) => each.name),
+  );
 
 /** Returns a function that prints what it has not printed at its last call. It prints no JSON, and never rejects. */
 export function heldAgentsPrinter(
@@ -42,10 +49,13 @@ async function describeAgents(session: Session, run: string, withRequests: boole
       .filter((approval) => isRequestOf(agent, approval))
       .map(
         ({ id, approval }) =>
-          `${agent.name} is waiting for your approval: ${indented(approval.prompt, 4)}\n  next: cotal approve ${id}, or cotal deny ${id}`,
+          `${labelAmong(agents, agent)} is waiting for your approval: ${indented(approval.prompt, 4)}\n  next: cotal approve ${id}, or cotal deny ${id}`,
       );
+  // Resuming an agent, or attaching to it, takes its full name.
+  const nameOf = (agent: AgentInfo): string =>
+    agent.state === "paused" || agent.agent === "terminal" ? agent.name : labelAmong(agents, agent);
   return agents.flatMap((agent) => [
-    ...(agent.detail === undefined ? [] : [`${agent.name}: ${indented(agent.detail, 4)}`]),
+    ...(agent.detail === undefined ? [] : [`${nameOf(agent)}: ${indented(agent.detail, 4)}`]),
     ...requestsOf(agent),
   ]);
 }

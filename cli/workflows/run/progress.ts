@@ -1,5 +1,5 @@
 /** Prints a run's steps and state, once or as they happen. */
-import { personaLabel } from "../../../shared/agents/contract/persona-label.ts";
+import { agentLabel, personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
@@ -20,6 +20,9 @@ import { shellQuote } from "../../core/own-command.ts";
 import { budgetLines, budgetQuestionLines } from "./budget.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
 import { type RunContext, questionAsker, takesKey } from "./questions.ts";
+import { answerOf } from "../../../shared/workflows/contract/answers.ts";
+import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
+import { addressLabel } from "../../../shared/identity/contract/people.ts";
 
 const DETAIL_WIDTH = 70;
 const AGENT_POLL_MS = 2000;
@@ -49,13 +52,36 @@ export function stepLabel({ key, depth, kind, name }: RunStep): string {
 
 export const stepState = (out: Output, { state }: RunStep): string => out.style(STYLES[state], state.padEnd(9));
 
+const labelOf = (agent: unknown): unknown => (typeof agent === "string" ? agentLabel(agent) : agent);
+
+export type Labeller = (id: string) => string;
+
+/** Returns a function that shows these addresses by people's names. */
+export async function labellerFor(
+  { session, out }: Pick<RunContext, "session" | "out">,
+  ids: string[],
+): Promise<Labeller> {
+  const names = session === undefined || out.json ? {} : await namesFor(session, ids);
+  return (id) => addressLabel(id, session?.me.principal.owner, names);
+}
+
+/** Like `stepDetail`, and says who answered a checkpoint. */
+export function stepResult(step: RunStep, label: Labeller): string {
+  const [answer, detail] = [answerOf(step), stepDetail(step)];
+  if (answer === undefined) return detail;
+  const isBare = /^\{"approved":(?:true|false)\}$/.test(detail);
+  return `${answer.verdict} by ${oneLine(label(answer.by))}${isBare ? "" : `: ${detail}`}`;
+}
+
+export const answerers = (steps: readonly RunStep[]): string[] => steps.flatMap((step) => answerOf(step)?.by ?? []);
+
 export function stepDetail({ kind, result, error, child }: RunStep): string {
   const fields = isObject(result) ? result : {};
   const exec = ExecResult.safeParse(result).data;
   const change = Change.safeParse(result).data;
   const land = LandResult.safeParse(result).data;
   const summaries: Record<string, unknown> = {
-    spawn: fields["agent"],
+    spawn: labelOf(fields["agent"]),
     participant: fields["agent"],
     turn: [fields["status"], fields["note"]].filter(Boolean).join(": "),
     checkpoint: fields["value"] ?? fields["status"],
@@ -66,7 +92,9 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
     land: land && (land.landed ? `landed ${land.commit}` : (land.url ?? `not landed: ${land.detail}`)),
   };
   const detail = error?.message ?? summaries[kind] ?? result ?? "";
-  return oneLine(truncate(typeof detail === "string" ? detail : JSON.stringify(detail), DETAIL_WIDTH));
+  return oneLine(
+    truncate(typeof detail === "string" ? detail.replaceAll(/[\r\n]+/g, " ") : JSON.stringify(detail), DETAIL_WIDTH),
+  );
 }
 
 function diffDetail(change: Change): string {
@@ -117,7 +145,7 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   }
   if (step.kind !== "checkpoint") {
     const persona = typeof input["persona"] === "string" ? personaLabel(input["persona"]) : input["persona"];
-    const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? persona ?? input["command"];
+    const subject = labelOf(input["agent"]) ?? input["event"] ?? input["endpoint"] ?? persona ?? input["command"];
     return [
       `Waiting for ${stepLabel(step).trim()}${subject === undefined ? "" : ` ${oneLine(JSON.stringify(subject))}`}${until}.`,
     ];
@@ -134,8 +162,8 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   ];
 }
 
-export function printRun(out: Output, { log: _log, ...run }: Run, extra: object = {}): void {
-  const { runId, state, error, output, cancelledBy, parent, continuedFrom, continuedAs } = run;
+export function printRun(out: Output, { log: _log, ...run }: Run, extra: object = {}, label: Labeller = String): void {
+  const { runId, state, output, cancelledBy, parent, continuedFrom, continuedAs } = run;
   const took = run.endedAt === undefined ? "" : ` after ${formatDuration(run.endedAt - run.createdAt)}`;
   const verb = {
     running: "is running",
@@ -143,7 +171,7 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
     paused: "is paused",
     completed: "completed",
     failed: "failed",
-    cancelled: `was cancelled by ${cancelledBy}`,
+    cancelled: `was cancelled by ${label(cancelledBy ?? "")}`,
   };
   const lines = [
     continuedAs === undefined
@@ -151,13 +179,25 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
       : `Run ${runId} continued as run ${continuedAs}. The latest run ${verb[state]}${took}.`,
     ...(parent === undefined ? [] : [`  It is a child of run ${parent.run}.`]),
     ...(continuedFrom === undefined ? [] : [`  It continues run ${continuedFrom}.`]),
-    ...(error === undefined ? [] : [`  ${RETRY_LABELS[state] ?? ""}${error.code}: ${error.message}`]),
-    ...(error?.frame?.split("\n") ?? []).map((line) => `  ${line}`),
-    ...(error?.next === undefined ? [] : [`  next: ${error.next}`]),
+    ...errorLines(run).map((line) => `  ${line}`),
     ...budgetLines(run.budget).map((line) => `  ${line}`),
     ...(state === "completed" ? [`Output: ${JSON.stringify(output)}`] : []),
   ];
   out.item({ ...runItem(run), ...extra }, ...lines.map(oneLine));
+}
+
+function errorLines({ name, state, error }: RunSummary): string[] {
+  if (error === undefined) return [];
+  const [first = "", ...rest] = error.message.trimEnd().split(/\r?\n/);
+  const more = rest.map((line) => `  ${line}`);
+  // `cotal do` ends a task with `assert`. The message is for the user, and the program is not at fault.
+  if (name === "do.js" && error.code === "L4012") return [first, ...more];
+  return [
+    `${RETRY_LABELS[state] ?? ""}${error.code}: ${first}`,
+    ...more,
+    ...(error.frame?.split("\n") ?? []),
+    ...(error.next === undefined ? [] : [`next: ${error.next}`]),
+  ];
 }
 
 function reportRun(out: Output, run: Run): Exit {
@@ -236,8 +276,10 @@ export async function followRun(
   }
 }
 
-async function printProgress({ runs, out }: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
-  out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
+async function printProgress(context: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
+  const { runs, out } = context;
+  const result = stepResult(step, await labellerFor(context, answerers([step])));
+  out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${result}`.trimEnd());
   if (!takesAnswer(step) || step.state !== "pending" || out.json) return;
   // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);

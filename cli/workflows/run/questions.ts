@@ -21,7 +21,7 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { answerLines, canApproveAlways } from "../../checkpoints/commands/approvals.ts";
 import { readDiff } from "./diff.ts";
-import { isRequestOf } from "./held-agents.ts";
+import { isRequestOf, labelAmong } from "./held-agents.ts";
 import { hasKeyboard, readKey, readLine } from "./keyboard.ts";
 
 export type RunContext = {
@@ -85,7 +85,9 @@ export async function questionAsker(
     const approval = open.find((each) => isCheckpoint(each) || agentOf(each) !== undefined);
     if (approval === undefined) return false;
     const agent = agentOf(approval);
-    const question = agent ? toolQuestion(out, approval, agent) : await checkpointQuestion(context, approval, agents);
+    const question = agent
+      ? toolQuestion(out, approval, labelAmong(agents, agent))
+      : await checkpointQuestion(context, approval, agents);
     if (ended.aborted) return false;
     await ask(context, approval, question, ended);
     asked.add(approval.id);
@@ -111,12 +113,12 @@ export async function askAbout(
 ): Promise<void> {
   const agent = agents.find((each) => isRequestOf(each, approval));
   const question = agent
-    ? toolQuestion(context.out, approval, agent)
+    ? toolQuestion(context.out, approval, labelAmong(agents, agent))
     : { ...(await checkpointQuestion(context, approval, agents)), edit };
   await ask(context, approval, question, new AbortController().signal);
 }
 
-function toolQuestion(out: Output, request: Approval, { name }: AgentInfo): Question {
+function toolQuestion(out: Output, request: Approval, name: string): Question {
   return {
     lines: [
       out.style("bold", `${name} is waiting for your approval:`),
@@ -134,13 +136,15 @@ async function checkpointQuestion(context: Context, item: Approval, agents: Agen
   const change = steps
     .flatMap(({ input }) => (isObject(input) && Change.safeParse(input["change"]).data) || [])
     .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
+  // A reviewer cannot list the agents of someone else's run.
+  const isOwn = approval.owner === context.session?.me.principal.owner;
+  const cost = isOwn
+    ? describeCost(agents)
+    : `Cost: ${formatCost((await context.runs.get(context.runId)).usage?.cost)}`;
   const prompt = indented(approval.prompt, 2);
   const optionalNote = change === undefined ? "Note (optional): " : "What should change? (Enter for no note): ";
   return {
-    lines:
-      change === undefined
-        ? [prompt]
-        : [...(await diffLines(context, change)), "", prompt, `  ${describeCost(agents)}`],
+    lines: change === undefined ? [prompt] : [...(await diffLines(context, change)), "", prompt, `  ${cost}`],
     noteLabel: choices ? "Note (Enter to go back): " : optionalNote,
     choices,
     mayRemember: false,
@@ -163,7 +167,8 @@ async function diffLines(context: Context, change: Change): Promise<string[]> {
 }
 
 function describeCost(agents: readonly AgentInfo[]): string {
-  const { tokens } = totalUsage(agents);
+  const { tokens, cost: total } = totalUsage(agents);
+  if (total?.amount === 0) return `Cost: ${formatCost(total)}`;
   const isPriced = agents.some(({ cost }) => cost !== undefined);
   const costs = agents.map(({ agent, cost, fallback }) =>
     fallback === undefined || cost === undefined

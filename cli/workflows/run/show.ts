@@ -20,7 +20,10 @@ import {
   formatDuration,
   printRun,
   runItem,
-  stepDetail,
+  stepResult,
+  type Labeller,
+  answerers,
+  labellerFor,
   stepItem,
   stepLabel,
   stepState,
@@ -28,7 +31,13 @@ import {
 } from "./progress.ts";
 import { questionAsker, takesKey } from "./questions.ts";
 
-type ListOptions = OperatorFlag & { status?: RunState[]; name?: string; schedule?: string; limit: number };
+type ListOptions = OperatorFlag & {
+  status?: RunState[];
+  name?: string;
+  search?: string;
+  schedule?: string;
+  limit: number;
+};
 type ShowOptions = { follow?: boolean; keys?: boolean; source?: boolean };
 
 const MAX_PAGE = 200;
@@ -42,6 +51,7 @@ export function registerShow(run: Command): void {
     .description("List runs, newest first.")
     .addOption(new Option("--status <states...>", "only runs in these states").choices(RunState.options))
     .option("--name <text>", "only runs whose program name contains this text")
+    .option("--search <text>", "only runs whose task or program name contains this text, in any case")
     .option("--schedule <name>", "only runs that this schedule started")
     .option("--limit <count>", "maximum number of runs", wholeNumber("--limit", 1, 1_000_000), 50)
     .option(...OPERATOR_OPTION);
@@ -57,22 +67,32 @@ export function registerShow(run: Command): void {
 
 function list(invocation: Invocation<ListOptions>): Promise<void> {
   const { options, out } = invocation;
-  const { status: states, name, schedule, limit } = options;
-  return withRuns(invocation, async (runs) => {
+  const { status: states, name, search, schedule, limit } = options;
+  return withRuns(invocation, async (runs, _caller, session) => {
     const found: RunSummary[] = [];
     let cursor: string | undefined;
     do {
-      const page = await runs.list({ states, name, schedule, cursor, limit: Math.min(MAX_PAGE, limit - found.length) });
+      const page = await runs.list({
+        states,
+        name,
+        search,
+        schedule,
+        cursor,
+        limit: Math.min(MAX_PAGE, limit - found.length),
+      });
       found.push(...page.runs);
       ({ cursor } = page);
     } while (cursor !== undefined && found.length < limit);
     for (const run of found) out.item(runItem(run));
+    const starters = found.map(({ startedBy }) => startedBy);
+    const hasOthers = session !== undefined && starters.some((id) => !id.startsWith(`${session.me.principal.owner}.`));
+    const label = await labellerFor({ session, out }, starters);
     const rows = found.map((run) =>
       [
         run.runId,
         run.task === undefined ? run.name : truncate(run.task, TASK_WIDTH),
         run.continuedAs === undefined ? run.state : "continued",
-        ago(Date.now(), run.createdAt),
+        ago(Date.now(), run.createdAt) + (hasOthers ? ` by ${label(run.startedBy)}` : ""),
         truncate(run.error?.message.split("\n", 1)[0] ?? "", PROBLEM_WIDTH),
       ].map(oneLine),
     );
@@ -96,9 +116,11 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
       return Exit.Done;
     }
     const { steps } = await readAllSteps(runs, runId);
-    printTimeline(out, run, steps, options.keys === true);
+    const label = await labellerFor(context, [run.startedBy, run.cancelledBy ?? run.startedBy, ...answerers(steps)]);
+    printTimeline(out, run, steps, options.keys === true, label);
+    if (run.startedBy !== session?.me.id) out.lines(`Started by ${label(run.startedBy)}.`);
     const awaited = run.endedAt === undefined ? awaitedSteps(steps) : [];
-    printRun(out, run, { waitingFor: awaited.map(({ key }) => key) });
+    printRun(out, run, { waitingFor: awaited.map(({ key }) => key) }, label);
     out.lines(...awaited.flatMap((step) => waitingLines(runId, step)));
     const { question } = run.budget ?? {};
     if (question !== undefined) out.lines(...budgetQuestionLines(question));
@@ -114,7 +136,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
   });
 }
 
-function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKeys: boolean): void {
+function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKeys: boolean, nameOf: Labeller): void {
   // A fork reuses steps of an earlier run, so its first step can have started before the fork was created.
   const from = Math.min(run.createdAt, steps[0]?.startedAt ?? Infinity);
   const to = Math.max(run.endedAt ?? Date.now(), from + 1);
@@ -134,7 +156,7 @@ function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKey
       bar,
       formatDuration(endedAt - startedAt),
       ...(step.usage ? usageCells(step.usage) : hasUsage ? ["", ""] : []),
-      stepDetail(step),
+      stepResult(step, nameOf),
     ];
   });
   for (const step of steps) out.item(stepItem(step));

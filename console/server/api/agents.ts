@@ -12,6 +12,7 @@ import {
 } from "../../../shared/agents/contract/manager-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { procedure } from "./procedure.ts";
+import { knownNames } from "../../../shared/messaging/client/presence/people.ts";
 
 export const AGENTS = {
   peers: procedure(z.object({}), async ({ session }) =>
@@ -19,7 +20,7 @@ export const AGENTS = {
       .filter(({ live, kind }) => live && kind === "agent")
       .map(({ id, name, status, role, activity, condition }) => ({
         id,
-        label: peerLabel({ id, name }, session.me.principal.owner),
+        label: peerLabel({ id, name }, session.me.principal.owner, knownNames(session)),
         status,
         role,
         activity: condition?.code === "approval" ? "Waiting for approval" : activity,

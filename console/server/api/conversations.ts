@@ -17,6 +17,8 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { AUTOMATIC_PART } from "../../../shared/messaging/contract/parts.ts";
 import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { procedure } from "./procedure.ts";
+import { knownNames } from "../../../shared/messaging/client/presence/people.ts";
+import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
 
 export type Message = {
   readonly seq: number;
@@ -37,9 +39,13 @@ const kind = z.enum(["chat", "dm"]);
 export const CONVERSATIONS = {
   /** The names that a mention can use. */
   mentionNames: procedure(z.object({}), async ({ session }) =>
-    (await session.roster())
+    (await peersAndPeople(session))
       .filter(({ id, name }) => id !== session.me.id && extractMentions(`@${name}`)[0] === name.toLowerCase())
-      .map((peer) => ({ name: peer.name, label: peerLabel(peer, session.me.principal.owner), role: peer.role })),
+      .map((peer) => ({
+        name: peer.name,
+        label: peerLabel(peer, session.me.principal.owner, knownNames(session)),
+        role: peer.role,
+      })),
   ),
   channels: procedure(z.object({}), async ({ session }) => {
     const listed = (await session.channels()).channels.map(({ channel, config }) => ({
@@ -84,12 +90,22 @@ export const CONVERSATIONS = {
       found.kind === "dm" ? { list: found.recipients, whole: true } : found.recipients.shown ? found.recipients : {};
     const recipients = list.map(({ lifecycle, name, state }) => ({
       // `lifecycle` is `owner.actor.uid`, so removing the UID leaves the principal.
-      label: peerLabel({ id: lifecycle.slice(0, lifecycle.lastIndexOf(".")), name }, session.me.principal.owner),
+      label: peerLabel(
+        { id: lifecycle.slice(0, lifecycle.lastIndexOf(".")), name },
+        session.me.principal.owner,
+        knownNames(session),
+      ),
       state,
     }));
     return { recipients, isPartial: !isComplete };
   }),
 };
+
+/** A person who is offline can be mentioned too. */
+async function peersAndPeople(session: Session): Promise<{ id: string; name: string; role?: string | undefined }[]> {
+  const people = Object.entries(knownNames(session)).map(([owner, name]) => ({ id: `${owner}.${PERSON_ACTOR}`, name }));
+  return [...new Map([...people, ...(await session.roster())].map((peer) => [peer.id, peer])).values()];
+}
 
 async function mayRead(session: Session, channel: string): Promise<boolean> {
   try {
@@ -101,13 +117,13 @@ async function mayRead(session: Session, channel: string): Promise<boolean> {
   }
 }
 
-export function messageOf({ me }: Session, item: InboxItem): Message {
-  const { owner } = me.principal;
+export function messageOf(session: Session, item: InboxItem): Message {
+  const { owner } = session.me.principal;
   return {
     seq: item.receivedSeq ?? 0,
     id: item.id,
     from: item.from.id,
-    sender: peerLabel(item.from, owner),
+    sender: peerLabel(item.from, owner, knownNames(session)),
     at: item.ts,
     text: item.text,
     otherParts: item.parts.filter((part) => part.kind !== "text" && part.kind !== AUTOMATIC_PART),

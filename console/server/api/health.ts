@@ -12,6 +12,7 @@ import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { DAEMONS, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { deploysDaemon } from "../../../shared/core/keys/deployment.ts";
 import { procedure } from "./procedure.ts";
+import { knownNames, loadNames } from "../../../shared/messaging/client/presence/people.ts";
 
 const PROBE_MS = 3000;
 const MAX_ENDPOINTS = 50;
@@ -31,10 +32,11 @@ const OWN_CHECKS: readonly OwnCheck[] = [
 ];
 
 export const HEALTH = {
-  me: procedure(z.object({}), async ({ session: { me }, isConnected, auth }) => ({
-    ...me.principal,
-    id: me.id,
-    space: me.space,
+  me: procedure(z.object({}), async ({ session, isConnected, auth }) => ({
+    ...session.me.principal,
+    id: session.me.id,
+    space: session.me.space,
+    names: auth === "user" && isConnected() ? await loadNames(session) : knownNames(session),
     auth,
     isConnected: isConnected(),
   })),

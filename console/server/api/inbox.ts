@@ -10,6 +10,8 @@ import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/workflows/contract/task.ts";
 import { procedure } from "./procedure.ts";
+import { failedLandings } from "../runs/outcome.ts";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 export type Concern = {
   readonly key: string;
@@ -20,11 +22,15 @@ export type Concern = {
   readonly path: string;
   /** It will not change any more, so the user may dismiss it. */
   readonly hasEnded: boolean;
+  /** The schedule that started the run. */
+  readonly schedule?: { readonly owner: string | undefined; readonly name: string } | undefined;
 };
 
 const MAX_STUCK_RUNS = 200;
 /** The latest failures are named after their task, which takes a request each. */
 const NAMED_FAILURES = 10;
+/** Finding out whether a change landed takes a request for each run, so older runs are not checked. */
+const LANDING_WINDOW_MS = 7 * 86_400_000;
 
 export const INBOX = {
   /** `failed` has the failures since `cursor`. `stuck` has all the runs that cannot go on at present. */
@@ -41,9 +47,16 @@ export const INBOX = {
         .catch(() => undefined);
       return runConcern({ ...run, name: taskOf(whole?.program?.input) ?? run.name });
     });
+    const completed = runs.filter(
+      (run) => run.state === "completed" && !hasFailed(run) && (run.endedAt ?? 0) > Date.now() - LANDING_WINDOW_MS,
+    );
+    const unlanded = (await failedLandings(session, completed)).map(({ run, ...why }) => ({
+      ...runConcern(run),
+      ...why,
+    }));
     return {
       cursor,
-      failed: await Promise.all(failed),
+      failed: [...(await Promise.all(failed)), ...unlanded],
       stuck: stuck.runs.filter(({ endedAt }) => endedAt === undefined).map(runConcern),
       isComplete: stuck.cursor === undefined,
     };
@@ -69,9 +82,10 @@ export function isStuck(agent: AgentInfo): boolean {
   return !hasRecovered(agent) || hasTurnWarning(detail);
 }
 
-const runConcern = ({ runId, name, state, error, endedAt }: RunSummary): Concern => ({
+const runConcern = ({ runId, name, task, state, error, endedAt, schedule, startedBy }: RunSummary): Concern => ({
   key: `run/${runId}`,
-  name,
+  name: task ?? name,
+  schedule: schedule === undefined ? undefined : { owner: startedBy.split(".")[0], name: schedule },
   state: state === "completed" ? "error" : state,
   detail: error?.message ?? (endedAt === undefined ? "It is being retried after repeated faults" : undefined),
   at: endedAt,
@@ -83,7 +97,7 @@ function agentConcern(agent: AgentInfo): Concern {
   const { name, uid, state, detail, ended } = agent;
   return {
     key: agentKey(agent),
-    name,
+    name: agentLabel(name),
     // The badge of an idle or working agent would suggest that all is well.
     state: state === "idle" || state === "working" ? "warning" : state,
     detail: ended?.reason ?? detail,

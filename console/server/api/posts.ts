@@ -5,6 +5,7 @@ import { readActiveChannels, readPosts } from "../../../shared/messaging/client/
 import { peerLabel } from "../../../shared/sdk/index.ts";
 import { MAX_QUERY_LENGTH, type Snippet, createMatcher, termsOf } from "../search-terms.ts";
 import { procedure } from "./procedure.ts";
+import { knownNames } from "../../../shared/messaging/client/presence/people.ts";
 
 /** What the page needs to count a post as unread. */
 export type PostSummary = {
@@ -40,14 +41,17 @@ export const POSTS = {
   activeChannels: procedure(z.object({}), ({ session }) => readActiveChannels(session)),
   posts: procedure(z.object({ fromSeq: seq, upToSeq: seq }), async ({ session }, range) => {
     const { id, name, principal } = session.me;
-    const { posts, olderUpToSeq } = await readPosts(session, { ...range, last: PAGE });
+    const { posts, olderUpToSeq, unreadable } = await readPosts(session, { ...range, last: PAGE });
     const summaries = posts.map(({ channel, seq, ts, from, mentions, text }): PostSummary => {
       const isOwn = from.id === id;
       const isMention = !isOwn && [name, principal.actor].some((own) => isMentioned(mentions, own));
-      const mention = { sender: peerLabel(from, principal.owner), text: text.slice(0, EXCERPT_LENGTH) };
+      const mention = {
+        sender: peerLabel(from, principal.owner, knownNames(session)),
+        text: text.slice(0, EXCERPT_LENGTH),
+      };
       return { channel, seq, at: ts, isOwn, mention: isMention ? mention : undefined };
     });
-    return { posts: summaries, olderUpToSeq };
+    return { posts: summaries, olderUpToSeq, unreadable };
   }),
   /** Searches from newest to oldest. `olderUpToSeq` is the `upToSeq` with which to continue, if posts remain. */
   searchPosts: procedure(z.object({ query, upToSeq: seq }), async ({ session }, args) => {
@@ -62,7 +66,13 @@ export const POSTS = {
         result.backTo = storedAt;
         const snippet = match(text);
         if (snippet !== undefined)
-          result.hits.push({ to: channel, seq, at: ts, sender: peerLabel(from, session.me.principal.owner), snippet });
+          result.hits.push({
+            to: channel,
+            seq,
+            at: ts,
+            sender: peerLabel(from, session.me.principal.owner, knownNames(session)),
+            snippet,
+          });
       }
       result.unreadable += page.unreadable;
       upToSeq = page.olderUpToSeq;

@@ -37,12 +37,18 @@ export const REVIEW = {
     const { prompt: question, change, review } = asked;
     return { question, change, usage, ...evidenceOf(steps, change, program?.input, review) };
   }),
-  patch: procedure(z.object({ change: ChangeRef }), async ({ session }, { change }) => {
-    let text = "";
-    for await (const part of agentsOf(session).patch(change)) {
-      if (text.length >= MAX_PATCH_LENGTH) return { text, isCut: true };
-      text += part;
-    }
-    return { text, isCut: false };
-  }),
+  patch: procedure(
+    z.object({ change: ChangeRef, owner: z.string().optional() }),
+    async ({ session }, { change, owner }) => {
+      let text = "";
+      for await (const part of agentsOf(session).patch(
+        change,
+        owner === session.me.principal.owner ? undefined : owner,
+      )) {
+        if (text.length >= MAX_PATCH_LENGTH) return { text, isCut: true };
+        text += part;
+      }
+      return { text, isCut: false };
+    },
+  ),
 };

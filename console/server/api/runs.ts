@@ -19,6 +19,7 @@ import { outcomeOf } from "../runs/outcome.ts";
 import { setbackOf } from "../runs/setback.ts";
 import { withStatus } from "../runs/status.ts";
 import { procedure } from "./procedure.ts";
+import { answerOf } from "../../../shared/workflows/contract/answers.ts";
 
 const CONCURRENCY = 8;
 
@@ -71,7 +72,10 @@ export const RUNS = {
     RunArgs.extend({ changedAfter: z.int().min(0) }),
     async ({ session }, { runId, changedAfter }) => {
       const { steps, position } = await readAllSteps(runsOf(session), runId, { changedAfter });
-      return { steps: steps.map((step) => ({ ...step, result: undefined, setback: setbackOf(step) })), position };
+      return {
+        steps: steps.map((step) => ({ ...step, result: undefined, setback: setbackOf(step), answer: answerOf(step) })),
+        position,
+      };
     },
   ),
   /** Starts a new run with an earlier one's stored program, language and budget. */

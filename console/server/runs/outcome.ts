@@ -7,6 +7,8 @@ import type { Session } from "../../../shared/sdk/index.ts";
 import { type RunStep, type RunSummary, runsOf } from "../../../shared/workflows/client/index.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { taskOf } from "../../../shared/workflows/contract/task.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 
 export type Landing = { readonly hasFailed: boolean; readonly text: string };
 export type Outcome = {
@@ -19,6 +21,8 @@ export type Outcome = {
 type Known = Outcome & { readonly needsSteps: boolean };
 
 const CACHED_RUNS = 500;
+const CONCURRENCY = 4;
+const mayLand = (source: string): boolean => /\bland\b/.test(source);
 const caches = new WeakMap<Session, LRUCache<string, Known>>();
 
 export async function outcomeOf(session: Session, { runId, programHash, endedAt }: RunSummary): Promise<Outcome> {
@@ -29,12 +33,40 @@ export async function outcomeOf(session: Session, { runId, programHash, endedAt 
   if (known === undefined) {
     const { source = "", input } = (await runs.get(runId, { program: true })).program ?? {};
     // Reading steps makes the host replay the run, so that is left out for programs that cannot land anything.
-    known = { task: taskOf(input), needsSteps: /\bland\b/.test(source) };
+    known = { task: taskOf(input), needsSteps: mayLand(source) };
   }
   if (known.needsSteps && endedAt !== undefined)
     known = { ...known, needsSteps: false, landing: landingOf((await readAllSteps(runs, runId, {})).steps) };
   cache.set(key, known);
   return { task: known.task, landing: known.landing };
+}
+
+type FailedLanding = { readonly run: RunSummary; readonly state: string; readonly detail: string };
+
+/** Returns those of the ended runs whose change did not land, or that could not be read. */
+export async function failedLandings(session: Session, ended: readonly RunSummary[]): Promise<FailedLanding[]> {
+  const runs = runsOf(session);
+  const lands = new Map<string, boolean>();
+  const check = async (run: RunSummary): Promise<FailedLanding[]> => {
+    const { runId, programHash } = run;
+    if (!lands.has(programHash))
+      lands.set(programHash, mayLand((await runs.get(runId, { program: true })).program?.source ?? ""));
+    if (lands.get(programHash) === false) return [];
+    // This needs no replay, but does not say which attempts were for the same worktree.
+    const { steps } = await readAllSteps(runs, runId, { changedAfter: 0 });
+    if (!steps.some((step) => step.kind === "land" && attemptOf(step).hasFailed)) return [];
+    const { landing } = await outcomeOf(session, run);
+    return landing?.hasFailed === true ? [{ run, state: "not landed", detail: landing.text }] : [];
+  };
+  const found = await mapConcurrent(ended, CONCURRENCY, (run) =>
+    check(run).catch((thrown: unknown) => {
+      const { code, message } = toCotalError(thrown);
+      // The page reports an outage, and asks again.
+      if (code === ErrorCode.Unavailable || code === ErrorCode.DeadlineExceeded) throw thrown;
+      return code === ErrorCode.NotFound ? [] : [{ run, state: "unknown", detail: `Cannot read this run: ${message}` }];
+    }),
+  );
+  return found.flat();
 }
 
 /** Only the last attempt counts for each worktree. A failure is reported in preference to a success. */

@@ -7,6 +7,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run, RunStep } from "../../../shared/workflows/client/index.ts";
 import { takesAnswer } from "../../../shared/workflows/contract/waiting.ts";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 /** `on` says who or what ends the wait. `until` is when a sleep ends, or any other wait expires. */
 export type Wait = {
@@ -68,14 +69,15 @@ function waitOf(run: Subject, step: RunStep, context: WaitContext): Wait {
   }
   if (kind === "sleep") return { on: "timer", text: "Sleeping" };
   if (step.agent === undefined) return { on: "other", text: `Waiting for ${subjectOf(step)}` };
-  if (kind === "spawn") return { on: "agent", text: `Waiting for ${step.agent} to start` };
+  const label = agentLabel(step.agent);
+  if (kind === "spawn") return { on: "agent", text: `Waiting for ${label} to start` };
   const agent = context.agents.find((each) => each.name === step.agent);
   const request = agent && approvals.find((approval) => isRequestOf(agent, approval));
   if (request !== undefined)
-    return { ...forPerson(run, `${step.agent} asks for permission`, true, context), until: request.deadline };
+    return { ...forPerson(run, `${label} asks for permission`, true, context), until: request.deadline };
   const isHeld = agent !== undefined && agent.state !== "working" && agent.state !== "idle";
   const problem = agent?.detail ?? (isHeld ? agent.state : undefined);
-  return { on: "agent", text: `Waiting for ${step.agent}: ${name}${problem === undefined ? "" : ` (${problem})`}` };
+  return { on: "agent", text: `Waiting for ${label}: ${name}${problem === undefined ? "" : ` (${problem})`}` };
 }
 
 function subjectOf({ kind, name, input }: RunStep): string {

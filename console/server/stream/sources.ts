@@ -17,6 +17,7 @@ import { directSource } from "./direct.ts";
 import { channelSource, postsSource } from "./posts.ts";
 import type { Topic } from "./topics.ts";
 import type { Source } from "./watcher.ts";
+import { knownNames, loadNames } from "../../../shared/messaging/client/presence/people.ts";
 
 type KindOf<T> = T extends `${infer Kind}:${string}` ? Kind : T;
 /** `argument` is the part of the topic after the first colon. It is validated by the commands that receive it. */
@@ -33,6 +34,9 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   peers: peersSource,
   // A login checks all of its topics when its connection changes.
   connection: ({ login }) => ({ everyMs: Infinity, read: () => ({ version: login.isConnected() }) }),
+  // A local space has no names, and is not polled for them.
+  people: ({ login: { session } }) =>
+    polled(15_000, async () => Object.keys(knownNames(session)).length > 0 && loadNames(session)),
   direct: directSource,
   delivery: deliverySource,
   runs: runsSource,

@@ -10,6 +10,7 @@ export type Topic =
   | "direct"
   | "health"
   | "peers"
+  | "people"
   | "personas"
   | "posts"
   | "runs"

@@ -14,6 +14,7 @@ import { valuesOf } from "../ui/forms.tsx";
 import { useModule } from "./on-demand.ts";
 import { SchemaFields, answerOf } from "./schema-form.tsx";
 import { ToolCallText } from "./tool-call-text.tsx";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 const MAX_SHOWN = 100;
 
@@ -70,8 +71,11 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
   return isChange(item) ? <ChangeCard item={item} /> : <QuestionCard item={item} />;
 }
 
+export const sourceOf = ({ endpoint, approval: { source = "" } }: Approval): string =>
+  endpoint === "manager" ? agentLabel(source) : [endpoint, source].filter(Boolean).join(": ");
+
 function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
-  const { endpoint, approval, createdAt, deadline } = item;
+  const { approval, createdAt, deadline } = item;
   const run = runOf(item);
   return (
     <div class="row">
@@ -80,7 +84,7 @@ function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
         {run ? (
           <a href={pathOf("runs", run.runId)}>{run.workflow}</a>
         ) : (
-          [endpoint !== "manager" && endpoint, approval.source].filter(Boolean).join(": ")
+          <span title={approval.source}>{sourceOf(item)}</span>
         )}
       </span>
       <small>

@@ -41,12 +41,12 @@ export function useActivitySource(me: Me): Activity {
     let data = await call("posts", { fromSeq: last && last + 1 });
     // After a burst of more than a page, start again from the newest posts.
     if (previous !== undefined && last !== undefined && data.olderUpToSeq === undefined) {
-      data = append(previous, data.posts, wanted.posts + MAX_EXTRA);
+      data = append(previous, data, wanted.posts + MAX_EXTRA);
       if (!wanted.isPending) return data;
     }
     for (let left = STEP.requests; left > 0 && hasUnchecked(data) && data.posts.length < wanted.posts; left -= 1) {
       const older = await call("posts", { upToSeq: data.olderUpToSeq });
-      data = { ...older, posts: [...older.posts, ...data.posts] };
+      data = { ...older, posts: [...older.posts, ...data.posts], unreadable: older.unreadable + data.unreadable };
     }
     wanted.isPending = false;
     return data;
@@ -89,8 +89,10 @@ export function useActivitySource(me: Me): Activity {
   }, [posts, direct, marks]);
 }
 
-function append(previous: Posts, added: Posts["posts"], max: number): Posts {
-  if (added.length === 0) return previous;
+function append(previous: Posts, { posts: added, ...page }: Posts, max: number): Posts {
+  // Unreadable posts after the last readable one are read again, so a sum could count them twice.
+  const unreadable = Math.max(previous.unreadable, page.unreadable);
+  if (added.length === 0 && unreadable === previous.unreadable) return previous;
   const all = [...previous.posts, ...added];
-  return { posts: all.slice(-max), olderUpToSeq: all.at(-max - 1)?.seq ?? previous.olderUpToSeq };
+  return { posts: all.slice(-max), olderUpToSeq: all.at(-max - 1)?.seq ?? previous.olderUpToSeq, unreadable };
 }

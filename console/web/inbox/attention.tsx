@@ -9,17 +9,18 @@ import { type Live, useLive } from "../data/live.ts";
 import type { Parent } from "../ui/elements.tsx";
 import { capitalise } from "../ui/format.ts";
 import { type Gap, gapsOf } from "./gaps.ts";
+import { type ConcernRow, groupConcerns } from "./group.ts";
 
 type Attention = {
   /** The nearest deadline first. */
   readonly approvals: Result<"approvals">;
-  readonly runs: readonly Concern[];
-  readonly agents: readonly Concern[];
+  readonly runs: readonly ConcernRow[];
+  readonly agents: readonly ConcernRow[];
   /** The above, and the unread mentions and direct messages. */
   readonly count: number;
   readonly isLoading: boolean;
   readonly gaps: readonly Gap[];
-  readonly dismiss: (concerns: readonly Concern[]) => void;
+  readonly dismiss: (concerns: readonly ConcernRow[]) => void;
 };
 
 type Runs = Result<"runConcerns">;
@@ -54,10 +55,12 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
   );
   const [dismissed, setDismissed] = useSaved("dismissed", NONE);
   const hidden = new Set(dismissed);
-  const visible = (concerns: readonly Concern[]): Concern[] =>
-    concerns
-      .filter(({ key, hasEnded }) => !hasEnded || !hidden.has(key))
-      .toSorted((a, b) => Number(a.hasEnded) - Number(b.hasEnded) || (b.at ?? 0) - (a.at ?? 0));
+  const visible = (concerns: readonly Concern[]): ConcernRow[] =>
+    groupConcerns(
+      concerns
+        .filter(({ key, hasEnded }) => !hasEnded || !hidden.has(key))
+        .toSorted((a, b) => Number(a.hasEnded) - Number(b.hasEnded) || (b.at ?? 0) - (a.at ?? 0)),
+    );
   const lists = {
     approvals: (approvals.data ?? []).toSorted((a, b) => a.deadline - b.deadline),
     runs: visible([...(runs.data?.stuck ?? []), ...(runs.data?.failed ?? [])]),
@@ -67,7 +70,7 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     ...lists,
     count: [...Object.values(lists), ...activity.unread.map(({ addressed }) => addressed)].flat().length,
     ...gapsOf({ approvals, runs, agents, posts: activity.posts, direct: activity.direct }),
-    dismiss: (concerns) => setDismissed([...dismissed, ...concerns.map(({ key }) => key)].slice(-MAX_DISMISSED)),
+    dismiss: (concerns) => setDismissed([...dismissed, ...concerns.flatMap(({ keys }) => keys)].slice(-MAX_DISMISSED)),
   };
   return (
     <ActivityContext.Provider value={activity}>

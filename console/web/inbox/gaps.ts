@@ -8,7 +8,7 @@ type Source<T = unknown> = {
 
 export type Sources = {
   readonly approvals: Source;
-  readonly posts: Source;
+  readonly posts: Source<{ readonly unreadable: number }>;
   readonly direct: Source<{ readonly hasMore: boolean; readonly messages: readonly unknown[] }>;
   readonly runs: Source<{ readonly isComplete: boolean }>;
   readonly agents: Source<{ readonly unreachable: number }>;
@@ -26,7 +26,7 @@ const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?:
 };
 
 export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
-  const { direct, runs, agents } = sources;
+  const { posts, direct, runs, agents } = sources;
   const gaps = Object.entries(NAMES).flatMap(([source, [name, capability]]): Gap[] => {
     const { error } = sources[source as keyof Sources];
     if (error?.code !== "permission-denied") return [];
@@ -46,6 +46,7 @@ export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
     (agents.data?.unreachable ?? 0) > 0,
     "Some agents could not be checked, because their manager does not answer.",
   );
+  addIf((posts.data?.unreadable ?? 0) > 0, "Some posts are unreadable, and were not checked for mentions.");
   addIf(runs.data?.isComplete === false, "More runs are stuck than are shown.");
   addIf(
     (direct.data?.messages.length ?? 0) >= MAX_DIRECT,

@@ -3,8 +3,8 @@ import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
-import type { Concern } from "../../server/api/inbox.ts";
-import { ChangeLine, isChange, runOf } from "../approvals/approvals.tsx";
+import type { ConcernRow } from "./group.ts";
+import { ChangeLine, isChange, runOf, sourceOf } from "../approvals/approvals.tsx";
 import { useActivity } from "../conversations/activity.ts";
 import { excerpt, messagePath, titleOf } from "../conversations/messages.ts";
 import type { Unread } from "../conversations/unread.ts";
@@ -107,12 +107,11 @@ function Section({
 function ApprovalItem({ item }: { item: Approval }): VNode {
   const { endpoint, approval, deadline } = item;
   const now = useNow();
-  const source = endpoint === "manager" ? approval.source : [endpoint, approval.source].filter(Boolean).join(": ");
   const due = deadline > now ? `${duration(deadline - now)} left` : "expiring";
   return (
     <Item
       href={pathOf("approvals", item.id)}
-      title={runOf(item)?.workflow ?? source}
+      title={runOf(item)?.workflow ?? sourceOf(item)}
       badge={
         <span class="badge warn">
           {endpoint === "manager" ? "permission" : isChange(item) ? "change" : "checkpoint"}
@@ -152,7 +151,7 @@ function ConversationItem({ unread, me }: { unread: Unread; me: Me }): VNode {
   );
 }
 
-function Concerns({ title, concerns }: { title: string; concerns: readonly Concern[] }): VNode {
+function Concerns({ title, concerns }: { title: string; concerns: readonly ConcernRow[] }): VNode {
   const { dismiss } = useAttention();
   const ended = concerns.filter(({ hasEnded }) => hasEnded);
   const items = concerns.map((concern) => (

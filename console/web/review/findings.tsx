@@ -4,6 +4,7 @@ import type { RunUsage } from "../../../shared/workflows/contract/shapes.ts";
 import type { Finding } from "../../server/review-evidence.ts";
 import { money } from "../ui/format.ts";
 import { Revealed } from "./revealed.tsx";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 const MARKS = { good: "✓", warn: "!", bad: "✕" };
 /** Terminal colour codes, which most test runners print. */
@@ -43,7 +44,7 @@ export function CostTile({ usage }: { usage: RunUsage | undefined }): VNode {
       <small>Cost of the run so far</small>
       <strong>{cost === undefined ? "Unknown" : money(cost)}</strong>
       {tokens !== undefined && <p>{tokens.toLocaleString()} tokens</p>}
-      {isPartlyKnown && <p>{agents.map((each) => `${each.agent}: ${money(each.cost)}`).join("\n")}</p>}
+      {isPartlyKnown && <p>{agents.map((each) => `${agentLabel(each.agent)}: ${money(each.cost)}`).join("\n")}</p>}
       {cost === undefined && !isPartlyKnown && <p>No agent has reported a cost.</p>}
     </div>
   );

@@ -28,16 +28,16 @@ type Facts = NonNullable<Result<"review">>;
 
 const plural = (count: number, noun: string): string => `${count.toLocaleString()} ${noun}${count === 1 ? "" : "s"}`;
 
-function usePatch(change: Change | undefined): Live<Result<"patch"> | null> {
+function usePatch(change: Change | undefined, owner: string): Live<Result<"patch"> | null> {
   const load = async (previous?: Result<"patch"> | null): Promise<Result<"patch"> | null> =>
-    previous ?? (change === undefined ? null : call("patch", { change }));
+    previous ?? (change === undefined ? null : call("patch", { change, owner }));
   return useLive(`${change?.base} ${change?.commit}`, load, []);
 }
 
 export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
   const review = useQuery("review", { id: item.id }, [`run:${runId}`]);
   const change = review.data?.change;
-  const patch = usePatch(change);
+  const patch = usePatch(change, item.approval.owner);
   const parsed = useMemo(() => change && patch.data && parseChange(patch.data, change.files), [patch.data]);
   const files = parsed?.files ?? [];
   const [chosenLimits, setLimits] = useState<number[]>();

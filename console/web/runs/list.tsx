@@ -42,7 +42,7 @@ function Runs({ me }: { me: Me }): VNode {
   const [schedule, setSchedule] = useParam("schedule");
   const [cursor, setCursor] = useParam("cursor");
   const filter = {
-    name: name || undefined,
+    search: name || undefined,
     states: state ? (state.split(",") as RunState[]) : undefined,
     schedule: schedule || undefined,
     cursor: cursor || undefined,
@@ -63,7 +63,7 @@ function Runs({ me }: { me: Me }): VNode {
     <>
       <TaskBox me={me} />
       <div class="row">
-        <Search label="Filter by name" value={name} onChange={fromFirstPage(setName)} />
+        <Search label="Filter by task or name" value={name} onChange={fromFirstPage(setName)} />
         <Choices label="State" options={FILTERS} value={state} onChange={fromFirstPage(setState)} />
         {schedule && (
           <button title="Remove this filter" onClick={() => fromFirstPage(setSchedule)("")}>
@@ -78,7 +78,6 @@ function Runs({ me }: { me: Me }): VNode {
             <RunTable runs={runs} me={me} />
           ) : (
             <Empty icon="runs" title={name || state || schedule ? "No runs match" : "No runs yet"}>
-              {name && "The filter matches the names of workflows, and not their tasks. "}
               Choose Start run, or use <code>cotal run start review.js</code>.
             </Empty>
           )

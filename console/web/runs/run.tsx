@@ -22,9 +22,11 @@ import { StepPanel, useStep } from "./step-panel.tsx";
 import { type Row, type Steps, useSteps, withFailure } from "./steps.ts";
 import { costText, stateText, waitText } from "./text.ts";
 import { Timeline } from "./timeline.tsx";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 const TABS = { "": "Timeline", data: "Input and output", source: "Source", log: "Log" };
 const MAX_APPROVALS = 3;
+const MAX_ANSWERS = 3;
 const MAX_WAITS = 3;
 const MAX_AGENTS = 6;
 
@@ -114,6 +116,9 @@ function Summary({ run, me, rows }: { run: Run; me: Me; rows: readonly Row[] }):
   const agents = [...new Set(rows.flatMap(({ agent }) => agent ?? []))];
   const hasChildren = rows.some(({ child }) => child !== undefined);
   const params = { owner: run.startedBy.split(".")[0], run: runId };
+  const answers = rows.flatMap(({ name, answer }) =>
+    answer ? `${name} ${answer.verdict} by ${shortId(answer.by, me)}` : [],
+  );
   const facts = {
     Started: `${clock(createdAt)} by ${schedule === undefined ? shortId(run.startedBy, me) : `the schedule ${schedule}`}`,
     Duration: duration((endedAt ?? now) - createdAt),
@@ -121,13 +126,18 @@ function Summary({ run, me, rows }: { run: Run; me: Me; rows: readonly Row[] }):
     Cost: run.usage && `${costText(run.usage)}${hasChildren ? ", without child runs" : ""}`,
     Budget:
       run.budget && [`${run.budget.limits.map(describeSpent).join(", ")}.`, ...budgetWarnings(run.budget)].join(" "),
+    Answers:
+      [answers.length > MAX_ANSWERS && "…", ...answers.slice(-MAX_ANSWERS)].filter(Boolean).join(", ") || undefined,
     ID: runId,
     Agents:
       agents.length === 0 ? undefined : (
         <>
           {agents
             .slice(0, MAX_AGENTS)
-            .map((name, index) => [index > 0 && ", ", <a href={agentPath(name, params)}>{name}</a>])}
+            .map((name, index) => [
+              index > 0 && ", ",
+              <a href={agentPath(name, params)}>{agentLabel(name, agents)}</a>,
+            ])}
           {agents.length > MAX_AGENTS && ` and ${agents.length - MAX_AGENTS} more`}
         </>
       ),

@@ -7,7 +7,7 @@ import { type Live, useLive } from "../data/live.ts";
 import { clock } from "../ui/format.ts";
 import { failingStep } from "./failure.ts";
 
-type Step = RunStep & Partial<Pick<Result<"timeline">["steps"][number], "setback">>;
+type Step = RunStep & Partial<Pick<Result<"timeline">["steps"][number], "setback" | "answer">>;
 
 /** `index` is the step's place in start order, and `branch` names its branch of the enclosing scope. */
 export type Row = Step & { readonly index: number; readonly branch: string };

@@ -82,6 +82,7 @@ export function Loaded<T>({ live: { data, error }, needs, children }: LoadedProp
         {capitalise(error.next ?? "")}
       </Empty>
     );
+  const [command] = /cotal actor grant \S+ --add .*/.exec(error.next ?? "") ?? [];
   return (
     <Empty icon="approvals" title="You do not have access to this">
       Ask the space's operator for{" "}
@@ -93,6 +94,12 @@ export function Loaded<T>({ live: { data, error }, needs, children }: LoadedProp
         "permission to read it"
       )}
       .
+      {command && (
+        <>
+          {" "}
+          The command is <code>{command}</code>.
+        </>
+      )}
     </Empty>
   );
 }

@@ -1,6 +1,7 @@
 /** Formats values for display. */
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import type { Me } from "../data/api.ts";
+import { addressLabel } from "../../../shared/identity/contract/people.ts";
 
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 const DATE = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric", hour: "numeric", minute: "2-digit" });
@@ -30,9 +31,8 @@ export function duration(ms: number): string {
 
 export const capitalise = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** Omits the owner from the user's own actors. */
-export const shortId = (id: string, { owner }: Me): string =>
-  id.startsWith(`${owner}.`) ? id.slice(owner.length + 1) : id;
+/** Shows people by name, and omits the owner from the user's own actors. */
+export const shortId = (id: string, { owner, names }: Me): string => addressLabel(id, owner, names);
 
 export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);

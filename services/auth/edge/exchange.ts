@@ -47,6 +47,8 @@ import {
 } from "./refusals.ts";
 import type { SelectionWindows } from "./selection-windows.ts";
 import type { FullStore } from "./full-store.ts";
+import type { Profile } from "../../../shared/identity/contract/profile.ts";
+import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 export type ExchangeOptions = {
   readonly space: string;
@@ -165,13 +167,16 @@ async function authenticate(
     }
     return { who, signIn: { by: "agent", secret: presented.secret } };
   }
-  const person = (identity: { readonly issuer: string; readonly subject: string }): AuthenticatedCaller => ({
+  const person = (
+    identity: { readonly issuer: string; readonly subject: string },
+    profile?: Profile,
+  ): AuthenticatedCaller => ({
     who: principal(ownerToken(ownerSecret, identity.issuer, identity.subject), actor),
-    signIn: { by: "person", ...identity, name: actor },
+    signIn: { by: "person", ...identity, name: actor, ...(profile && { profile }) },
   });
   if (presented.kind === AuthenticationKind.Person) {
     const verified = await idp.verify(presented.idToken);
-    return verified.ok ? person(verified.person) : invalidToken(verified.fault);
+    return verified.ok ? person(verified.person, verified.profile) : invalidToken(verified.fault);
   }
   if (dmReader === undefined) return NO_DM_READER;
   const verified = await dmReader.verify(presented.idToken);
@@ -187,10 +192,6 @@ async function authenticate(
 const invalidToken = (fault: ProofFault): RouteResult => ({ answer: idTokenRejected(fault), result: `proof-${fault}` });
 
 const NO_VIEW: { readonly claim: ViewClaim } = { claim: {} };
-
-/** A new grant replaces the old one, so adding a scope means repeating the existing permissions. */
-const GRANT_HINT =
-  "ask the operator to grant it along with your existing permissions: cotal actor grant NAME --subscribe … --publish … --capability …";
 
 async function authoriseView(
   requested: RequestedView,
@@ -219,7 +220,9 @@ async function authoriseView(
     if (limitKey !== undefined) windows.recordFailure(...limitKey);
     return { answer: selectionRefused(viewResult.selection, viewResult.reason), result: viewResult.selection };
   }
-  throw new CotalError(viewResult.code, viewResult.reason, { next: GRANT_HINT });
+  const { scope } = VIEWS[requested.view];
+  const next = scope === undefined ? "check the grant with cotal actor list" : grantAdvice(who, "capability", scope);
+  throw new CotalError(viewResult.code, viewResult.reason, { next });
 
   function refusedView(reason: string, code: ErrorCode, detail: string): RouteResult {
     const error = `the view ${requested.view} ${detail}`;

@@ -15,6 +15,7 @@ import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { LIFECYCLE_UID, PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { type ClaimRule, satisfiesRule } from "./claim-rules.ts";
 import { type IssuerKeyOptions, IssuerMismatchError, checkAddress, issuerKeys } from "./issuer-keys.ts";
+import { type Profile, profileOf } from "../../../shared/identity/contract/profile.ts";
 
 const MAX_ID_TOKEN_BYTES = 16 * 1024;
 export const DEFAULT_ALGORITHMS = ["RS256", "PS256", "ES256", "EdDSA"] as const;
@@ -61,6 +62,8 @@ type RejectedToken = { readonly ok: false; readonly fault: ProofFault };
 type VerifiedToken = {
   readonly ok: true;
   readonly person: Person;
+  /** Absent if the token names nobody. */
+  readonly profile?: Profile;
   /** When the token was issued and when it expires, in Unix seconds. */
   readonly issued: number;
   readonly expires: number;
@@ -86,7 +89,9 @@ export function createIdentityProvider(options: IdpOptions): IdentityProvider {
     verify: async (idToken) => {
       const token = await verifyToken(idToken);
       if (!token.ok) return token;
-      return token.payload["purpose"] === undefined ? token.verified : fault(ProofFault.Purpose);
+      if (token.payload["purpose"] !== undefined) return fault(ProofFault.Purpose);
+      const profile = profileOf(token.payload);
+      return profile.username === undefined ? token.verified : { ...token.verified, profile };
     },
   };
 }

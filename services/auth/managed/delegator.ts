@@ -6,9 +6,10 @@ import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabili
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { delegationViolation, readActor } from "../plane/actor-reads.ts";
+import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 /** Capabilities that are never delegated to an agent or a run. */
-export const PERSONAL_CAPABILITIES: readonly string[] = [CapabilityName.Approve, Scope.Admin];
+export const PERSONAL_CAPABILITIES: readonly string[] = [CapabilityName.Approve, CapabilityName.Review, Scope.Admin];
 
 export const denied = (message: string, next = "ask the operator for a grant: cotal actor grant"): CotalError =>
   notExecuted(ErrorCode.PermissionDenied, message, next);
@@ -23,7 +24,8 @@ export async function requireDelegator(
   if (row?.value.state !== "active" || (who.uid !== undefined && who.uid !== row.value.lifecycleUid)) {
     throw denied(`${dotForm(who)} is no longer granted`);
   }
-  if (!row.value.capabilities.includes(capability)) throw denied(`${dotForm(who)} lacks the capability ${capability}`);
+  if (!row.value.capabilities.includes(capability))
+    throw denied(`${dotForm(who)} lacks the capability ${capability}`, grantAdvice(who, "capability", capability));
   const violation = await delegationViolation(ledger, row.value);
   if (violation !== undefined) throw denied(`${dotForm(who)} may not act: ${violation}`);
   return row;

@@ -40,6 +40,7 @@ import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { disconnectExcessAgents, hostedInstances } from "./disconnect.ts";
 import { delegatedConnections } from "../../../shared/delegation/server/delegations.ts";
+import { defaultName } from "./people.ts";
 
 export function createAdministration(deps: PlaneDeps): ActorAdministration {
   const writeAsPlaneHolder = async <T>(run: () => Promise<T>): Promise<T> => {
@@ -51,9 +52,10 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
     (await Promise.all([work, disconnectExcessAgents(deps, owner)]))[0];
   return {
     grant: async (grant) => {
-      const { actor, narrowed } = await writeAsPlaneHolder(async () =>
-        grantOnce(deps, grant, await readActor(deps.ledger, principal(grant.owner, grant.actor))),
-      );
+      const { actor, narrowed } = await writeAsPlaneHolder(async () => {
+        const found = await readActor(deps.ledger, principal(grant.owner, grant.actor));
+        return grantOnce(deps, grant.add === true ? await addedTo(deps, found?.value, grant) : grant, found);
+      });
       return narrowed === undefined
         ? actor
         : { ...actor, narrowing: await alsoDisconnectAgents(actor, enforceNarrowing(deps, narrowed)) };
@@ -110,6 +112,25 @@ async function list(
   return { actors, unreadable, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
 }
 
+async function addedTo({ ledger }: PlaneDeps, row: ActorRow | undefined, grant: Grant): Promise<Grant> {
+  const refusal = (why: string, next = "grant all its permissions, without --add"): Error =>
+    notExecuted(ErrorCode.FailedPrecondition, `cannot add to the grant of ${dotForm(grant)}: ${why}`, next);
+  if (row?.state !== "active") throw refusal(row === undefined ? "it has none yet" : "it is revoked");
+  if (row.kind === "managed") throw refusal("it is a managed agent", "change its persona, and spawn it again");
+  // A new grant would attach the actor to whoever has its parent's name now.
+  const violation = await delegationViolation(ledger, row);
+  if (violation !== undefined) throw refusal(violation);
+  return {
+    ...grant,
+    name: grant.name === grant.actor ? row.name : grant.name,
+    allowSubscribe: [...row.allowSubscribe, ...grant.allowSubscribe],
+    allowPublish: [...row.allowPublish, ...grant.allowPublish],
+    capabilities: [...row.capabilities, ...grant.capabilities],
+    role: grant.role ?? row.role,
+    parent: grant.parent ?? (row.parent && principal(row.parent.owner, row.parent.actor)),
+  };
+}
+
 /** `narrowed` is set if the new grant removed a permission. */
 type GrantResult = { readonly actor: ActorRow; readonly narrowed: NarrowedAcl | undefined };
 
@@ -147,7 +168,7 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
     lifecycleUid: existing?.lifecycleUid ?? generateLifecycleUid(deps.random),
     state: "active",
     kind: grant.kind,
-    name: checkName(grant.name),
+    name: checkName(grant.name === who.actor ? await defaultName(deps.ledger, who) : grant.name),
     ...normalisePermissions({ ...grant, capabilities: grantedCapabilities(grant.capabilities) }),
     ...(await parentOf(deps, grant, who)),
     ...(grant.secretDigest === undefined ? {} : { secretDigest: grant.secretDigest }),

@@ -26,6 +26,7 @@ import type { Manager, SelectionRefusal } from "./managers.ts";
 import type { UnfinishedOperationPage } from "./operations.ts";
 import type { RetirementProgress } from "./retire.ts";
 import type { ActorPermissions } from "./envelope.ts";
+import type { Profile } from "../../../shared/identity/contract/profile.ts";
 
 /** The identity claims (`act`) of a verified bearer (§10). */
 export type BearerAct = WithoutName<Bearer>;
@@ -33,7 +34,13 @@ type WithoutName<Act> = Act extends Bearer ? Omit<Act, "name"> : never;
 
 /** A user with a verified ID token, or an agent with its secret. `name` is the display name for a new actor. */
 export type SignIn =
-  | { readonly by: "person"; readonly issuer: string; readonly subject: string; readonly name: string }
+  | {
+      readonly by: "person";
+      readonly issuer: string;
+      readonly subject: string;
+      readonly name: string;
+      readonly profile?: Profile;
+    }
   | { readonly by: "agent"; readonly secret: string };
 
 export type EnrolledActor = {
@@ -102,6 +109,8 @@ export type Grant = Principal &
   ActorPermissions & {
     readonly name: string;
     readonly kind: ActorRow["kind"];
+    /** Keeps the permissions that the actor has. */
+    readonly add?: boolean | undefined;
     /** The delegating actor. It must be active and hold every permission in this grant. */
     readonly parent?: Principal | undefined;
     readonly secretDigest?: string | undefined;

@@ -20,7 +20,8 @@ const UPGRADE_DONE = ledgerKey.stage("upgrade-developer-capabilities");
 export function withDeveloperCapabilities(developer: Principal | undefined, row: ActorRow): ActorRow {
   if (developer === undefined || !samePrincipal(developer, row)) return row;
   if (row.kind !== "interactive" || row.parent !== undefined) return row;
-  const capabilities = sortedCapabilities([...row.capabilities, ...Object.values(CapabilityName)]);
+  const { Spawn, Run, Approve, AssignRoles } = CapabilityName;
+  const capabilities = sortedCapabilities([...row.capabilities, Spawn, Run, Approve, AssignRoles]);
   return capabilities.length > MAX_CAPABILITIES ? row : { ...row, capabilities };
 }
 

@@ -39,6 +39,7 @@ import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue
 import type { ForwardedSignIn } from "./remote-plane.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
+import { namePerson } from "./people.ts";
 
 /** Reserved for chat sessions (§10) and services (§13.1). */
 const RESERVED_PREFIXES = ["chat_", "svc_"] as const;
@@ -87,9 +88,10 @@ async function enrolOnce(
   signIn: SignIn,
 ): Promise<EnrolledActor> {
   const { ledger } = deps;
-  const row = (await readActor(ledger, who)) ?? (await createRow());
-  await assertGranted(deps, row.value, who, signIn.by);
-  if (signIn.by === "agent") assertSecret(row.value, signIn.secret);
+  const found = (await readActor(ledger, who)) ?? (await createRow());
+  await assertGranted(deps, found.value, who, signIn.by);
+  if (signIn.by === "agent") assertSecret(found.value, signIn.secret);
+  const row = signIn.by === "person" ? await namePerson(ledger, found, signIn.profile) : found;
   const { lifecycleUid: uid } = row.value;
   const credentialId = rootOf(uid, await ensureActive(deps, row, who));
   const rootExpires = Math.floor(deps.now() / 1000) + limitLifetime(ROOT_LIFE_SECONDS);
@@ -185,7 +187,7 @@ const noGrant = (who: Principal): CotalError =>
   notExecuted(
     ErrorCode.PermissionDenied,
     `${dotForm(who)} has no grant in this space`,
-    "ask the operator for a grant: cotal actor grant",
+    `ask the operator to run: cotal actor grant ${dotForm(who)} --subscribe general --publish general`,
   );
 
 /** Verifies the secret of an agent launched by a manager (§10). All failures look alike, to hide which actors exist. */

@@ -2,7 +2,8 @@
  * Resolves the mentions in a live channel post (§4). Names come from the ledger; presence only breaks ties.
  *
  * Invariants
- * 1. A name shared by several lifecycles resolves only if exactly one of them is online.
+ * 1. A name shared by several lifecycles resolves only if exactly one of them is online. A person always
+ *    gets the mentions of their name, so that nobody can divert them by naming an actor after the person.
  * 2. At most `MAX_MENTIONS` names per post are resolved.
  * 3. A mentioned lifecycle's read list must cover the channel.
  * 4. Presence is read at most once per lifecycle and page of posts, so a flood of mentions cannot stall fan-out.
@@ -15,6 +16,7 @@ import { readPresence } from "../../../shared/messaging/contract/presence.ts";
 import { groupOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { type Post, type Target, sortTargets, targetOf } from "./copies.ts";
 import type { MemberCache } from "./member-cache.ts";
+import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
 
 export const MAX_MENTIONS = 16;
 /** Passed as the current time, so that no record counts as stale. */
@@ -58,7 +60,10 @@ export async function mentionTargets(deps: MentionDeps, { message, channel }: Po
   const names = [...new Set((message.mentions ?? []).map((name) => name.toLowerCase()))].slice(0, MAX_MENTIONS);
   const resolved = await Promise.all(names.map((name) => resolveName(deps, name)));
   const found = new Set<string>();
-  for (const lifecycle of resolved) {
+  const people = names
+    .flatMap((name) => (name === PERSON_ACTOR ? [] : [...memberCache.named(name)]))
+    .filter((lifecycle) => parseLifecycle(lifecycle)?.principal.actor === PERSON_ACTOR);
+  for (const lifecycle of [...resolved, ...people]) {
     if (lifecycle === undefined) onUnresolved();
     else if (groupOf(lifecycle, groups) === group && memberCache.mayJoin(lifecycle, channel)) found.add(lifecycle);
   }

@@ -31,6 +31,8 @@ import type {
   RosterArgs,
 } from "../../../shared/messaging/contract/reads-shapes.ts";
 import { snapshot } from "./snapshot.ts";
+import { Person } from "../../../shared/identity/rows/people.ts";
+import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 
 export const createMediator = (space: string, store: NatsConnection, acl: AclReader): Mediator => ({
   space,
@@ -84,8 +86,12 @@ const ROSTER_PAGE = 500;
 /** The `roster` read (§6): pages of raw presence records, which the client validates. */
 async function roster(
   mediator: Mediator,
-  { limit = ROSTER_PAGE, cursor }: z.infer<typeof RosterArgs>,
+  { limit = ROSTER_PAGE, cursor, people }: z.infer<typeof RosterArgs>,
 ): Promise<z.infer<typeof RosterAnswer>> {
+  if (people === true) {
+    const { rows, ...next } = await snapshot(mediator, "records", { filter: recordFilter("person"), limit, cursor });
+    return { records: [], people: rows.map(({ value }) => Person.parse(value)), ...next };
+  }
   const page = await snapshot(mediator, "presence", { limit, cursor });
   const records = page.rows.map(({ key, value }) => ({ key, value }));
   return { records, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };

@@ -9,6 +9,7 @@ import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/er
 import { containedIn, covers } from "../../../shared/core/contract/channels.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 export type ReadAcl = {
   readonly list: readonly string[];
@@ -32,23 +33,24 @@ export function storedAcl(nc: NatsConnection, space: string): AclReader {
     if (entry === undefined || entry.deleted) throw denied("this actor has no read permissions");
     const row = AclRow.safeParse(entry.value);
     if (!row.success) throw denied("this actor's stored read permissions cannot be parsed");
-    return { ...readAcl(row.data.allowSubscribe), role: row.data.role, capabilities: row.data.capabilities };
+    return { ...readAcl(row.data.allowSubscribe, principal), role: row.data.role, capabilities: row.data.capabilities };
   };
 }
 
-export function readAcl(list: readonly string[]): ReadAcl {
+export function readAcl(list: readonly string[], reader?: Caller["principal"]): ReadAcl {
   return {
     list,
     covers: (channel) => covers(list, channel),
     assertReadable: (pattern) => {
-      if (containedIn(list, pattern) === undefined) throw denied(`this credential may not read #${pattern}`);
+      if (containedIn(list, pattern) === undefined)
+        throw denied(`this credential may not read #${pattern}`, reader && grantAdvice(reader, "subscribe", pattern));
     },
   };
 }
 
-function denied(message: string): CotalError {
+function denied(message: string, next?: string): CotalError {
   return new CotalError(ErrorCode.PermissionDenied, message, {
     outcome: Outcome.NotExecuted,
-    next: "ask the operator for access (cotal actor grant, or cotal mint --subscribe in a static space)",
+    next: next ?? "ask the operator for access (cotal actor grant, or cotal mint --subscribe in a static space)",
   });
 }

@@ -10,6 +10,7 @@ import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
 import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { unreportedCost } from "../../../shared/agents/contract/usage.ts";
 
 /** A runner, and what has been observed of it. `exit` is its last status, set once it has exited. */
 export type AgentProcess = { readonly runner: Runner; isReady: boolean; exit?: RunnerStatus };
@@ -106,7 +107,7 @@ export class Agent {
       restarts,
       turns: status.turns,
       tokens: status.tokens,
-      cost: status.cost,
+      cost: status.cost ?? (this.record.fallback === undefined ? unreportedCost(persona.agent) : undefined),
       sandbox: sandboxOf(persona),
       manager: this.context.executor.instanceId,
       spawnedBy: dotForm(goal.caller.principal),

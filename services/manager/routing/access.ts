@@ -21,6 +21,8 @@ import type { HostContext } from "../host/context.ts";
 import type { SharedState } from "../shared-state.ts";
 import type { Authorities } from "./authorities.ts";
 import type { Fleet } from "./fleet.ts";
+import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
 export type RoutingContext = Pick<HostContext, "space" | "identities" | "executor" | "closing" | "log"> & {
   readonly state: SharedState;
@@ -38,6 +40,16 @@ export async function assertAdmin({ state }: RoutingContext, caller: Caller): Pr
     ErrorCode.PermissionDenied,
     "only an admin can access other owners' agents",
     "ask the agent's owner",
+  );
+}
+
+export async function assertReviewer({ state }: RoutingContext, caller: Caller): Promise<void> {
+  const held = (await state.capabilitiesOf(caller)) ?? [];
+  if (held.includes(CapabilityName.Review) || held.includes(Scope.Admin)) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    "reading the change of someone else's run needs the capability review",
+    grantAdvice(caller.principal, "capability", CapabilityName.Review),
   );
 }
 

@@ -25,7 +25,7 @@ import { type ActionContext, type HandlerTable, handlersOf } from "../../../shar
 import { agentError, isTransient, noWorktreeError } from "../errors.ts";
 import { type HostResult, type JobOutcome, type JobRequest, type Step, worktreeOf } from "../host-api.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
-import { type RoutingContext, actsForAgent } from "./access.ts";
+import { type RoutingContext, actsForAgent, assertReviewer } from "./access.ts";
 import type { Gathered } from "./fleet.ts";
 import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "./goals.ts";
 import { type Placed, place, placedWorktree, readPlacement } from "./placement.ts";
@@ -47,7 +47,8 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     comment: async (args, action) => CommentAnswer.parse(await perform(context, { kind: "comment", args }, action)),
     patch: async (args, { caller }) => {
       await assertNotAgent(context, caller, "read the diff of a worktree");
-      const { owner } = caller.principal;
+      const owner = (args.change.run === undefined ? undefined : args.owner) ?? caller.principal.owner;
+      if (owner !== caller.principal.owner) await assertReviewer(context, caller);
       const { answers, failures } = await fleet.gather("patch", { ...args, owner }, { owner });
       const part = answers.find(({ result }) => result !== null)?.result ?? undefined;
       if (part === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(args.change);

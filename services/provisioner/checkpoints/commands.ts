@@ -20,7 +20,14 @@ import { CheckpointSpec, settlementFilter } from "../../../shared/checkpoints/ro
 import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";
 import type { SpaceContext } from "../context.ts";
 import { asCurrentInstance } from "../endpoints/current-instance.ts";
-import { type ResumeContext, approvalFilter, compileAnswerSchema, isHolder, resumeCheckpoint } from "./resume.ts";
+import {
+  type ResumeContext,
+  approvalFilter,
+  approversOf,
+  compileAnswerSchema,
+  isHolder,
+  resumeCheckpoint,
+} from "./resume.ts";
 import {
   type StoredCheckpoint,
   createCheckpoint,
@@ -158,8 +165,8 @@ async function listApprovals(
   const [mayAnswer, entries] = await Promise.all([approvalFilter(context, by), context.waiting.refresh()]);
   const unread = entries.filter(({ approvers }) => approvers === undefined);
   await mapConcurrent(unread, READ_CONCURRENCY, async (entry) => {
-    const approval = (await readSpec(context, entry).catch(skipDamaged))?.value.approval;
-    entry.approvers = approval === undefined ? null : { owner: approval.owner, approver: approval.approver };
+    const spec = await readSpec(context, entry).catch(skipDamaged);
+    entry.approvers = spec === undefined ? null : approversOf(spec.value);
   });
   const checkpoints: Checkpoint[] = [];
   let bytes = 0;

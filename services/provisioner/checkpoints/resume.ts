@@ -18,7 +18,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type AnswerRow, derivedId } from "../../../shared/checkpoints/rows.ts";
+import { type AnswerRow, type CheckpointSpec, derivedId } from "../../../shared/checkpoints/rows.ts";
 import type { SpaceContext } from "../context.ts";
 import {
   type CheckpointStore,
@@ -30,9 +30,19 @@ import {
 } from "./store.ts";
 import { disarm } from "./timers.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
+import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
 
 export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
-export type Approvers = Pick<ApprovalRequest, "owner" | "approver">;
+export type Approvers = Pick<ApprovalRequest, "owner" | "approver"> & { readonly isForReviewers?: boolean };
+
+/** Reviewers answer a run's questions, except about its budget and the turns that its starter must take. */
+export function approversOf({ endpoint, holder, approval }: CheckpointSpec): Approvers | null {
+  if (approval === undefined) return null;
+  const { owner, approver, details } = approval;
+  const isBudget = isObject(details) && details["step"] === BUDGET_STEP;
+  return { owner, approver, isForReviewers: endpoint === EndpointName.Workflow && holder === undefined && !isBudget };
+}
 
 /** Work units for validating an answer. It is higher than usual, because this may be the answer's only validation. */
 const ANSWER_BUDGET = 2_000_000;
@@ -54,7 +64,12 @@ export async function approvalFilter(
   const capabilities = row?.value.capabilities ?? [];
   if (!capabilities.includes(CapabilityName.Approve)) return () => false;
   if (capabilities.includes(Scope.Admin)) return () => true;
-  return ({ owner, approver }) => owner === principal.owner || approver === principal.owner || approver === id;
+  const mayReview = capabilities.includes(CapabilityName.Review);
+  return ({ owner, approver, isForReviewers }) =>
+    (mayReview && isForReviewers === true) ||
+    owner === principal.owner ||
+    approver === principal.owner ||
+    approver === id;
 }
 
 /** Throws `conflict` if the checkpoint was answered or cancelled, and `expired` after its deadline. */
@@ -94,13 +109,19 @@ export function isHolder(
 }
 
 async function assertMayAnswer(context: ResumeContext, stored: StoredCheckpoint, by: CheckpointHolder): Promise<void> {
-  const { approval } = stored.spec;
+  const approvers = approversOf(stored.spec);
   if (isHolder(context, stored, by)) return;
-  if (approval !== undefined && (await approvalFilter(context, by))(approval)) return;
+  if (approvers !== null && (await approvalFilter(context, by))(approvers)) return;
+  const who = parseDotForm(by.id);
+  if (approvers?.isForReviewers === true && who !== undefined) {
+    const needed = who.owner === approvers.owner ? ["approve"] : ["approve", "review"];
+    const message = `you may not answer this checkpoint without the capability ${needed.join(", together with ")}`;
+    throw notExecuted(ErrorCode.PermissionDenied, message, grantAdvice(who, "capability", needed.join(",")));
+  }
   throw notExecuted(
     ErrorCode.PermissionDenied,
     "you may not answer this checkpoint",
-    approval === undefined
+    approvers === null
       ? "use the actor that it is waiting for"
       : "ask its owner or named approver, who needs the approve capability",
   );

@@ -25,6 +25,7 @@ import { allowCaller, allowedCommands, listCallers, removeAllCallers } from "./c
 import { assertMayHost, registerApproved, revokeService } from "./instance.ts";
 import { propose } from "./propose.ts";
 import { type ServiceContext, noService, proposalsOf, runStep, scanRows, statusOf, withStatuses } from "./store.ts";
+import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 export function serviceHandlers(context: SpaceContext, state: ServiceContext["state"]): HandlerTable {
   const { registration } = context;
@@ -96,7 +97,7 @@ async function managedBy(
   } else {
     const mayApprove = await approvalFilter(context, { id: dotForm(caller.principal), lifecycleUid: caller.uid });
     if (!mayApprove(caller.principal)) {
-      const next = "use an actor that has the capability approve";
+      const next = grantAdvice(caller.principal, "capability", "approve");
       throw notExecuted(ErrorCode.PermissionDenied, "this actor may not manage services", next);
     }
     visible.push(...(await proposalsOf(context, caller.principal.owner)));

@@ -12,7 +12,7 @@ import { derivedId } from "../../../shared/checkpoints/rows.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { BudgetStatus } from "../../../shared/workflows/contract/budget.ts";
+import { BUDGET_STEP, type BudgetStatus } from "../../../shared/workflows/contract/budget.ts";
 import type { BudgetRef, BudgetRow } from "../../../shared/workflows/rows/budget.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
@@ -21,9 +21,6 @@ import { withdrawCheckpoint } from "../effects/checkpoint.ts";
 import { latestRun } from "../store/chains.ts";
 import { applyApproval, limitsOf, questionFor } from "./accounting.ts";
 import { type StoredBudget, changeBudget, readBudget } from "./store.ts";
-
-/** Selects the budget's question in `run-answer`, in place of a step. */
-export const BUDGET_STEP = "budget";
 
 const tokenOf = ({ id }: BudgetRef, { asked }: BudgetRow): string => derivedId([id, BUDGET_STEP, asked]);
 

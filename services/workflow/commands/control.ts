@@ -7,7 +7,7 @@ import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../sh
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { AnswerArgs, Answered, RunSummary, SignalArgs } from "../../../shared/workflows/contract/shapes.ts";
-import { BUDGET_STEP, openQuestion } from "../budget/question.ts";
+import { openQuestion } from "../budget/question.ts";
 import type { HostContext } from "../context.ts";
 import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
 import { ignoreRejection } from "../effects/failures.ts";
@@ -16,6 +16,7 @@ import { latestRun } from "../store/chains.ts";
 import { appendSignal, countSignals } from "../store/signals.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
+import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
 
 export { assertUnfinished };
 
@@ -29,7 +30,7 @@ const takesAnswer = (entry: JournalEntry): boolean =>
 
 export async function answerRun(host: HostContext, caller: Caller, args: AnswerArgs): Promise<Answered> {
   const { runId, step, value } = args;
-  const row = await requireRun(host, caller, runId);
+  const row = await requireRun(host, caller, runId, "review");
   if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
   const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(

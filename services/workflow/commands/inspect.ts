@@ -16,7 +16,7 @@ import { readJournal } from "../store/journal-reader.ts";
 import { readProgram, readRunState } from "../store/programs.ts";
 import { runNotFound, waitForRow } from "../store/run-table.ts";
 import { readRunUsage, readStepUsage } from "../store/usage.ts";
-import { accessOf, requireRun } from "./access.ts";
+import { accessOf, isOperator, requireRun } from "./access.ts";
 import { listChanges } from "./changes.ts";
 import { isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -34,11 +34,15 @@ const cursorOf = ({ createdAt, runId }: RunRow): string => `${String(createdAt).
 export async function listRuns(host: HostContext, caller: Caller, args: shape.ListArgs): Promise<shape.RunPage> {
   const { states, name = "", schedule, createdAfter = -1, limit = DEFAULT_PAGE, cursor } = args;
   const { table } = host;
-  const [maySee] = await Promise.all([accessOf(host, caller), table.catchUp()]);
+  const [maySee] = await Promise.all([accessOf(host, caller, "review"), table.catchUp()]);
+  const search = args.search?.toLowerCase() ?? "";
+  // The operator may not read tasks, and a search would reveal them.
+  const textsOf = (row: RunRow): string[] => [row.name, isOperator(host, caller) ? "" : (row.task ?? "")];
   const isMatch = (row: RunRow): boolean =>
     maySee(row.startedBy, row.starterUid) &&
     row.createdAt > createdAfter &&
     row.name.includes(name) &&
+    textsOf(row).some((text) => text.toLowerCase().includes(search)) &&
     (schedule === undefined || row.schedule === schedule) &&
     (args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES) &&
     (states?.includes(summariseRun(row).state) ?? true);
@@ -61,7 +65,7 @@ export async function listRuns(host: HostContext, caller: Caller, args: shape.Li
 export async function showRun(host: HostContext, caller: Caller, args: shape.ShowArgs): Promise<shape.Run> {
   const { store, table, stopping } = host;
   const { runId, waitMs: timeoutMs } = args;
-  const first = await requireRun(host, caller, runId);
+  const first = await requireRun(host, caller, runId, "review");
   const hasStopped = ({ end, paused }: RunRow): boolean => end !== undefined || paused !== undefined;
   const follow = async (from: RunRow): Promise<RunRow> =>
     from.end?.continuedAs === undefined ? from : ((await latestRun(table, from.runId)) ?? prunedChain(from));
@@ -113,7 +117,7 @@ function prunedChain({ runId }: RunRow): never {
 
 export async function listSteps(host: HostContext, caller: Caller, args: shape.StepsArgs): Promise<shape.StepPage> {
   const { state, limit = DEFAULT_PAGE, cursor = 0 } = args;
-  const row = await requireRun(host, caller, args.runId);
+  const row = await requireRun(host, caller, args.runId, "review");
   const { views, position } = await readSteps(host, row, args.changedAfter);
   const matches = views
     .map((view, index) => ({ index, step: stepOf(view, row) }))

@@ -8,6 +8,12 @@ const MAX_LINES = 100;
 const MAX_LINE_CHARACTERS = 500;
 const FLUSH_MS = 100;
 
+function shorten(text: string): string {
+  if (text.length <= MAX_LINE_CHARACTERS) return text;
+  const kept = text.slice(0, MAX_LINE_CHARACTERS).replace(/\p{Cs}$/u, "");
+  return `${kept}… [shortened from ${text.length} characters]`;
+}
+
 export function createRunLog({ store: { workflow }, telemetry }: HostContext, runId: string) {
   const key = workflowKey.log(runId);
   const unsaved: RunLogLine[] = [];
@@ -38,7 +44,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
     unsaved.push({
       id: `${at}.${line}.${previous.count}`,
       at,
-      text: text.slice(0, MAX_LINE_CHARACTERS).toWellFormed(),
+      text: shorten(text).toWellFormed(),
     });
     if (unsaved.length > MAX_LINES) unsaved.shift();
     timer ??= setTimeout(() => void flush(), FLUSH_MS);

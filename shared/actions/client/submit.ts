@@ -24,6 +24,7 @@ import { encodeTarget } from "../../endpoints/client/call-target.ts";
 import { notSerialisableError } from "../../endpoints/client/call-errors.ts";
 import { type GoalDeps, POLL, goalFailure, unlessTransient } from "./handle.ts";
 import type { SubmitOptions } from "./types.ts";
+import { missingGrant } from "../../endpoints/client/missing-grant.ts";
 
 export type SubmittedCommand = Pick<
   CommandDocument,
@@ -32,6 +33,7 @@ export type SubmittedCommand = Pick<
 
 export type Submission = {
   readonly endpoint: string;
+  readonly command: string;
   readonly id: string;
   readonly subject: string;
   readonly bytes: Uint8Array;
@@ -88,7 +90,7 @@ export function encodeSubmission(
   assertWithin(bytes.length, Math.min(ceiling.maxBytes, MAX_GOAL_BYTES), "bytes");
   const sent = options.id === undefined ? undefined : (parseStrictJson(bytes, ceiling) as Record<string, unknown>);
   const fingerprint = sent && fingerprintOf(address, sent);
-  return { endpoint, id, subject: planeSubject(transport.space, address), bytes, fingerprint };
+  return { endpoint, command: command.name, id, subject: planeSubject(transport.space, address), bytes, fingerprint };
 }
 
 /** Resolves once the submission is accepted. `deadline` is a `performance.now()` time. */
@@ -138,8 +140,8 @@ async function awaitDecision(deps: GoalDeps, submission: Submission, deadline: n
 
 /** Returns the stream sequence, or `undefined` if the broker is unavailable. */
 async function append(
-  { nc }: GoalDeps,
-  { endpoint, subject, bytes }: Submission,
+  { nc, submitter }: GoalDeps,
+  { endpoint, command, subject, bytes }: Submission,
   timeoutMs: number,
 ): Promise<number | undefined> {
   const action = `submit to ${endpoint}`;
@@ -148,6 +150,9 @@ async function append(
   } catch (thrown) {
     const error = toPublishError(thrown, action);
     if (error.code === ErrorCode.Unavailable && !nc.isClosed()) return undefined;
-    throw error;
+    if (error.code !== ErrorCode.PermissionDenied) throw error;
+    const { reason, next } = missingGrant(submitter, { endpoint, command });
+    const message = `this credential may not submit ${endpoint} ${command}: ${reason}`;
+    throw new CotalError(error.code, message, { outcome: Outcome.NotExecuted, next, details: error.details });
   }
 }

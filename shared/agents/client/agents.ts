@@ -68,8 +68,11 @@ export type Agents = {
   readonly exec: (args: workspace.ExecArgs, options?: AgentGoalOptions) => Promise<workspace.ExecResult>;
   /** Commits what is uncommitted in a worktree, and describes all its work that has not landed. */
   readonly diff: (args: workspace.DiffArgs, options?: AgentGoalOptions) => Promise<workspace.Change>;
-  /** Yields the unified diff of a result of `diff`, in parts. Binary files are only named. */
-  readonly patch: (change: workspace.ChangeRef) => AsyncIterable<string>;
+  /**
+   * Yields the unified diff of a result of `diff`, in parts. Binary files are only named. For the change of someone
+   * else's run, pass its `owner` token. That needs the capability `review`.
+   */
+  readonly patch: (change: workspace.ChangeRef, owner?: string) => AsyncIterable<string>;
   /** Lands a result of `diff`, once, on the branch that its worktree started from. */
   readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
   /** Says where the manager would push a change. Throws if it could not push it, or open or follow its pull request. */
@@ -156,10 +159,10 @@ export function agentsOf(session: Transport): Agents {
       forge.IssuesAnswer.parse(await runAction("issues", checked(forge.IssuesArgs, args), options)),
     comment: async (args, options) =>
       forge.CommentAnswer.parse(await runAction("comment", checked(forge.CommentArgs, args), options)),
-    async *patch(change) {
+    async *patch(change, owner) {
       let offset: number | undefined = 0;
       while (offset !== undefined) {
-        const args: workspace.PatchArgs = checked(workspace.PatchArgs, { change, offset });
+        const args: workspace.PatchArgs = checked(workspace.PatchArgs, { change, offset, owner });
         const { text, next } = await request("patch", args, workspace.PatchPart);
         yield text;
         offset = next;

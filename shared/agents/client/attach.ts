@@ -128,7 +128,7 @@ function explainDenial(cause: unknown): never {
     "only the agent's owner with the capability approve, or an admin, may attach",
     {
       outcome: Outcome.NotExecuted,
-      next: "ask the operator for a grant: cotal actor grant",
+      next: toCotalError(cause).next ?? "ask the agent's owner",
       cause,
     },
   );

@@ -8,6 +8,10 @@ export const Usage = z.object({
 });
 export type Usage = z.infer<typeof Usage>;
 
+/** The cost of a preset that reports none. It is known only for `scripted`, which uses no model. */
+export const unreportedCost = (preset: string | undefined): Usage["cost"] =>
+  preset === "scripted" ? { amount: 0, currency: "USD" } : undefined;
+
 /** Kind of the error detail `{ usage }` of a turn or ask that failed after its agent had started to work. */
 export const AGENT_USAGE = "ai.cotal.agent.usage";
 

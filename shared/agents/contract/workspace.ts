@@ -3,7 +3,7 @@
  * and remove the work in Git worktrees.
  */
 import { z } from "zod";
-import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
+import { OWNER_TOKEN, ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
@@ -112,7 +112,12 @@ export const GIT_DIFF = [
 ] as const;
 
 /** Selects the part of a change's unified diff that begins at `offset`. */
-export const PatchArgs = z.strictObject({ change: ChangeRef, offset: count.optional() });
+export const PatchArgs = z.strictObject({
+  change: ChangeRef,
+  offset: count.optional(),
+  /** The owner of the change's run, if that is not the caller's. */
+  owner: added(3, z.string().regex(OWNER_TOKEN)),
+});
 export type PatchArgs = z.infer<typeof PatchArgs>;
 
 /** A part of a diff. `next` is the `offset` of the following part, and absent after the last. */
@@ -228,7 +233,7 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "feedback", ...action, input: FeedbackArgs, output: forge.Feedback, callers: ["cap:spawn"] },
     { name: "issues", ...action, input: forge.IssuesArgs, output: forge.IssuesAnswer, callers: ["cap:spawn"] },
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
-    read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn"] }),
+    read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn", "cap:review"] }),
     read("worktrees", NoArgs, WorktreesAnswer, { callers: ["cap:spawn"] }),
     write("worktree-remove", WorktreeRef, RemovedWorktree, { callers: ["cap:spawn"] }),
     write("worktree-adopt", AdoptArgs, NoArgs, { callers: ["cap:spawn"] }),

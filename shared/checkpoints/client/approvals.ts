@@ -83,12 +83,12 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
   return { list, get, approve: answer, deny: (ref, response) => answer(ref, { ...response, deny: true }) };
 }
 
-/** Rewords a permission error, because the broker's message names only a subject. */
 function explainDenial(thrown: unknown): never {
-  if (toCotalError(thrown).code !== ErrorCode.PermissionDenied) throw thrown;
+  const { code, next } = toCotalError(thrown);
+  if (code !== ErrorCode.PermissionDenied) throw thrown;
   throw notExecuted(
     ErrorCode.PermissionDenied,
-    "this actor may not answer approvals",
-    "use an actor that has the approve capability, which cotal actor grant and cotal mint add with --capability approve",
+    "this actor may not answer approvals without the approve capability",
+    next,
   );
 }

@@ -11,8 +11,9 @@ import { DELIVERY_CLUSTER } from "../../messaging/contract/delivery.ts";
 import { EndpointName } from "../contract/wire/names.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
 import { READS_CLUSTER } from "../../spaces/contract/reads.ts";
-import type { Digests } from "./request.ts";
 import { STATE_CLUSTER } from "../../checkpoints/contract/commands.ts";
+
+export type Digests = { readonly inputDigest: string; readonly outputDigest: string };
 
 // For clients that need only a command's name, or that come before its contract in the order of features.
 export type ProvisionerCommand = CommandName<typeof PROVISIONER_CLUSTER>;
@@ -55,7 +56,10 @@ export async function addBuiltinActions(): Promise<void> {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, CUSTOM_SPAWN_CLUSTER, WORKSPACE_CLUSTER);
 }
 
-const commands = new Map<string, CommandDeclaration & { readonly added: readonly AddedField[] }>();
+const commands = new Map<
+  string,
+  CommandDeclaration & { readonly added: readonly AddedField[]; readonly callers?: readonly string[] }
+>();
 
 function findCommand(endpoint: string, command: string) {
   const key = `${endpoint} ${command}`;
@@ -67,6 +71,10 @@ function findCommand(endpoint: string, command: string) {
   }
   return commands.get(key);
 }
+
+/** Who may call a command. Empty if its feature has not been loaded. */
+export const builtinCallers = (endpoint: string, command: string): readonly string[] =>
+  findCommand(endpoint, command)?.callers ?? [];
 
 /** The digests of the earliest revision that accepts `args`. Returns `undefined` if the command is not built in. */
 export function builtinDigests(endpoint: string, command: string, args?: unknown): Digests | undefined {

@@ -5,6 +5,8 @@
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { DESCRIBE, isCoreEndpoint } from "../contract/wire/grammar.ts";
 import { outcomeOf } from "../contract/wire/outcome.ts";
+import { WRONG_PROFILE, missingGrant } from "./missing-grant.ts";
+import { parseRequestSubject } from "../contract/wire/request-subject.ts";
 
 /** Error detail: the subject that the broker denied. */
 export const REFUSED_SUBJECT = "ai.cotal.ep.refused-subject";
@@ -17,15 +19,15 @@ const NO_REPLY = outcomeOf({ seen: "nothing" });
 
 /** The broker denied the publish, so no handler received the request. */
 export function deniedCall(label: string, subject: string): CotalError {
-  return new CotalError(
-    ErrorCode.PermissionDenied,
-    `this credential may not call ${label}: the broker denied access to ${subject}`,
-    {
-      outcome: UNPUBLISHED,
-      next: "use a credential whose profile allows this command",
-      details: [{ kind: REFUSED_SUBJECT, subject }],
-    },
-  );
+  const request = parseRequestSubject(subject);
+  const { reason, next, isCertain } = request === undefined ? WRONG_PROFILE : missingGrant(request, request);
+  // §13.5 requires the subject, which the details always have. People need it only if the reason may be another.
+  const suffix = isCertain ? "" : ` (the broker denied access to ${subject})`;
+  return new CotalError(ErrorCode.PermissionDenied, `this credential may not call ${label}: ${reason}${suffix}`, {
+    outcome: UNPUBLISHED,
+    next,
+    details: [{ kind: REFUSED_SUBJECT, subject }],
+  });
 }
 
 /** The broker denied the reply subscription, but the request was sent. */

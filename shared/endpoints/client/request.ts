@@ -11,8 +11,9 @@ import {
 } from "../contract/wire/envelope.ts";
 import type { CallAddress } from "../contract/wire/grammar.ts";
 import { notSerialisableError, tooLarge } from "./call-errors.ts";
+import type { Digests } from "./builtin-digests.ts";
 
-export type Digests = { readonly inputDigest: string; readonly outputDigest: string };
+export type { Digests };
 
 export type TransportRequest = {
   readonly address: CallAddress;

@@ -103,6 +103,10 @@ export const RECORD_KINDS = Object.freeze({
   delegations: { tokens: ["id"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Allows one instance to register from a machine that has no key of the space. */
   authority: { tokens: ["instanceId"], ...permanent, writer: "ledger", reader: "daemon" },
+  /** A person's name. */
+  person: { tokens: ["owner"], ...permanent, writer: "ledger", reader: "daemon" },
+  /** Reserves a name for one person. */
+  username: { tokens: ["nameToken"], ...permanent, writer: "ledger", reader: "daemon" },
   /** The head: maps `owner.actor` to its current lifecycle. */
   lifecycle: { tokens: ["owner", "actor"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Reserves a lifecycle UID, so that it is never used twice. */

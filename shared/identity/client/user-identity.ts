@@ -101,7 +101,7 @@ function bearerAuthenticator(source: BearerSource): Authenticator {
 const NameClaim = z.object({ act: z.object({ name: z.string() }) });
 
 /** Reads the display name from the bearer without verifying it. */
-function displayName(bearer: string): string | undefined {
+export function displayName(bearer: string): string | undefined {
   const claims = parseJson(Buffer.from(bearer.split(".")[1] ?? "", "base64url"));
   return NameClaim.safeParse(claims).data?.act.name;
 }

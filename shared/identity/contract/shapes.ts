@@ -14,6 +14,7 @@ import { ActorRow, actorPermissionFields } from "../rows/actors.ts";
 import { OperationKind } from "../rows/ledger.ts";
 import { ChatSession } from "../rows/chat-sessions.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
 const { allowSubscribe, allowPublish, role } = actorPermissionFields;
@@ -33,6 +34,8 @@ export const ActorGrantArgs = z.strictObject({
   /** The actor that this one acts for, and whose permissions it cannot exceed. */
   parent: z.strictObject({ owner: token, actor: token }).optional(),
   secretDigest: ActorRow.shape.secretDigest,
+  /** Adds to an active grant instead of replacing it. */
+  add: added(2, z.boolean()),
 });
 export type ActorGrantArgs = z.infer<typeof ActorGrantArgs>;
 

@@ -7,6 +7,7 @@ import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
 import { ChannelConfig, ChannelDefaults } from "./channel-config.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { MEMBER_KINDS } from "../../endpoints/rows/record-kinds.ts";
+import { Person } from "../../identity/rows/people.ts";
 
 const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
 const count = z.int().nonnegative();
@@ -31,8 +32,11 @@ export const ChannelsAnswer = z.looseObject({
 export const RosterArgs = z.looseObject({
   cursor: sequence.optional(),
   limit: z.number().int().min(1).max(1000).optional(),
+  /** Asks for `people` instead of `records`. Another command would make every credential larger. */
+  people: unlisted(z.boolean()),
 });
 export const RosterAnswer = z.looseObject({
+  people: unlisted(z.array(Person)),
   records: z.array(z.looseObject({ key: z.string(), value: z.unknown() })),
   /** Absent on the last page. */
   cursor: sequence.optional(),

@@ -93,3 +93,6 @@ export function checkBudget(value: unknown): Budget {
     "give positive limits, such as { tokens: 50000 }",
   );
 }
+
+/** Selects the budget's question in `run-answer`, in place of a step. */
+export const BUDGET_STEP = "budget";

@@ -157,6 +157,8 @@ export const ListArgs = z.strictObject({
   states: z.array(RunState).max(6).optional(),
   /** Matches any part of a run's name. */
   name: label.optional(),
+  /** Matches any part of a run's name or `task`, ignoring case. */
+  search: added(3, label),
   schedule: label.optional(),
   /** Only runs that are paused, or that the workflow host keeps retrying after several failures in a row. */
   stuck: z.boolean().optional(),

@@ -134,11 +134,15 @@ export function summariseRun(row: RunRow): RunSummary {
 }
 
 /** Failed clean-ups are part of the error, even of a completed run, so that every client shows them. */
-function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunError | undefined {
+function errorOfEnded({ end, failedCleanUps = [] }: RunRow): RunError | undefined {
   const unreported = failedCleanUps.filter((message) => message !== end?.error?.message);
   if (unreported.length === 0) return end?.error;
   if (end?.error !== undefined) return { ...end.error, message: [end.error.message, ...unreported].join("; ") };
-  return { code: "L4104", message: unreported.join("; "), next: `see what is left to do with cotal run show ${runId}` };
+  return {
+    code: "L4104",
+    message: unreported.join("; "),
+    next: "check what each failed clean-up should have done, and do that by hand",
+  };
 }
 
 /** A position in the chat stream, and the later posts that waits have already returned. */

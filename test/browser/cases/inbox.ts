@@ -36,6 +36,9 @@ export function inboxCases(): void {
     await click(page, "Dismiss also-failed");
     for (const run of waiting) await space.runs.cancel(run.runId);
     await expect.poll(() => due.count(), { timeout: 60_000 }).toBe(0);
+    await page.goto("/runs");
+    await page.getByLabel("Filter by task or name").fill("ALSO-fail");
+    await expect.poll(() => page.locator("td .name").allTextContents(), { timeout: 60_000 }).toEqual(["also-failed"]);
   });
 
   test("counts, lists and finds only the messages that the user may read, and removes drafts at sign-out", async () => {

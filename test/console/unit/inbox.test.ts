@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { hasFailed, isStuck } from "../../../console/server/api/inbox.ts";
 import { ALL, countUnread, withMark } from "../../../console/web/conversations/unread.ts";
 import { gapsOf } from "../../../console/web/inbox/gaps.ts";
+import { groupConcerns } from "../../../console/web/inbox/group.ts";
 
 test.each([
   [true, { state: "paused", detail: "possible loop with reviewer" }],
@@ -74,5 +75,26 @@ test("a source that failed, was denied, is partial or is still loading is never 
   expect(texts({ runs: { error: { code: "permission-denied" } } })).toEqual([
     "Runs were not checked: you lack the run capability.",
   ]);
+  expect(texts({ posts: { data: { unreadable: 1 } } })).toEqual([expect.stringContaining("unreadable")]);
   expect(texts({ agents: { data: { unreachable: 1 } }, runs: { data: { isComplete: false } } })).toHaveLength(2);
+});
+
+test("a schedule's failures are one row, apart from its stuck run and another owner's schedule", () => {
+  const run = (key: string, owner?: string, hasEnded = true) => ({
+    key,
+    name: "a.js",
+    detail: key,
+    hasEnded,
+    schedule: owner && { owner, name: "nightly" },
+  });
+  const rows = groupConcerns([
+    run("stuck", "a", false),
+    run("new", "a"),
+    run("x"),
+    run("y"),
+    run("other", "b"),
+    run("old", "a"),
+  ]);
+  expect(rows.map(({ keys }) => keys)).toEqual([["stuck"], ["new", "old"], ["x"], ["y"], ["other"]]);
+  expect(rows[1]).toMatchObject({ name: "Schedule nightly", detail: "2 runs went wrong. The latest: new" });
 });

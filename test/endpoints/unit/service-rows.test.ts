@@ -224,6 +224,8 @@ describe("the kinds of records", () => {
       "handle keyId.id ledger/ledger daemon false",
       "delegations id ledger daemon false",
       "authority instanceId ledger daemon false",
+      "person owner ledger daemon false",
+      "username nameToken ledger daemon false",
       "lifecycle owner.actor ledger daemon false",
       "uid uid ledger daemon false",
       "frontier uid ledger daemon false",

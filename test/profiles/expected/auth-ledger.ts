@@ -28,6 +28,7 @@ export function authLedger(who: Who): Expected[] {
         ...["signer.*.spec", "handle.*.*.spec", "handle.*.*.status", "delegations.*", "authority.*"].flatMap((key) =>
           pub(`$KV.cotal_records_${s}.${key}`),
         ),
+        ...pub(`$KV.cotal_records_${s}.person.*`, `$KV.cotal_records_${s}.username.*`),
         ...["uid", "lifecycle", "frontier"].flatMap((family) => pub(`$KV.cotal_records_${s}.${family}.>`)),
         ...pub(`$KV.cotal_acl_${s}.>`, `$KV.cotal_accepted_${s}.accepted.v1.*`),
         ...ISSUED_FAMILIES.flatMap((family) => pub(`$KV.cotal_issued_${s}.${family}.>`)),

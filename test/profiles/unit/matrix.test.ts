@@ -677,6 +677,8 @@ describe("the daemons' profiles", () => {
         ),
         ...ISSUED,
         "pub $KV.cotal_records_main.oblig.*.*.*.*.*.*",
+        "pub $KV.cotal_records_main.person.*",
+        "pub $KV.cotal_records_main.username.*",
         ...["uid", "lifecycle", "frontier"].map((family) => `pub $KV.cotal_records_main.${family}.>`),
         "pub $KV.cotal_acl_main.>",
       ].toSorted(),

@@ -10,6 +10,7 @@ import type {
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { openPeer, toolCaller } from "./json-rpc.ts";
 import { type Abilities, EDIT_OPTION, type Line, respond } from "./script.ts";
+import { agentLabel } from "../../../../shared/agents/contract/persona-label.ts";
 
 const sessionId = "scripted";
 const callTool = toolCaller(process.env["COTAL_MCP_SOCKET"] ?? "");
@@ -29,7 +30,7 @@ process.stdin.on("end", () => process.exit());
 const report = (update: SessionUpdate): void => runner.notify("session/update", { sessionId, update });
 
 const abilities: Abilities = {
-  name: process.env["COTAL_AGENT_NAME"] ?? "scripted",
+  name: agentLabel(process.env["COTAL_AGENT_NAME"] ?? "scripted"),
   sleep: (ms) => pause(ms, turn.signal),
   callTool: async (title, rawInput) => {
     const toolCallId = String((toolCalls += 1));

@@ -26,6 +26,8 @@ export const CapabilityName = {
   Run: "run",
   /** For people only. A managed agent or `cotal mcp` never has it. */
   Approve: "approve",
+  /** Allows reading every run of the space and, with `approve`, answering their checkpoints. */
+  Review: "review",
   /** Allows giving a child actor any role. Otherwise a child can hold only its parent's role. */
   AssignRoles: "assign-roles",
 } as const;

@@ -268,7 +268,7 @@ export function createChannels(options: ChannelsOptions): Channels {
     // Stop if the delivery service denies the read. The broker would accept `a.>` under a grant of `a.*`, and silently
     // deliver only part of it.
     if (settings instanceof CotalError && settings.code === ErrorCode.PermissionDenied) {
-      throw joinError(channel, settings);
+      throw joinError(channel, settings, settings.next);
     }
     const state = subscribe(channel);
     try {
@@ -409,11 +409,13 @@ function closedError(channel: string): CotalError {
   });
 }
 
-function joinError(channel: string, cause: CotalError): CotalError {
+function joinError(channel: string, cause: CotalError, next?: string): CotalError {
   if (cause.code !== ErrorCode.PermissionDenied) return cause;
   return new CotalError(ErrorCode.PermissionDenied, `this credential may not read #${channel.slice(0, 200)}`, {
     outcome: Outcome.NotExecuted,
-    next: "join a channel on its read list, or ask the operator for access (cotal actor grant, or cotal mint in a static space)",
+    next:
+      next ??
+      "join a channel on its read list, or ask the operator for access (cotal actor grant, or cotal mint in a static space)",
     cause,
   });
 }

@@ -20,6 +20,7 @@ import { type RandomBytes, generateNonce } from "../../../core/contract/principa
 import { DeliveryKind, parseSubject } from "../../../core/contract/subjects.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
 import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
+import { grantAdvice } from "../../../core/contract/grant-advice.ts";
 
 /** The broker's confirmation that a message was stored. */
 export type Receipt = { readonly stream: string; readonly seq: number; readonly duplicate: boolean };
@@ -275,10 +276,13 @@ function waitUntilIdle(
 }
 
 function permissionError({ subject }: Publication): CotalError {
+  const split = parseSubject(subject);
   return notExecuted(
     ErrorCode.PermissionDenied,
     `this credential may not ${describeAction(subject).slice(0, 200)}`,
-    "ask the operator for access (cotal actor grant, or cotal mint in a static space)",
+    split?.kind === DeliveryKind.Chat
+      ? grantAdvice(split, "publish", split.rest)
+      : "ask the operator for access (cotal actor grant, or cotal mint in a static space)",
   );
 }
 

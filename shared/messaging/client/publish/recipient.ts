@@ -14,6 +14,8 @@ import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import { resolveFromRoster } from "../presence/roster.ts";
 import type { Session } from "../../../sdk/session/types.ts";
 import type { ReadCommand } from "../../../endpoints/client/builtin-digests.ts";
+import { type Names, PERSON_ACTOR, ownerNamed } from "../../../identity/contract/people.ts";
+import { listPeople, namesOf } from "../presence/people.ts";
 
 type ResolveDeps = Pick<Session, "call" | "roster"> & { readonly owner: string; readonly deadlineMs: number };
 
@@ -47,8 +49,9 @@ const NO_INBOX = {
 } as const;
 
 /**
- * Tries `who` as `owner.actor`, then as the actor name and the display name of one of the sender's own actors, and
- * last as a display name in the roster. If nobody has exactly that name, `code-reviewer` finds `code_reviewer`.
+ * Tries `who` as `owner.actor`, then as the actor name and the display name of one of the sender's own actors, then
+ * as a person's name, and last as a display name in the roster. If nobody has exactly that name,
+ * `code-reviewer` finds `code_reviewer`.
  */
 export async function resolveName(deps: ResolveDeps, who: string): Promise<Principal> {
   const address = parseAddress(who);
@@ -63,8 +66,10 @@ export async function resolveName(deps: ResolveDeps, who: string): Promise<Princ
   const actors = await ownActorsNamed(deps, who);
   const [actor] = actors;
   const agent = defaultAgentName(who);
-  if (agent !== who && actor === undefined && ownEntries.length === 0) {
-    if ((await ownActorsNamed(deps, agent)).includes(agent)) return { owner, actor: agent };
+  if (actor === undefined && ownEntries.length === 0) {
+    if (agent !== who && (await ownActorsNamed(deps, agent)).includes(agent)) return { owner, actor: agent };
+    const person = personAddress(namesOf(await listPeople(deps)), who);
+    if (person !== undefined) return person;
     const isListed = (wanted: string): boolean => entries.some(({ name }) => name === wanted);
     if (!isListed(who) && isListed(agent)) return resolveFromRoster(agent, () => Promise.resolve(entries), owner);
   }
@@ -81,6 +86,13 @@ export async function resolveName(deps: ResolveDeps, who: string): Promise<Princ
 export function parseAddress(who: string): Principal | undefined {
   const address = parseDotForm(who.replace(/\..*/, defaultAgentName));
   return address !== undefined && isOwnerToken(address.owner) ? address : undefined;
+}
+
+/** Resolves a person's name, or `name.actor`. */
+export function personAddress(names: Names, who: string): Principal | undefined {
+  const [name = "", actor = PERSON_ACTOR, ...rest] = who.split(".");
+  const owner = ownerNamed(names, name);
+  return owner === undefined || rest.length > 0 ? undefined : parseAddress(`${owner}.${actor}`);
 }
 
 async function ownActorsNamed({ call, deadlineMs }: ResolveDeps, name: string): Promise<string[]> {
