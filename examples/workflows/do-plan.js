@@ -91,7 +91,13 @@ async function applyEdit(plan, edit, index) {
   let changes = [];
   let error = null;
   try {
-    changes = changesOf(plan.tasks, edit);
+    const wanted = changesOf(plan.tasks, edit);
+    if (!plan.hasStarted) {
+      // A plan must not start with tasks that can never run.
+      const edited = new Map([...plan.tasks, ...wanted.map((one) => [one.id, { ...plan.tasks.get(one.id), ...one }])]);
+      checkPlan([...edited.values()].filter(({ state }) => state !== "dropped"));
+    }
+    changes = wanted;
   } catch (thrown) {
     error = shortened(thrown.message, 1000);
   }
@@ -127,10 +133,11 @@ async function askYou(plan, name, question, options = {}) {
   const { index, value } = await race(
     {
       edit: () => cotal.receive("events", plan.events, { name: "edit" }),
-      you: () => checkpoint(name, question, options),
+      you: () => checkpoint(name, `${plan.problem}${question}`, options),
     },
     { name },
   );
+  plan.problem = "";
   if (index === "edit") {
     await handleEvent(plan, value);
     return null;
@@ -157,7 +164,12 @@ async function agreeOnPlan(plan) {
       assert(answer.note !== "", "you declined the plan");
       await showOnBoard({ phase: "planning" });
       const request = `Revise this plan:\n${JSON.stringify(tasks)}\n\nThe user writes: ${answer.note}`;
-      await replaceTasks(plan, await propose(plan, request));
+      try {
+        await replaceTasks(plan, await propose(plan, request));
+      } catch (error) {
+        plan.problem = `The plan was not revised: ${shortened(error.message, 500)}\n`;
+        await showOnBoard({ phase: "proposed" });
+      }
     }
   }
 }
@@ -207,7 +219,8 @@ async function runTask(input) {
     const { commit, tests = null, summary = "" } = result;
     return { id, state: "landed", commit, tests, summary: shortened(summary, 4100) };
   } catch (error) {
-    return { id, state: "failed", error: shortened(error.message.replace(/^the child run \S+ failed: /, ""), 800) };
+    const reason = error.kind === "cancelled" ? "its run was cancelled" : error.message;
+    return { id, state: "failed", error: shortened(reason.replace(/^the child run \S+ failed: /, ""), 800) };
   }
 }
 
@@ -257,8 +270,7 @@ async function addNote(plan, text) {
 
 // Returns your approval, or null if the plan may have more to do. Fails the run if you stop it.
 async function decide(plan, name, question, options) {
-  const answer = await askYou(plan, name, `${plan.problem}${question}`, options);
-  plan.problem = "";
+  const answer = await askYou(plan, name, question, options);
   if (answer === null || answer.approved) {
     return answer;
   }

@@ -51,6 +51,7 @@ test("an integration branch lands only once approved, and a coder that changes n
   const before = git(cwd, "rev-parse", "main");
   const tasks = [scriptedTask("idle", [], ":"), scriptedTask("blocked", ["idle"]), scriptedTask("free")];
   const { runId, plan, question, when } = await project.start(tasks, "--approve", "end", "--budget", "1h");
+  await expect(plan.edit({ drop: ["idle"] })).rejects.toThrow("task blocked depends on idle");
   await approvals.approve(await question("Start this plan?"));
   const first = await question("idle: Write idle (failed: the coder changed nothing.)");
   const board = await plan.read();

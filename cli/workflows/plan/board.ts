@@ -87,7 +87,10 @@ export class PlanClient {
       return { ...task, detail, approvals, usage: usageOf(children) };
     });
     const approvals = open.filter((item) => isBudget(item) || isOf(run.runId, item));
-    const summary = summaryOf(run, this.#progress, tasks);
+    const planner = agents.flatMap((agent) =>
+      agent.run === run.runId && agent.detail ? `Planner: ${agent.detail}` : [],
+    );
+    const summary = [summaryOf(run, this.#progress, tasks), ...planner].join(" ");
     return { ...this.#progress, run, summary, tasks, approvals, agents, usage: usageOf(all) };
   }
 

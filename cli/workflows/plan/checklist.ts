@@ -11,7 +11,8 @@ const MAX_TASKS = 200;
 /** Including ticked ones. */
 const MAX_ITEMS = 2000;
 const ITEM = /^(?:[-*+•–—]|\d+[.)])?\s*\[\s{0,4}([^\s\]\d]?)\s{0,4}\](?![(:])\s*(.*)$/u;
-const FIELD = /^(?:[-*+]\s+)?\*{0,2}(id|check|after|depends[ -]on|blocked[ -]by)\*{0,2}\s*:(?:\*\*)?\s*(.*)$/i;
+const FIELD =
+  /^(?:[-*+]\s+)?\*{0,2}(id|check|after|depends[\s_-]?on|dependencies|blocked[\s_-]?by)\*{0,2}\s*:(?:\*\*)?\s*(.*)$/i;
 const INLINE_AFTER = /\((?:after\s*:|after(?=\s+#?\d+[,)])|(?:depends\son|blocked\sby):?)([^()]*)\)$/i;
 const FENCE = /^(?:`{3,}(?!.*`)|~{3,})/;
 const EXAMPLE = 'write each task as "- [ ] TEXT"';

@@ -21,7 +21,7 @@ export function scriptedTask(id: string, after: string[] = [], script = `echo ${
   return { id, text: `Write ${id}\nPLAN ${JSON.stringify(plan)}`, check: "", after };
 }
 
-export async function startPlanProject(files: Files = {}) {
+export async function startPlanProject(files: Files = {}, settingsFor = (_repository: string): object => ({})) {
   const home = mkdtempSync(join(tmpdir(), "cotal-plan-"));
   const [cwd, state] = [join(home, "project"), join(home, "state")];
   const space = localSpaceAt(state, await freePort());
@@ -34,15 +34,27 @@ export async function startPlanProject(files: Files = {}) {
   };
   const cotal = (...args: string[]) => cli(args, { cwd, env });
   createRepository(cwd, { ...PLANNED_PERSONA, "check.sh": "exit 0\n", ...files });
+  Object.assign(env, settingsFor(cwd));
   const up = await cotal("up", "--detach", "--port", String(space.port));
   if (up.code !== 0) throw new Error(`up failed: ${up.err}`);
   const session = await space.sessions.own({ credentials: signedIn({ actor: "cli", state }) });
-  const argsFor = (tasks: PlanTask[]): string[] => {
+  /** `tasks` can be a label. */
+  const argsFor = (tasks: PlanTask[] | string): string[] => {
     const file = join(home, "tasks.md");
-    writeFileSync(file, formatChecklist(tasks));
-    return ["do", "--plan", "--file", file, "--coder", "planned", "--reviewer", "planned", "--check", "sh check.sh"];
+    if (typeof tasks !== "string") writeFileSync(file, formatChecklist(tasks));
+    return [
+      "do",
+      "--plan",
+      ...(typeof tasks === "string" ? ["--label", tasks] : ["--file", file]),
+      "--coder",
+      "planned",
+      "--reviewer",
+      "planned",
+      "--check",
+      "sh check.sh",
+    ];
   };
-  const start = async (tasks: PlanTask[], ...flags: string[]) => {
+  const start = async (tasks: PlanTask[] | string, ...flags: string[]) => {
     const { code, out, err, items } = await cotal(...argsFor(tasks), "--detach", "--json", ...flags);
     if (code !== 0) throw new Error(`the plan did not start: ${out} ${err}`);
     const runId = String(items().at(-1)?.["runId"]);

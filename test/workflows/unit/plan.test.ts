@@ -74,6 +74,13 @@ test("the planner corrects an invalid plan, and revises one after a note", async
   expect(prompts.slice(1)).toEqual([expect.stringContaining("cycle: a after a"), expect.stringContaining("Call it b")]);
 });
 
+test("a plan is kept if the planner cannot revise it", async () => {
+  const plan = [{ result: { approved: false, note: "Split it" } }, { result: { approved: true } }];
+  const { starts, steps } = await simulate([task("a")], {}, { propose: [{ result: { tasks: [] } }], plan });
+  expect(starts).toBe("a@0");
+  expect(steps.findLast(({ entry }) => entry.kind === "checkpoint").input.prompt).toMatch(/^The plan was not revised/);
+});
+
 test.for([
   ["task a depends on x, which is not in the plan", [task("a", "1", "x")]],
   ["cycle: b after c after b", [task("a", "1", "b"), task("b", "1", "c"), task("c", "1", "b")]],
