@@ -190,6 +190,7 @@ declare namespace Cotal {
     readonly detail?: string;
     readonly conflicts?: readonly string[];
     readonly url?: string;
+    readonly pushed?: { readonly remote: string; readonly branch: string };
     /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
     readonly checked?: boolean;
     /** How `check` ended after the rebase, if `checked`: "passed" or "unconfirmed". */
@@ -223,6 +224,7 @@ declare const cotal: {
     worktree: string,
     options: Cotal.Named & {
       persona?: string;
+      via?: "pr";
       from?: { worktree: string; run?: string; use: "branch" | "target" };
       reset?: Pick<Cotal.Change, "worktree" | "run" | "base" | "commit">;
       message?: string;
@@ -234,7 +236,21 @@ declare const cotal: {
   /** Lands a change on the branch that its worktree started from. After a rebase, the command `check` must pass. */
   land(
     change: Cotal.Change,
-    options: Cotal.Named & { check?: string; squash?: boolean | string; target?: string; sign?: false; via?: "pr" },
+    options: Cotal.Named & {
+      check?: string;
+      squash?: boolean | string;
+      target?: string;
+      sign?: false;
+      via?: "pr";
+      author?: { name: string; email: string };
+      pullRequest?: {
+        title?: string;
+        summary?: string;
+        review?: { approved: boolean; feedback: string };
+        issue?: { number: number; title?: string; url?: string };
+        updateOnly?: boolean;
+      };
+    },
   ): Promise<Cotal.LandResult>;
   /** Runs this program, or `source`, as a child run with the given input, and returns its output. */
   child(input: unknown, options: Cotal.Named & { source?: string }): Promise<Cotal.Data>;

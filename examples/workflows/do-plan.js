@@ -4,7 +4,7 @@
 //   worker-N  the next task for a worker
 //   events    a task's result from a worker, its state from do.js, or an edit from you
 //   board     what has changed, for the CLI and the console
-import { changesOf, checkPlan, isActive, readTask, titleOf } from "./do-plan-tasks.js";
+import { changesOf, checkPlan, isActive, readTask, titleOf } from "./lib/plan-tasks.js";
 
 const MAX_PROPOSALS = 3;
 // No task starts while this many wait for you.
@@ -18,6 +18,7 @@ assert(typeof goal === "string" && typeof taskSource === "string", "start this w
 const { jobs = 3, approve = "each", pr = false, commitPrefix = "" } = cotal.input;
 const { coder = "coder", check = "test" } = taskInput;
 const checking = check === null ? {} : { check };
+/** @type {{ via?: "pr" }} */
 const route = pr ? { via: "pr" } : {};
 const isIntegrated = pr || approve === "end";
 const WORKERS = range(jobs + MAX_WAITING - 1);
@@ -142,7 +143,7 @@ async function askYou(plan, name, question, options = {}) {
     await handleEvent(plan, value);
     return null;
   }
-  const note = value.note ?? value.value.note ?? "";
+  const note = value.note ?? value.value["note"] ?? "";
   return { approved: value.value.approved === true, choice: value.value.choice, note: note.trim() };
 }
 
@@ -303,9 +304,10 @@ async function deliver(plan) {
     return null;
   }
   const summary = shortened(`${goal}\n\n${landed.map((task) => `- ${titleOf(task)}`).join("\n")}\n${missing}`, 4000);
+  const pullRequest = { title: titleOf({ text: goal }), summary };
   let result = null;
   try {
-    result = await cotal.land(change, { name: "land", ...(pr ? { ...route, pullRequest: { summary } } : checking) });
+    result = await cotal.land(change, { name: "land", ...(pr ? { ...route, pullRequest } : checking) });
   } catch (error) {
     result = { detail: error.message };
   }

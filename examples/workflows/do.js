@@ -18,6 +18,7 @@ const { attachedFiles = [], coders = [{ coder, coderName }] } = cotal.input;
 // With `follow`, the run continues until its pull request is merged or closed. `issue` is told how the task ends.
 const { follow = false, issue = null, author = null } = cotal.input;
 assert(pr || !follow, "follow needs pr");
+/** @type {{ via?: "pr" }} */
 const route = pr ? { via: "pr" } : {};
 // The `change` that the pull request has now, the `result` of pushing it, and the `feedback` on it so far.
 const pull = { change: null, result: null, feedback: "" };

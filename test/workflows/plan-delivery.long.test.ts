@@ -36,6 +36,7 @@ test("labelled issues become one pull request, and nothing is pushed before its 
   await approvals.approve(last);
   expect((await when("it ends", hasEnded)).summary).toContain("Opened a pull request with 2 of 2 tasks");
   expect(git(server, "log", "--format=%s", `main..cotal-run/${runId}/plan`)).toBe("b\na");
+  expect(github.list("/pulls")).toMatchObject([{ title: "The issues labelled ready" }]);
 
   const each = await start([scriptedTask("pushed")]);
   await approvals.approve(await each.question("Start"));

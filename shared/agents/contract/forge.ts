@@ -17,6 +17,8 @@ export type Author = z.infer<typeof Author>;
 
 /** What a pull request says, besides the commit message and the evidence. */
 export const PullRequestOptions = z.strictObject({
+  /** Default: the subject of the first commit. */
+  title: z.string().min(1).max(200).optional(),
   summary: z.string().max(16_384).optional(),
   review: z.object({ approved: z.boolean(), feedback: z.string().max(16_384) }).optional(),
   /** The issue that a merge closes. */

@@ -25,7 +25,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   manager: "guest list platform remove start",
   mcp: "config",
   notify: "delete desktop serve set status test",
-  run: "answer cancel check diff fork list migrate prune resume schedule show simulate start trigger worktree",
+  run: "answer cancel check diff fork list migrate plan prune resume schedule show simulate start trigger worktree",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add show",

@@ -184,7 +184,7 @@ async function describe(
     typeof squash === "string"
       ? squash
       : await git.messages(repository, "--reverse", `${change.base}..${change.commit}`);
-  const [subject = "", ...rest] = message.trim().split("\n");
+  const [subject = "", ...rest] = `${pullRequest.title ?? ""}\n${message}`.trim().split("\n");
   const isTested = described?.base === change.base && described.tree === (await git.treeOf(repository, change.commit));
   const quoted = (text: string): string => text.trim() && text.trim().replaceAll(/^/gm, "> ");
   const parts = {
