@@ -37,7 +37,7 @@ RUN node launcher/container/warm-cache.ts
 
 FROM $NODE_IMAGE AS tools
 # Agents and their worktrees need Git. They share repositories, under the user ids of services/manager/host/users.ts.
-RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git >/dev/null && \
+RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git git-lfs >/dev/null && \
     rm -rf /var/lib/apt/lists/* && \
     git config --system safe.directory '*' && git config --system user.email agent@cotal.invalid && \
     for id in $(seq 20000 20999); do \

@@ -33,6 +33,8 @@ export function webhookPaths({ state, space }: SpaceLocation) {
     notifierLock: at("notifier.lock"),
     /** The address of the latest `cotal console`. */
     console: at("console.json"),
+    /** The secrets of actors that need no sign-in. */
+    actors: at("actors"),
     triggers: at("triggers"),
     listenerLock: at("listener.lock"),
   } as const;

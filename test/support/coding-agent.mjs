@@ -3,6 +3,7 @@
 //             and $PROMPT is the prompt
 //   messages: the commit messages that it offers, in order
 //   reviews:  for each review, a shell script. It approves if that succeeds.
+// The plan can instead be its argument. Scripts have the prompt in $PROMPT.
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -31,7 +32,8 @@ async function takeTurn({ prompt }) {
   if (prompt.length > 1) throw new Error("the prompt has an image");
   process.env.ATTACHED = attachedFiles.map(({ path }) => path).join(" ");
   process.env.PROMPT = text;
-  plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(/^PLAN (.*)/m.exec(text)[1]) };
+  process.env.PROMPT = text;
+  plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(process.argv[2] ?? /^PLAN (.*)/m.exec(text)[1]) };
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema) await answer({ approved: run(plan.reviews.shift() ?? ":"), feedback: "Read." });
   else if (typeof plan.turns[0] === "string") run(plan.turns.shift());

@@ -1,6 +1,7 @@
 /** A real Gitea on loopback, from `GITEA_BIN` or `PATH`. `git-lfs` must be beside it or on `PATH`. */
-import { chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chownSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { execa } from "execa";
 import { vi } from "vitest";
 import { findExecutable } from "../../services/manager/runner/command.ts";
@@ -21,15 +22,16 @@ export type GiteaUser = {
   readonly api: (method: string, path: string, body?: object) => Promise<unknown>;
 };
 
-/** `settings` are added to `app.ini`. */
-export async function startGitea(settings = "") {
+/** `settings` are added to `app.ini`. With `host`, it serves HTTPS there, with a certificate that this process trusts. */
+export async function startGitea(settings = "", host?: string) {
   if (PROGRAM === undefined) throw new Error("Gitea is not installed; set GITEA_BIN");
   // Gitea refuses to run as root, and another user cannot enter the tests' own temporary directory.
   const [home, port] = [mkdtempSync("/tmp/cotal-gitea-"), await freePort()];
-  const [url, file] = [`http://127.0.0.1:${port}`, join(home, "app.ini")];
+  const [url, file] = [`${host === undefined ? "http://127.0.0.1" : `https://${host}`}:${port}`, join(home, "app.ini")];
   const sections = [
     `WORK_PATH=${home}`,
-    `[server]\nHTTP_ADDR=127.0.0.1\nHTTP_PORT=${port}\nROOT_URL=${url}/\nLFS_START_SERVER=true\nDISABLE_SSH=true`,
+    `[server]\nHTTP_ADDR=${host ?? "127.0.0.1"}\nHTTP_PORT=${port}\nROOT_URL=${url}/\nLFS_START_SERVER=true\nDISABLE_SSH=true`,
+    host === undefined ? "" : `PROTOCOL=https\nCERT_FILE=${home}/cert.pem\nKEY_FILE=${home}/key.pem`,
     "[database]\nDB_TYPE=sqlite3",
     "[security]\nINSTALL_LOCK=true",
     "[cron.update_checker]\nENABLED=false",
@@ -41,6 +43,9 @@ export async function startGitea(settings = "") {
   for (const path of isRoot ? [home, file] : []) chownSync(path, NOBODY, NOBODY);
   const env = { PATH: PATH_WITH_LFS, HOME: home };
   const options = { cwd: home, env, extendEnv: false, ...(isRoot && { uid: NOBODY, gid: NOBODY }) };
+  if (host !== undefined) await execa(PROGRAM, ["cert", "--ca", "--host", host], options);
+  const certificate = host && readFileSync(join(home, "cert.pem"), "utf8");
+  if (certificate) setDefaultCACertificates([...getCACertificates(), certificate]);
   const server = execa(PROGRAM, ["web", "-c", file], { ...options, reject: false });
   const stop = async (): Promise<void> => {
     server.kill("SIGKILL");
@@ -74,5 +79,5 @@ export async function startGitea(settings = "") {
     };
     return { password, token, api };
   };
-  return { url, addUser, stop };
+  return { url, certificate, addUser, stop };
 }

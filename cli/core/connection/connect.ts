@@ -8,7 +8,7 @@
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
-import type { Credentials } from "../../../shared/identity/client/identity.ts";
+import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
@@ -20,7 +20,7 @@ import { containerAdvice, deploymentOf, setupCommand } from "../../../shared/cor
 export async function withConnectAdvice<T>(
   target: Target,
   connect: () => Promise<T>,
-  credentials?: Credentials,
+  credentials?: SessionCredentials,
 ): Promise<T> {
   try {
     return await connect();
@@ -65,7 +65,7 @@ function unreachableError(target: Target, cause: CotalError): CotalError {
 }
 
 /** Explains a rejected login: which credential was used and how to replace it. */
-export function rejectedLoginError(target: Target, credentials: Credentials, cause: CotalError): CotalError {
+export function rejectedLoginError(target: Target, credentials: SessionCredentials, cause: CotalError): CotalError {
   const loginError = (message: string, next: string): CotalError =>
     new CotalError(ErrorCode.Unauthenticated, message, { outcome: Outcome.NotExecuted, next, cause });
   const { server } = target;

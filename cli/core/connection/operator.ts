@@ -17,7 +17,11 @@ import {
 } from "../../../shared/messaging/client/channels/members.ts";
 import { type Reads, createReads } from "../../../shared/messaging/client/reads.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
-import { type Credentials, identityConnectOptions } from "../../../shared/identity/client/identity.ts";
+import {
+  type Credentials,
+  type SessionCredentials,
+  identityConnectOptions,
+} from "../../../shared/identity/client/identity.ts";
 import { openIdentity } from "../../../shared/identity/client/user-identity.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
@@ -100,7 +104,7 @@ export function assertSpaceExists({ state, space, hasExplicitServer, auth }: Tar
   });
 }
 
-async function openClient(target: Target, credentials: Credentials): Promise<CommandClient> {
+async function openClient(target: Target, credentials: SessionCredentials): Promise<CommandClient> {
   const reconnect = { kind: "bounded", attempts: 3 } as const;
   const identity = await openIdentity({ credentials, space: target.space }, randomBytes, { reconnect });
   const connection = await withConnectAdvice(
@@ -180,7 +184,7 @@ function withTimeoutAdvice(call: Call): Call {
 /** Opens a connection, calls `run`, and always closes it. */
 export async function withClient<T>(
   target: Target,
-  credentials: Credentials,
+  credentials: SessionCredentials,
   run: (client: CommandClient) => Promise<T>,
 ): Promise<T> {
   const client = await openClient(target, credentials);

@@ -11,7 +11,7 @@ import type { SessionEvent } from "../../../shared/messaging/client/events.ts";
 import type { SessionOptions } from "../../../shared/sdk/session/options.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
-import type { Credentials } from "../../../shared/identity/client/identity.ts";
+import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
 import { withConnectAdvice, rejectedLoginError } from "./connect.ts";
@@ -20,7 +20,7 @@ import { oneLine } from "../output/text.ts";
 
 export type CliSessionOptions = {
   readonly target: Target;
-  readonly credentials: Credentials;
+  readonly credentials: SessionCredentials;
   readonly out: Output;
   /** True for a long-running command, which appears in the roster. */
   readonly isLongRunning: boolean;

@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { Argument, type Command, Option } from "commander";
-import { changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/notifier.ts";
+import { NOTIFIER, changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/notifier.ts";
 import { runningPlane } from "../../../launcher/plane-record.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -25,9 +25,13 @@ import { EVENT_TYPES, testEvent } from "../notify/events.ts";
 import { runNotifier } from "../notify/notifier.ts";
 import { newId, readOutbox } from "../notify/outbox.ts";
 import { startClientProcess } from "../process.ts";
+import { issueIdentity, needsOwnIdentity } from "../identity.ts";
+import { OWN_ACTOR } from "../../identity/sign-in.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
 type SetOptions = { readonly event?: string[]; readonly console?: string; readonly secretFile?: string };
 
+const CAPABILITIES = [CapabilityName.Run, CapabilityName.Spawn, CapabilityName.Approve, CapabilityName.Review];
 const MAX_URL_BYTES = 4096;
 const START_TIMEOUT_MS = 10_000;
 
@@ -88,12 +92,15 @@ async function set(invocation: Invocation<SetOptions>): Promise<void> {
     throw new UsageError("--event names an unknown type, or none", { next: `use any of ${EVENT_TYPES.join(", ")}` });
   }
   if (options.secretFile === "-") throw new UsageError("standard input is for the URL", { next: "name a file" });
-  const actor = options.as === undefined ? undefined : argument(() => principal(OPEN_OWNER, options.as ?? "")).actor;
+  const named = options.as === undefined ? undefined : argument(() => principal(OPEN_OWNER, options.as ?? "")).actor;
   await enterProject(options, out);
   const target = signInTarget(invocation, "notifications");
   const paths = webhookPaths(target);
   const secret = await chooseSecret(options.secretFile, paths.secret, "standard");
   const url = await readUrl();
+  const actor = named ?? (needsOwnIdentity(target, NOTIFIER) ? NOTIFIER : undefined);
+  if (actor !== undefined && actor !== OWN_ACTOR && needsOwnIdentity(target, actor))
+    await issueIdentity(target, actor, CAPABILITIES);
   const since = readWebhook(target)?.since ?? Date.now();
   const settings: WebhookSettings = { url: url.href, since, events: events.data, actor, console: options.console };
   writePrivate(paths.secret, secret);

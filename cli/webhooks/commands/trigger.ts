@@ -26,9 +26,11 @@ import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import type { Scheme } from "../signatures.ts";
-import { assertMayStart, ensureActor } from "../triggers/actor.ts";
+import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { EVENT_TYPE, isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
+import { issueIdentity, needsOwnIdentity } from "../identity.ts";
+import { resolveTarget } from "../../core/connection/target.ts";
 
 type TriggerOptions = {
   readonly name?: string;
@@ -125,13 +127,23 @@ async function set(
   const program = loadProgram(file, out, language);
   if (program === undefined) return Exit.Refused;
   await enterProject(options, out);
+  await renewIdentity(invocation);
   const start = { source: program.source, name: basename(file), input, language, budget };
   return save(invocation, { ...terms, isTask: false, start });
 }
 
-function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, task = ""): Promise<Exit> {
+/** Returns whether the trigger's actor has an identity of its own. */
+async function renewIdentity({ options }: Invocation<TriggerOptions>): Promise<boolean> {
+  const target = resolveTarget(options);
+  if (!needsOwnIdentity(target, options.actor)) return false;
+  await issueIdentity(target, options.actor, CAPABILITIES);
+  return true;
+}
+
+async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, task = ""): Promise<Exit> {
   const terms = termsOf(invocation.options, "do");
-  return doTask(invocation, task, (start, plan) =>
+  const options = { ...invocation.options, ...((await renewIdentity(invocation)) && { as: terms.actor }) };
+  return doTask({ ...invocation, options }, task, (start, plan) =>
     save(invocation, Trigger.parse({ ...terms, isTask: true, start }), plan),
   );
 }
@@ -146,7 +158,8 @@ async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, pl
   const target = signInTarget(invocation, "triggers");
   const paths = triggerPaths(target, name);
   const secret = await chooseSecret(options.secretFile, paths.secret, scheme);
-  if (await ensureActor(target, actor)) out.note(`Created the actor ${actor}, which may start runs and agents.`);
+  if (!needsOwnIdentity(target, actor) && (await ensureActor(target, actor)))
+    out.note(`Created the actor ${actor}, which may start runs and agents.`);
   await assertMayStart(target, actor);
   writePrivate(paths.secret, secret);
   writePrivate(paths.settings, JSON.stringify(trigger));

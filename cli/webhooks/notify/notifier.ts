@@ -13,13 +13,14 @@ import { tryReadFile } from "../../../shared/core/files.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { type CommandClient, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { OWN_ACTOR, userCredentials } from "../../identity/sign-in.ts";
+import { OWN_ACTOR } from "../../identity/sign-in.ts";
 import { takeLock } from "../files.ts";
 import type { ClientProcess } from "../process.ts";
 import { destinationsOf, readWebhook } from "./destinations.ts";
 import { Outbox } from "./outbox.ts";
 import { type Source, createSources } from "./sources.ts";
 import { type Telemetry, createTelemetry } from "./telemetry.ts";
+import { actorCredentials } from "../../identity/actor-secret.ts";
 
 /** What the notifier cannot do at present, such as `read runs`. */
 export const Problems = z.record(z.string(), z.object({ since: z.number(), message: z.string(), next: z.string() }));
@@ -127,7 +128,7 @@ async function watch(
   await repeat({ delay: () => backoffDelay(RECONNECT, failures), signal }, async () => {
     let isConnected = false;
     try {
-      await withClient(target, userCredentials(target, actor), (client) => ((isConnected = true), poll(client)));
+      await withClient(target, actorCredentials(target, actor), (client) => ((isConnected = true), poll(client)));
       failures = 0;
     } catch (thrown) {
       // Only an outbox throws while polling. Starting over reads again what it could not store.

@@ -10,13 +10,14 @@ import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { OWN_ACTOR, signedInOwner, userCredentials } from "../../identity/sign-in.ts";
+import { OWN_ACTOR, signedInOwner } from "../../identity/sign-in.ts";
+import { actorCredentials } from "../../identity/actor-secret.ts";
 
-const CAPABILITIES: readonly string[] = [CapabilityName.Run, CapabilityName.Spawn, CapabilityName.AssignRoles];
+export const CAPABILITIES: readonly string[] = [CapabilityName.Run, CapabilityName.Spawn, CapabilityName.AssignRoles];
 
 /** Each delivery connects by itself, so that an idle listener costs the space nothing. */
 export const withActorRuns = <T>(target: Target, actor: string, use: (runs: Runs) => Promise<T>): Promise<T> =>
-  withClient(target, userCredentials(target, actor), (client) => use(runsOf(client)));
+  withClient(target, actorCredentials(target, actor), (client) => use(runsOf(client)));
 
 /**
  * If this is the operator's state directory, creates the actor with the user's channels and those of `CAPABILITIES`

@@ -9,6 +9,7 @@ import { withSession } from "../../core/connection/session.ts";
 import { requireUserAuth } from "../../core/connection/target.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { Invocation } from "../../program.ts";
+import { actorCredentials } from "../../identity/actor-secret.ts";
 
 export type OperatorFlag = { readonly operator?: boolean };
 
@@ -25,7 +26,8 @@ export async function withRuns<T>(
   requireUserAuth(target, "workflows", "try the program with cotal run simulate");
   if (options.operator === true)
     return withClient(target, operatorCredentials(target), (client) => use(runsOf(client), client));
-  const credentials = await memberCredentials(target, options, out);
+  const member = await memberCredentials(target, options, out);
+  const credentials = member.kind === "user" ? actorCredentials(target, member.actor) : member;
   return withSession({ target, credentials, out, isLongRunning }, (session) => use(runsOf(session), session, session));
 }
 

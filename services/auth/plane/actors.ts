@@ -30,7 +30,7 @@ import { delegationViolation, readActor } from "./actor-reads.ts";
 import type { ActorAdministration, Grant, ListedActors } from "./authority-type.ts";
 import { recordDaemonCredentials } from "./daemons.ts";
 import { createRegistrationStep } from "./instances.ts";
-import { assertNotReservedName } from "./enrol.ts";
+import { assertNotReservedName, mayHaveSecret } from "./enrol.ts";
 import { type ActorPermissions, excessPermission, normalisePermissions } from "./envelope.ts";
 import { type NarrowedAcl, enforceNarrowing, awaitCopyRemoval } from "./narrowing.ts";
 import { type PlaneDeps, assertHoldsPlane, retryLedgerConflicts } from "./dependencies.ts";
@@ -141,10 +141,10 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
     throw badRequest(`${who.owner} is not a user's owner token`, "use the owner token that cotal whoami shows");
   }
   assertNotReservedName(who);
-  if ((grant.kind === "managed") !== (grant.secretDigest !== undefined)) {
+  if (grant.secretDigest === undefined ? grant.kind === "managed" : !mayHaveSecret(grant)) {
     throw badRequest(
-      "a secret is required for a managed agent and not allowed for a user",
-      "set secretDigest only when kind is managed",
+      "a secret is required for a managed agent and not allowed for a person's own actor",
+      "set secretDigest for a managed agent, and omit it for cli",
     );
   }
   if (grant.kind === "managed" && grant.capabilities.includes(CapabilityName.Approve)) {
@@ -162,6 +162,7 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
       "choose another name, or revoke it first",
     );
   }
+  const { secretDigest = existing?.secretDigest } = grant;
   const row = withDeveloperCapabilities(deps.developer, {
     v: 1,
     ...who,
@@ -171,7 +172,7 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
     name: checkName(grant.name === who.actor ? await defaultName(deps.ledger, who) : grant.name),
     ...normalisePermissions({ ...grant, capabilities: grantedCapabilities(grant.capabilities) }),
     ...(await parentOf(deps, grant, who)),
-    ...(grant.secretDigest === undefined ? {} : { secretDigest: grant.secretDigest }),
+    ...(secretDigest === undefined ? {} : { secretDigest }),
     at: deps.now(),
   });
   const violation = await delegationViolation(deps.ledger, row);

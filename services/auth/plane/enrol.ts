@@ -40,6 +40,7 @@ import type { ForwardedSignIn } from "./remote-plane.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
 import { namePerson } from "./people.ts";
+import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
 
 /** Reserved for chat sessions (§10) and services (§13.1). */
 const RESERVED_PREFIXES = ["chat_", "svc_"] as const;
@@ -201,10 +202,13 @@ export async function verifyAgentSecret(
   assertSecret(row, secret);
 }
 
+/** The operator can give a secret to an unattended actor, such as a trigger's. A person always needs the provider. */
+export const mayHaveSecret = ({ kind, actor }: Pick<ActorRow, "kind" | "actor">): boolean =>
+  kind === "managed" || actor !== PERSON_ACTOR;
+
 function assertSecret(row: ActorRow, secret: string): void {
-  const { kind, secretDigest } = row;
   const given = createHash("sha256").update(secret).digest();
-  const expected = Buffer.from(kind === "managed" ? (secretDigest ?? "") : "", "hex");
+  const expected = Buffer.from(mayHaveSecret(row) ? (row.secretDigest ?? "") : "", "hex");
   if (expected.length !== given.length || !timingSafeEqual(expected, given)) throw invalidAgentSecret();
 }
 

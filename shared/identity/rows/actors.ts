@@ -59,7 +59,7 @@ export const ActorRow = z.strictObject({
   ...actorPermissionFields,
   /** The delegating actor and lifecycle, whose permissions this actor cannot exceed. */
   parent: parent.optional(),
-  /** SHA-256 of a managed agent's secret, lowercase hex. */
+  /** SHA-256 of the secret of a managed agent or an unattended actor, lowercase hex. */
   secretDigest: z
     .string()
     .regex(/^[0-9a-f]{64}$/)

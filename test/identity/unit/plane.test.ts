@@ -604,7 +604,7 @@ describe("an operator's changes", () => {
   test.each<[string, Partial<Grant>, ErrorCode]>([
     ["the space's own owner", { owner: SYSTEM }, ErrorCode.BadRequest],
     ["an owner that is not a user token", { owner: "local" }, ErrorCode.BadRequest],
-    ["a user with a secret", { secretDigest: "f".repeat(64) }, ErrorCode.BadRequest],
+    ["a person with a secret", { actor: "cli", secretDigest: "f".repeat(64) }, ErrorCode.BadRequest],
     ["an agent without a secret", { kind: "managed" }, ErrorCode.BadRequest],
     ["a multi-line name", { name: "a\nb" }, ErrorCode.BadRequest],
   ])("refused: %s", async (_, over, code) => {
