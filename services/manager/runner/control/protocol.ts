@@ -125,6 +125,14 @@ export type RunnerStatus = {
   readonly exitCode?: number | undefined;
 };
 
+/** What the prompt says of a file. `imageType` is set if an agent that takes images gets it with the prompt. */
+export type AttachedFile = {
+  readonly name: string;
+  readonly path: string;
+  readonly imageType?: string | undefined;
+  readonly text?: string | undefined;
+};
+
 /** A workflow's `turn`, or with `schema` its `ask`. */
 export type WorkflowTurn = {
   readonly id: string;

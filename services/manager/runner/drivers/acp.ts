@@ -31,7 +31,7 @@ import { countCost, openUsageMeter } from "./acp-usage.ts";
 import type { Child } from "./child.ts";
 import type { BackgroundListener, Decision, Driver } from "./driver.ts";
 import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from "./vendors.ts";
-import type { AttachedFile } from "../turns/attached-files.ts";
+import type { AttachedFile } from "../control/protocol.ts";
 
 /** Decides a permission request. */
 export type Permit = (toolCall: ToolCallUpdate) => Promise<Decision>;

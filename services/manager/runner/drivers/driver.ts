@@ -1,6 +1,6 @@
 /** What the turn scheduler needs from an ACP or terminal agent. */
 import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
-import type { AttachedFile } from "../turns/attached-files.ts";
+import type { AttachedFile } from "../control/protocol.ts";
 
 export type ConditionCode = PresenceCondition["code"];
 

@@ -3,18 +3,11 @@ import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { decodeText } from "../../../../shared/core/text-file.ts";
 import type { RunnerContext } from "../context.ts";
-import type { WorkflowTurn } from "../control/protocol.ts";
+import type { AttachedFile, WorkflowTurn } from "../control/protocol.ts";
 import { readableDirectory, replaceFile } from "../files.ts";
 import { realPath } from "./rule-paths.ts";
 import type { CallFacts } from "./tool-call.ts";
 
-/** What the prompt says of a file. `imageType` is set if an agent that takes images gets it with the prompt. */
-export type AttachedFile = {
-  readonly name: string;
-  readonly path: string;
-  readonly imageType?: string | undefined;
-  readonly text?: string | undefined;
-};
 type Place = Pick<RunnerContext, "dir" | "launch">;
 
 const PREFIX = "attached-";

@@ -1,7 +1,6 @@
 /** Everything that the runner itself says to a model. Text from peers appears only inside JSON lines. */
 import { jsonLine } from "../../../../shared/mcp/format.ts";
-import type { Launch, WorkflowTurn } from "../control/protocol.ts";
-import type { AttachedFile } from "./attached-files.ts";
+import type { AttachedFile, Launch, WorkflowTurn } from "../control/protocol.ts";
 
 export function baseInstructions({ access, persona }: Launch): string {
   const role = access.role === undefined ? "" : ` with the role ${access.role}`;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { deferred } from "../../../../shared/core/async/deferred.ts";
 import { type Usage, totalUsage } from "../../../../shared/agents/contract/usage.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
-import type { TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
+import type { AttachedFile, TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 import { fitAnswer } from "../long-text.ts";
 import { objectIn, parseAnswer } from "./answers.ts";
@@ -13,7 +13,7 @@ import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
 import type { RunnerContext } from "../context.ts";
-import { type AttachedFile, attachFiles } from "./attached-files.ts";
+import { attachFiles } from "./attached-files.ts";
 
 const MAX_STORED_RESULTS = 256;
 /** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
