@@ -18,7 +18,7 @@ import { localSpaceAt } from "../support/local-space.ts";
 import { freePort } from "../support/nats-server.ts";
 import { createRepository, git } from "../support/repository.ts";
 import { until } from "../support/until.ts";
-import { deliverAsGitHub, issueOpened, startReceiver } from "./support/webhooks.ts";
+import { deliverAsGitHub, issueLabeled, issueOpened, startReceiver } from "./support/webhooks.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
@@ -199,6 +199,8 @@ test("an issue starts the work of cotal do, the person is notified, and their ap
   const { body, raw } = await notified("approval.requested", "runId", runId);
   expect(body.text).toContain("A run of do.js is waiting for your approval. Step: accept.");
   expect(raw).not.toContain("Greet");
+  expect(await deliverAsGitHub(`${url}/do`, SECRET, issueOpened("Again"))).toMatchObject({ result: "active", runId });
+  expect(await runsNamed("do.js")).toMatchObject([{ task: "Greet people" }]);
   await until(
     "the desktop shows it",
     () => tryReadFile(popUps)?.includes(`cotal approvals ${body.data["approvalId"]}`) === true,
@@ -211,6 +213,7 @@ test("an issue starts the work of cotal do, the person is notified, and their ap
   await as("cli", (client) => approvalsOf(client).approve(body.data["approvalId"]!));
   await notified("run.completed", "runId", runId);
   expect(git(cwd, "log", "-1", "--format=%B")).toMatch(/Fix this issue\n\nRefs #7/);
+  expect(git(cwd, "log", "-1", "--format=%an <%ae>")).toContain("alice <alice@users.noreply.github.com>");
   const { steps } = await as("cli", (client) => runsOf(client).steps(runId!));
   expect(steps.find(({ kind }) => kind === "turn")?.input).toMatchObject({
     prompt: expect.stringContaining('issue.title: "Greet people"'),
@@ -265,6 +268,62 @@ test("the notifier stops when notifications go nowhere", async () => {
   expect(notifier()).toBeDefined();
   await cotal(["notify", "delete"]);
   await until("the notifier has stopped", () => notifier() === undefined);
+});
+
+const label = (...args: Parameters<typeof issueLabeled>) =>
+  deliverAsGitHub(`${url}/wait`, SECRET, issueLabeled(...args));
+
+test("an issue has one active run, also with concurrent deliveries and after a crash", async () => {
+  writeFileSync(join(home, "wait.js"), 'await sleep("1h");');
+  const terms = ["--label", "cotal,b,c", "--sender", "alice", "--rate", "30", "--secret-file", "-"];
+  await cotal(["run", "trigger", "set", join(home, "wait.js"), ...terms], SECRET);
+  const answers = await Promise.all(["cotal", "b", "c", "other"].map((name) => label(1, name)));
+  expect(answers.map(({ result }) => result).toSorted()).toEqual(["active", "active", "started", "unlisted-label"]);
+  const runId = answers[0]!.runId!;
+  listener.process.kill("SIGKILL");
+  await listener.ended;
+  await startListener();
+  expect(await label(1, "cotal", "Renamed")).toMatchObject({ status: 200, result: "active", runId });
+  await as("cli", (client) => runsOf(client).cancel(runId));
+  expect(await label(1, "cotal", "Renamed")).toMatchObject({ status: 202 });
+  expect(await runsNamed("wait.js")).toHaveLength(2);
+});
+
+test("a burst of 30 starts exactly the runs that the rate limit allows", async () => {
+  const deliver = async (number: number): Promise<number> => {
+    const { status, result } = await label(number, "cotal");
+    return result === "pending" ? deliver(number) : status;
+  };
+  const statuses = await Promise.all(Array.from({ length: 30 }, (_, index) => deliver(index + 2)));
+  expect(statuses.filter((status) => status >= 300)).toEqual([429, 429]);
+  expect(await runsNamed("wait.js")).toHaveLength(30);
+});
+
+test("a start that the host answers too late is reported as pending, and is the issue's one run after a crash", async () => {
+  await cotal([
+    "run",
+    "trigger",
+    "set",
+    join(home, "wait.js"),
+    "--label",
+    "cotal,b",
+    "--sender",
+    "alice",
+    "--rate",
+    "99",
+  ]);
+  const { pid } = readPlane(state)!.children.find(({ name }) => name === "workflow")!.process;
+  process.kill(pid, "SIGSTOP");
+  try {
+    expect(await label(100, "cotal")).toMatchObject({ status: 503, result: "pending" });
+    listener.process.kill("SIGKILL");
+    await listener.ended;
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+  await startListener();
+  await until("the run is found", async () => (await label(100, "b")).result === "active", 60_000);
+  expect(await runsNamed("wait.js")).toHaveLength(31);
 });
 
 test("a trigger for an unknown GitHub event is saved with a warning", async () => {

@@ -35,7 +35,8 @@ import { resolveTarget } from "../../core/connection/target.ts";
 type TriggerOptions = {
   readonly name?: string;
   readonly scheme: Scheme;
-  readonly event: string[];
+  readonly event?: string[];
+  readonly label?: string[];
   readonly sender?: string[];
   readonly secretFile?: string;
   readonly actor: string;
@@ -46,7 +47,7 @@ type Terms = Omit<Trigger, "start" | "isTask">;
 const DEFAULT_PORT = 7780;
 const DEFAULT_RUNS_PER_HOUR = 20;
 const MAX_INPUT_BYTES = 32 * 1024;
-const LOGIN = /^[\w-]{1,64}(?:\[bot\])?$/;
+const LOGIN = /^[\w.-]{1,64}(?:\[bot\])?$/;
 
 export function registerTrigger(run: Command): void {
   const trigger = run.command("trigger").description("Start runs when signed webhooks, such as GitHub's, arrive.");
@@ -60,7 +61,7 @@ export function registerTrigger(run: Command): void {
 
   const doCommand = withTerms(trigger.command("do <task>"), "do")
     .description("Create or replace a trigger that works like cotal do. The event's text is added to the task.")
-    .addHelpText("after", examples('run trigger do "Fix this issue" --event issues.opened --sender alice --pr'));
+    .addHelpText("after", examples('run trigger do "Fix this issue" --label cotal --sender alice --pr'));
   const original = new Command();
   registerDo(original);
   for (const option of original.commands[0]?.options ?? [])
@@ -80,11 +81,16 @@ export function registerTrigger(run: Command): void {
 
 function withTerms(command: Command, defaultName: string): Command {
   return command
-    .requiredOption("--event <types>", "the events to accept, comma-separated, such as issues.opened", collectList)
-    .option("--sender <logins>", "the GitHub users whose events to accept, comma-separated", collectList)
+    .option(
+      "--event <types>",
+      "the events to accept, comma-separated, such as issues.opened (default: issues.labeled with --label, and all with --scheme standard)",
+      collectList,
+    )
+    .option("--label <names>", "accept only issues with one of these labels, comma-separated", collectList)
+    .option("--sender <logins>", "the GitHub or Gitea users whose events to accept, comma-separated", collectList)
     .option("--name <name>", `name of the trigger, and its path (default: ${defaultName})`)
     .addOption(
-      new Option("--scheme <scheme>", "how deliveries are signed: by GitHub, or as in Standard Webhooks")
+      new Option("--scheme <scheme>", "how deliveries are signed: by GitHub or Gitea, or as in Standard Webhooks")
         .choices(Trigger.shape.scheme.options)
         .default("github"),
     )
@@ -94,10 +100,17 @@ function withTerms(command: Command, defaultName: string): Command {
 }
 
 function termsOf(options: TriggerOptions, defaultName: string): Terms {
-  const { name = defaultName, scheme, event: events, sender: senders = [], actor, rate: runsPerHour } = options;
+  const { name = defaultName, scheme, label: labels, sender: senders = [], actor, rate: runsPerHour } = options;
   if (!ID_TOKEN.test(name)) throw new UsageError("--name must be 1 to 64 letters, digits, underscores or hyphens");
-  if (events.length === 0 || !events.every((event) => EVENT_TYPE.test(event))) {
-    throw new UsageError("--event takes the types of events", { next: "write it like issues.opened, or issues" });
+  if (labels !== undefined && (labels.length === 0 || scheme !== "github")) {
+    throw new UsageError("--label takes the labels of issues on GitHub or Gitea", {
+      next: "name one, and omit --scheme",
+    });
+  }
+  const { event: events = labels === undefined ? [] : ["issues.labeled"] } = options;
+  const acceptsAll = scheme === "standard" && options.event === undefined;
+  if ((events.length === 0 && !acceptsAll) || !events.every((event) => EVENT_TYPE.test(event))) {
+    throw new UsageError("--event must list the types of events", { next: "write it like issues.opened, or issues" });
   }
   if (scheme === "github" && (senders.length === 0 || !senders.every((login) => LOGIN.test(login)))) {
     throw new UsageError("--sender must list the GitHub users who may start runs", { next: "write it like alice,bob" });
@@ -108,7 +121,7 @@ function termsOf(options: TriggerOptions, defaultName: string): Terms {
   if (argument(() => principal(OPEN_OWNER, actor)).actor === OWN_ACTOR) {
     throw new UsageError("a trigger needs an actor of its own", { next: "omit --actor" });
   }
-  return { name, scheme, events, senders, actor, runsPerHour };
+  return { name, scheme, events, labels, senders, actor, runsPerHour };
 }
 
 async function set(
@@ -148,8 +161,8 @@ async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, ta
   );
 }
 
-function itemOf({ start, name, scheme, events, senders, actor, runsPerHour }: Trigger): Item {
-  return { kind: "trigger", name, scheme, events, senders, actor, runsPerHour, workflow: start.name };
+function itemOf({ start, name, scheme, events, labels, senders, actor, runsPerHour }: Trigger): Item {
+  return { kind: "trigger", name, scheme, events, labels, senders, actor, runsPerHour, workflow: start.name };
 }
 
 async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, plan: string[][] = []): Promise<Exit> {
@@ -181,10 +194,18 @@ async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, pl
 async function list({ out, target }: Invocation<object>): Promise<void> {
   const triggers = readTriggers(target());
   for (const trigger of triggers) out.item(itemOf(trigger));
-  const rows = triggers.map(({ name, start, scheme, events, senders, actor }) =>
-    [name, start.name, scheme, events.join(","), senders.join(",") || "-", actor].map(oneLine),
+  const rows = triggers.map(({ name, start, scheme, events, senders, actor, labels }) =>
+    [
+      name,
+      start.name,
+      scheme,
+      events.join(",") || "all",
+      senders.join(",") || "-",
+      actor,
+      labels?.join(",") ?? "-",
+    ].map(oneLine),
   );
-  out.lines(...tableWithHeader(["trigger", "program", "scheme", "events", "senders", "actor"], rows));
+  out.lines(...tableWithHeader(["trigger", "program", "scheme", "events", "senders", "actor", "labels"], rows));
   if (rows.length === 0)
     out.note("No triggers. Create one with: cotal run trigger set FILE --event TYPE --sender LOGIN");
 }

@@ -2,6 +2,7 @@
 import { digestHex, digestOf, isBounded, MAX_DEPTH } from "../../../shared/core/contract/canonical.ts";
 import { isObject, parseJson, wellFormedJson } from "../../../shared/core/contract/json.ts";
 import { type Headers, headerOf } from "../signatures.ts";
+import { ForgeEvent, addedLabels, hasLabel, isOwnComment, taskFields } from "./issue.ts";
 import type { Trigger } from "./store.ts";
 
 export type Delivery = {
@@ -11,12 +12,16 @@ export type Delivery = {
   readonly type: string;
   readonly sender: string | null;
   readonly payload: Record<string, unknown>;
+  /** Absent for Standard Webhooks. */
+  readonly forge?: ForgeEvent;
 };
 
 /** An answer other than "started". `result` is also a metric's label. */
 export type Refusal = { readonly status: number; readonly result: string; readonly message: string };
 
 export const EVENT_TYPE = /^[\w.:/-]{1,100}$/;
+/** Standard Webhooks only recommends a `type`. This stands in for a missing one. */
+const UNTYPED = "webhook";
 const DELIVERY_ID = /^[!-~]{1,200}$/;
 const MAX_TEXT_LENGTH = 8000;
 const MAX_QUOTE_BYTES = 14_000;
@@ -55,15 +60,18 @@ export function readDelivery(trigger: Trigger, headers: Headers, body: Buffer): 
   if (!isObject(payload)) return invalid("the body is not a JSON object");
   const id = headerOf(headers, isGitHub ? "x-github-delivery" : "webhook-id");
   if (!DELIVERY_ID.test(id)) return invalid("the delivery id is missing or invalid");
-  const name = isGitHub ? headerOf(headers, "x-github-event") : payload["type"];
+  const name: unknown = isGitHub ? headerOf(headers, "x-github-event") : (payload["type"] ?? UNTYPED);
   const type = isGitHub && typeof payload["action"] === "string" ? `${String(name)}.${payload["action"]}` : name;
   if (name === "" || typeof type !== "string" || !EVENT_TYPE.test(type))
     return invalid("the event's type is missing or invalid");
   if (isGitHub && type === "ping") return { status: 200, result: "ping", message: "the signature is valid" };
-  if (!trigger.events.some((event) => event === type || type.startsWith(`${event}.`))) {
+  const forge = isGitHub ? ForgeEvent.parse(payload) : undefined;
+  const alias = forge && addedLabels(forge).length > 0 ? `${String(name)}.labeled` : type;
+  const isListed = trigger.events.some((event) => event === type || event === alias || type.startsWith(`${event}.`));
+  if (!isListed && trigger.events.length > 0) {
     return { status: 422, result: "unlisted-event", message: `the event ${type} is not listed` };
   }
-  if (!isGitHub) return { id, digest: digestHex(digestOf(id)), type, sender: null, payload };
+  if (forge === undefined) return { id, digest: digestHex(digestOf(id)), type, sender: null, payload };
   const expected = SUBJECTS_BY_EVENT.get(String(name));
   if (!/^\w+$/.test(String(name)) || (expected !== undefined && expected !== subjectsOf(payload).join(" "))) {
     return invalid(`the body is not that of the event ${type}`);
@@ -73,7 +81,11 @@ export function readDelivery(trigger: Trigger, headers: Headers, body: Buffer): 
     (listed) => typeof login === "string" && listed.toLowerCase() === login.toLowerCase(),
   );
   if (sender === undefined) return { status: 403, result: "unlisted-sender", message: "the sender is not listed" };
-  return { id, digest: digestHex(digestOf(body)), type, sender, payload };
+  if (isOwnComment(forge)) return { status: 200, result: "own-comment", message: "Cotal wrote this comment" };
+  if (trigger.labels !== undefined && !hasLabel(forge, trigger.labels)) {
+    return { status: 422, result: "unlisted-label", message: "the event is not for a listed label" };
+  }
+  return { id, digest: digestHex(digestOf(body)), type, sender, payload, forge };
 }
 
 /** A JSON string on one line, whose end the text cannot fake. Invisible characters are escaped too. */
@@ -117,6 +129,7 @@ export function inputOf(trigger: Trigger, delivery: Delivery): Record<string, un
     const reference = typeof number === "number" ? `\n\nRefs #${number}` : "";
     return {
       ...input,
+      ...(delivery.forge && taskFields(delivery.forge)),
       task: `${String(input["task"])}\n\n${text}`,
       commitMessage: String(input["commitMessage"]) + reference,
     };

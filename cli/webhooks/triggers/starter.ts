@@ -6,51 +6,84 @@
  *    delivery id or at another listener. What is remembered here only saves calls, or refuses more.
  * 2. The answer is a success only if the host has stored the run.
  * 3. Only new runs count towards the rate limit, so replays cannot use it up.
+ * 4. Deliveries are handled together, unless they share an id, a body or an issue, or compete for the hour's last runs.
  */
 import { rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { LRUCache } from "lru-cache";
-import pLimit from "p-limit";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { listIfThere, readIfThere } from "../../../shared/core/files.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { withActorRuns } from "./actor.ts";
+import { shareConnections } from "./connections.ts";
 import { type Delivery, type Refusal, inputOf } from "./delivery.ts";
+import { activeRun, issueFile, startForIssue } from "./issue-runs.ts";
 import { type Trigger, triggerPaths } from "./store.ts";
 
 /** `cause` is for the log, and not for the sender. */
 export type Answer = Refusal & { readonly runId?: string; readonly retryAfter?: number; readonly cause?: string };
 
+/** `record` and `issue` are the files of the delivery and its issue. */
+type Job = {
+  readonly trigger: Trigger;
+  readonly delivery: Delivery;
+  readonly key: string;
+  readonly record: string;
+  readonly issue: string | undefined;
+};
+
 const HOUR_MS = 3_600_000;
 const KEEP_DELIVERIES_MS = 30 * 24 * HOUR_MS;
-const MAX_WAITING = 32;
+const MAX_WAITING = 100;
+/** GitHub waits for 10 seconds. */
+const ANSWER_MS = 9000;
 const USED: Answer = {
   status: 409,
   result: "conflict",
   message: "this delivery was received before, with another body or for an earlier version of the trigger",
 };
 
-export function createStarter(target: Target): (trigger: Trigger, delivery: Delivery) => Promise<Answer> {
-  const oneAtATime = pLimit(1);
-  const repeats = new LRUCache<string, Answer>({ max: 10_000, ttl: 60_000 });
+const PENDING: Answer = {
+  status: 503,
+  result: "pending",
+  message: "the run is not stored yet, but may still start; deliver the event again to find out",
+  retryAfter: 30,
+};
 
-  const start = async (trigger: Trigger, delivery: Delivery, key: string): Promise<Answer> => {
-    const { deliveries } = triggerPaths(target, trigger.name);
-    const record = join(deliveries, digestHex(digestOf(delivery.id)));
-    const recorded = readIfThere(record)?.trim();
-    if (recorded !== undefined && recorded !== key) return USED;
-    const repeat = repeats.get(key);
-    if (repeat !== undefined) return repeat;
-    const retryAfter = recorded === undefined ? secondsUntilAllowed(deliveries, trigger.runsPerHour) : 0;
+export function createStarter(target: Target): (trigger: Trigger, delivery: Delivery) => Promise<Answer> {
+  const withRuns = shareConnections(target);
+  const repeats = new LRUCache<string, Answer>({ max: 10_000, ttl: 60_000 });
+  const running = new Map<Job, Promise<Answer>>();
+  let waiting = 0;
+
+  const knownAnswer = ({ record, key }: Job): Answer | undefined =>
+    (readIfThere(record)?.trim() ?? key) === key ? repeats.get(key) : USED;
+  const secondsUntil = ({ name, runsPerHour }: Trigger, reserved = 0): number =>
+    reserved >= runsPerHour
+      ? Infinity
+      : secondsUntilAllowed(triggerPaths(target, name).deliveries, runsPerHour - reserved);
+
+  const start = async (runs: Runs, { trigger, delivery, key, record, issue }: Job): Promise<Answer> => {
+    const isNew = readIfThere(record) === undefined;
+    const active = isNew && issue !== undefined ? await activeRun(runs, issue, key) : undefined;
+    if (active !== undefined) {
+      // The run is that of an earlier delivery, which failed and so was not counted.
+      if (active.created) writePrivate(`${record}.earlier`, active.runId);
+      return { status: 200, result: "active", message: "the issue already has an active run", runId: active.runId };
+    }
+    const retryAfter = isNew ? secondsUntil(trigger) : 0;
     if (retryAfter > 0) {
       const message = `the trigger has started its ${trigger.runsPerHour} runs of this hour`;
       return { status: 429, result: "rate-limited", message, retryAfter, cause: message };
     }
     const args = { ...trigger.start, input: inputOf(trigger, delivery), key };
-    const { runId, created } = await withActorRuns(target, trigger.actor, (runs) => runs.start(args));
+    const { runId, created } = await (isNew && issue !== undefined
+      ? startForIssue(runs, issue, args)
+      : runs.start(args));
     const duplicate = { status: 200, result: "duplicate", message: "this delivery has already started a run", runId };
     repeats.set(key, duplicate);
     if (!created) return duplicate;
@@ -58,22 +91,49 @@ export function createStarter(target: Target): (trigger: Trigger, delivery: Deli
     return { status: 202, result: "started", message: "started a run", runId };
   };
 
-  const startOrFail = async (trigger: Trigger, delivery: Delivery, key: string): Promise<Answer> => {
-    const { failure } = triggerPaths(target, trigger.name);
-    const answer = await start(trigger, delivery, key).catch((thrown: unknown): Answer => {
-      if (!isCode(thrown, ErrorCode.Conflict)) return unavailable(toCotalError(thrown).message);
-      repeats.set(key, USED);
-      return USED;
-    });
-    if (answer.cause !== undefined) writePrivate(failure, JSON.stringify({ at: Date.now(), message: answer.cause }));
-    else if (answer.result === "started") rmSync(failure, { force: true });
+  const mustWait = ({ trigger, key, record, issue }: Job): boolean => {
+    const others = [...running.keys()];
+    if (others.some((other) => other.key === key || other.record === record || (issue && other.issue === issue)))
+      return true;
+    const reserved = others.filter((other) => other.trigger.name === trigger.name).length;
+    return reserved > 0 && secondsUntil(trigger, reserved) > 0;
+  };
+
+  const startInTurn = async (runs: Runs, job: Job): Promise<Answer> => {
+    while (mustWait(job)) await Promise.allSettled(running.values());
+    const known = knownAnswer(job);
+    if (known !== undefined) return known;
+    const answer = start(runs, job).finally(() => running.delete(job));
+    running.set(job, answer);
     return answer;
   };
 
-  return async (trigger, delivery) => {
-    if (oneAtATime.pendingCount >= MAX_WAITING) return unavailable("too many deliveries are waiting");
-    return oneAtATime(startOrFail, trigger, delivery, `trigger/${trigger.name}/${delivery.digest}`);
+  const startOrFail = async (job: Job): Promise<Answer> => {
+    if (waiting >= MAX_WAITING) return unavailable("too many deliveries are waiting");
+    waiting += 1;
+    try {
+      return knownAnswer(job) ?? (await withRuns(job.trigger.actor, (runs) => startInTurn(runs, job)));
+    } catch (thrown) {
+      if (!isCode(thrown, ErrorCode.Conflict)) return unavailable(toCotalError(thrown).message);
+      repeats.set(job.key, USED);
+      return USED;
+    } finally {
+      waiting -= 1;
+    }
   };
+
+  const startAndReport = async (trigger: Trigger, delivery: Delivery): Promise<Answer> => {
+    const { deliveries, failure } = triggerPaths(target, trigger.name);
+    const key = `trigger/${trigger.name}/${delivery.digest}`;
+    const record = join(deliveries, digestHex(digestOf(delivery.id)));
+    const earlierFailure = readIfThere(failure);
+    const answer = await startOrFail({ trigger, delivery, key, record, issue: issueFile(target, trigger, delivery) });
+    if (answer.cause !== undefined) writePrivate(failure, JSON.stringify({ at: Date.now(), message: answer.cause }));
+    else if (answer.result === "started" && readIfThere(failure) === earlierFailure) rmSync(failure, { force: true });
+    return answer;
+  };
+
+  return async (trigger, delivery) => (await waitAtMost(startAndReport(trigger, delivery), ANSWER_MS)) ?? PENDING;
 }
 
 const unavailable = (cause: string): Answer => ({

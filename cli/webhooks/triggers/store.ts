@@ -9,9 +9,11 @@ import { readStored } from "../files.ts";
 export const Trigger = z.object({
   name: z.string(),
   scheme: z.enum(["github", "standard"]),
+  /** If empty, which only Standard Webhooks allows, every event is accepted. */
   events: z.array(z.string()),
   /** GitHub logins. A Standard Webhooks trigger has one sender, the holder of its secret. */
   senders: z.array(z.string()),
+  labels: z.array(z.string()).optional(),
   actor: z.string(),
   runsPerHour: z.number(),
   /** True if the program is that of `cotal do`, whose task gains the event's text. */

@@ -3,10 +3,11 @@ import { isObject } from "../../core/contract/json.ts";
 
 const MAX_TASK_LENGTH = 200;
 
-/** Returns the first line of the `task` in a run's input. */
+/** Returns the first line of the `task` in a run's input, or the title of the task's `issue`. */
 export function taskOf(input: unknown): string | undefined {
   const task = isObject(input) ? input["task"] : undefined;
   if (typeof task !== "string") return undefined;
-  const [line = ""] = task.trim().split("\n", 1);
+  const title = isObject(input) && isObject(input["issue"]) ? input["issue"]["title"] : undefined;
+  const [line = ""] = ((typeof title === "string" && title.trim()) || task.trim()).split("\n", 1);
   return line.length > MAX_TASK_LENGTH ? `${line.slice(0, MAX_TASK_LENGTH).toWellFormed()}…` : line || undefined;
 }

@@ -45,6 +45,18 @@ export const issueOpened = (title: string, body = "", login = "alice") => ({
   sender: { login },
 });
 
+export const issueLabeled = (number: number, name: string, title = "Crash") => ({
+  action: "labeled",
+  label: { name },
+  issue: {
+    number,
+    title,
+    html_url: `https://github.com/acme/app/issues/${number}`,
+    labels: [{ name: "cotal" }, { name }],
+  },
+  sender: { login: "alice", id: 42 },
+});
+
 type Options = { readonly id?: string; readonly event?: string };
 
 export async function deliverAsGitHub(url: string, secret: string, payload: object | string, options: Options = {}) {

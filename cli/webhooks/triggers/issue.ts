@@ -1,0 +1,88 @@
+/** What an event of GitHub or Gitea says about its issue, its labels and its sender. */
+import { z } from "zod";
+import { Author, IssueRef } from "../../../shared/agents/contract/forge.ts";
+import { MARKER } from "../../../shared/agents/forge/forge.ts";
+
+const MAX_TITLE_LENGTH = 256;
+
+const optional = <T extends z.ZodType>(schema: T) => schema.optional().catch(undefined);
+const Text = optional(z.string().transform((text) => text.toWellFormed()));
+const Label = z.object({ name: z.string() }).transform(({ name }) => name);
+const Labels = z
+  .array(Label)
+  .nullable()
+  .transform((names) => names ?? []);
+const Subject = z.object({
+  number: IssueRef.shape.number,
+  title: Text,
+  html_url: optional(Text.pipe(IssueRef.shape.url)),
+  state: Text,
+  labels: optional(Labels),
+  /** A comment's event describes a pull request as an issue with this field. */
+  pull_request: optional(z.object({})),
+});
+
+/** Parses any object. A field of another shape counts as absent. */
+export const ForgeEvent = z.object({
+  action: Text,
+  issue: optional(Subject),
+  pull_request: optional(Subject),
+  comment: optional(z.object({ body: Text })),
+  /** The label that GitHub added or removed. */
+  label: optional(Label),
+  changes: optional(z.object({ added_labels: optional(Labels) })),
+  repository: optional(z.object({ full_name: Text })),
+  /** Only Gitea has `username`. */
+  sender: optional(z.object({ login: Text, id: optional(z.int()), username: Text, full_name: Text, email: Text })),
+});
+export type ForgeEvent = z.infer<typeof ForgeEvent>;
+
+const subjectOf = (event: ForgeEvent) => event.issue ?? event.pull_request;
+const oneLine = (text: string): string => text.replaceAll(/[\p{Cc}\p{Bidi_Control}\s]+/gu, " ").trim();
+
+/** Gitea has no action `labeled`. It has one for every change of labels, and none for those of a new issue. */
+export function addedLabels(event: ForgeEvent): string[] {
+  const { action, label, changes, sender } = event;
+  const all = subjectOf(event)?.labels ?? [];
+  if (action === "labeled") return label === undefined ? [] : [label];
+  if (action === "label_updated") return changes?.added_labels ?? all;
+  return action === "opened" && sender?.username !== undefined ? all : [];
+}
+
+/** An event about labels must add one of `wanted`. For any other, it is enough that the issue has one. */
+export function hasLabel(event: ForgeEvent, wanted: readonly string[]): boolean {
+  const { state, labels = [] } = subjectOf(event) ?? {};
+  const isAboutLabels = event.action?.includes("label") === true;
+  if (isAboutLabels && state === "closed") return false;
+  const names = (isAboutLabels ? addedLabels(event) : labels).map((name) => name.toLowerCase());
+  return wanted.some((name) => names.includes(name.toLowerCase()));
+}
+
+/** Cotal may comment with a listed sender's token, and one run's comment must not start the next run. */
+export const isOwnComment = ({ comment }: ForgeEvent): boolean => comment?.body?.startsWith(MARKER) === true;
+
+/** Equal for all events of one issue or pull request. */
+export function issueKey(event: ForgeEvent): string | undefined {
+  const subject = subjectOf(event);
+  return subject && (subject.html_url ?? `${event.repository?.full_name ?? ""}#${subject.number}`);
+}
+
+/** The fields `issue` and `author` of a task's input, as far as the event has them. */
+export function taskFields(event: ForgeEvent): Record<string, unknown> {
+  const { number, title = "", html_url: url, pull_request: pull } = event.issue ?? {};
+  const issue = { number, title: oneLine(title).slice(0, MAX_TITLE_LENGTH).toWellFormed(), ...(url && { url }) };
+  const author = authorOf(event);
+  return { ...(number !== undefined && pull === undefined && { issue }), ...(author && { author }) };
+}
+
+/** GitHub sends no address, but attributes a commit by the account's no-reply address. */
+function authorOf(event: ForgeEvent): Author | undefined {
+  const { login = "", id, full_name: name, email } = event.sender ?? {};
+  const url = subjectOf(event)?.html_url ?? "";
+  const host = URL.canParse(url) ? new URL(url).hostname : "github.com";
+  const clean = (text = ""): string => oneLine(text.replaceAll(/[<>]/g, ""));
+  return Author.safeParse({
+    name: clean(name) || login,
+    email: clean(email) || `${id === undefined ? "" : `${id}+`}${login}@users.noreply.${host}`,
+  }).data;
+}
