@@ -5,12 +5,14 @@
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
+import { unescape } from "node:querystring";
 import { z } from "zod";
 import { DESKTOP_PROGRAM, type SpaceLocation, usesDesktop, webhookPaths } from "../../../launcher/notifier.ts";
 import { DEFAULT_SPACE } from "../../../launcher/state-folder.ts";
 import { systemCode } from "../../../shared/core/contract/errors.ts";
 import { fetchBounded } from "../../../shared/core/fetch.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
+import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { isHeld, readSecret, readStored } from "../files.ts";
 import { standardHeaders } from "../signatures.ts";
 import { consoleUrl } from "./console-link.ts";
@@ -39,6 +41,10 @@ export type Destination = {
 
 const TIMEOUT_MS = 15_000;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
+const MAX_REFUSAL_LENGTH = 300;
+const DISCORD_PATH = /^\/api\/(?:v\d+\/)?webhooks\/\d+\/[^/]+\/?$/;
+const DISCORD_MAX_LENGTH = 2000;
+const DISCORD_SUPPRESS_EMBEDS = 4;
 
 export const readWebhook = (location: SpaceLocation): WebhookSettings | undefined =>
   readStored(webhookPaths(location).webhook, WebhookSettings);
@@ -65,24 +71,50 @@ function textOf({ space }: SpaceLocation, { summary, command }: Event, link: str
 function webhookDestination(location: SpaceLocation, settings: WebhookSettings): Destination {
   const send: Destination["send"] = (id, event, signal) => {
     const link = consoleUrl(location, settings.console) + event.path;
+    const [url, text] = [new URL(settings.url), textOf(location, event, link)];
+    const isDiscord = DISCORD_PATH.test(url.pathname);
+    // Otherwise Discord also reports success for a message that it did not save.
+    if (isDiscord) url.searchParams.set("wait", "true");
     const body = JSON.stringify({
       type: event.type,
       timestamp: new Date(event.at).toISOString(),
-      text: textOf(location, event, link),
+      text,
       link,
       data: { space: location.space, ...event.data },
       // Slack would otherwise read underscores as italics, and fetch the link.
       mrkdwn: false,
       unfurl_links: false,
+      ...(isDiscord && {
+        content: shorten(text, DISCORD_MAX_LENGTH),
+        allowed_mentions: { parse: [] },
+        flags: DISCORD_SUPPRESS_EMBEDS,
+      }),
     });
     const secret = readSecret(webhookPaths(location).secret, "standard");
-    return post(new URL(settings.url), standardHeaders(secret, id, body, Date.now()), body, signal);
+    return post(url, standardHeaders(secret, id, body, Date.now()), body, signal);
   };
   const { since, events = EVENT_TYPES } = settings;
   return { name: "webhook", label: `the webhook at ${new URL(settings.url).host}`, since, events, send };
 }
 
+const shorten = (text: string, length: number): string =>
+  text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;
+
+/** A receiver's error may repeat the request, in any encoding, so every word of `secrets` is hidden. */
+function quoteRefusal(body: string, secrets: string): string {
+  const words = /[\p{L}\p{N}]+/gu;
+  const hidden = `${secrets} ${unescape(secrets)}`.toLowerCase().match(words) ?? [];
+  const isSecret = (word: string): boolean =>
+    hidden.some((one) => (one.length < 8 ? word === one : word.includes(one)));
+  const text = redactText(unescape(body.slice(0, 100 * MAX_REFUSAL_LENGTH)))
+    .replaceAll(words, (word) => (isSecret(word.toLowerCase()) ? "***" : word))
+    .replaceAll(/(?:<[^<>]*>|[\p{C}\s])+/gu, " ")
+    .trim();
+  return text === "" ? "" : `: ${shorten(text, MAX_REFUSAL_LENGTH)}`;
+}
+
 async function post(url: URL, signed: object, body: string, signal?: AbortSignal): Promise<Failure | undefined> {
+  const secrets = [url.username, url.password, url.pathname, url.search].join(" ");
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), TIMEOUT_MS);
   const abort = (): void => timeout.abort();
@@ -98,8 +130,9 @@ async function post(url: URL, signed: object, body: string, signal?: AbortSignal
     const response = await fetchBounded(url, init, MAX_RESPONSE_BYTES);
     if (response.ok) return undefined;
     const { status } = response;
+    const refusal = quoteRefusal(await response.text(), `${secrets} ${headers["authorization"] ?? ""}`);
     return {
-      reason: `it answered with status ${status}${status < 400 ? ", and redirects are not followed" : ""}`,
+      reason: `it answered with status ${status}${status < 400 ? ", and redirects are not followed" : refusal}`,
       retryAfterMs: Number(response.headers.get("retry-after")) * 1000 || 0,
       isRejected: [400, 413, 422].includes(status),
     };

@@ -15,7 +15,7 @@ import { actorCredentials } from "../../identity/actor-secret.ts";
 
 export const CAPABILITIES: readonly string[] = [CapabilityName.Run, CapabilityName.Spawn, CapabilityName.AssignRoles];
 
-/** Each delivery connects by itself, so that an idle listener costs the space nothing. */
+/** Connects only for this use, so that an idle listener costs the space nothing. */
 export const withActorRuns = <T>(target: Target, actor: string, use: (runs: Runs) => Promise<T>): Promise<T> =>
   withClient(target, actorCredentials(target, actor), (client) => use(runsOf(client)));
 

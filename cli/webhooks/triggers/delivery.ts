@@ -50,7 +50,13 @@ const invalid = (message: string): Refusal => ({ status: 400, result: "invalid",
 const fieldOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 const subjectsOf = (payload: Delivery["payload"]): string[] => SUBJECTS.filter((name) => isObject(payload[name]));
 
-export function readDelivery(trigger: Trigger, headers: Headers, body: Buffer): Delivery | Refusal {
+/** `track` also sees the events that are refused, because they too change an issue's labels. */
+export function readDelivery(
+  trigger: Trigger,
+  headers: Headers,
+  body: Buffer,
+  track: (event: ForgeEvent, digest: string) => ForgeEvent = (event) => event,
+): Delivery | Refusal {
   const isGitHub = trigger.scheme === "github";
   const text = body.toString();
   // GitHub's default content type is a form with one field.
@@ -65,13 +71,14 @@ export function readDelivery(trigger: Trigger, headers: Headers, body: Buffer): 
   if (name === "" || typeof type !== "string" || !EVENT_TYPE.test(type))
     return invalid("the event's type is missing or invalid");
   if (isGitHub && type === "ping") return { status: 200, result: "ping", message: "the signature is valid" };
-  const forge = isGitHub ? ForgeEvent.parse(payload) : undefined;
+  const digest = digestHex(digestOf(isGitHub ? body : id));
+  const forge = isGitHub ? track(ForgeEvent.parse(payload), digest) : undefined;
   const alias = forge && addedLabels(forge).length > 0 ? `${String(name)}.labeled` : type;
   const isListed = trigger.events.some((event) => event === type || event === alias || type.startsWith(`${event}.`));
   if (!isListed && trigger.events.length > 0) {
     return { status: 422, result: "unlisted-event", message: `the event ${type} is not listed` };
   }
-  if (forge === undefined) return { id, digest: digestHex(digestOf(id)), type, sender: null, payload };
+  if (forge === undefined) return { id, digest, type, sender: null, payload };
   const expected = SUBJECTS_BY_EVENT.get(String(name));
   if (!/^\w+$/.test(String(name)) || (expected !== undefined && expected !== subjectsOf(payload).join(" "))) {
     return invalid(`the body is not that of the event ${type}`);
@@ -85,7 +92,7 @@ export function readDelivery(trigger: Trigger, headers: Headers, body: Buffer): 
   if (trigger.labels !== undefined && !hasLabel(forge, trigger.labels)) {
     return { status: 422, result: "unlisted-label", message: "the event is not for a listed label" };
   }
-  return { id, digest: digestHex(digestOf(body)), type, sender, payload, forge };
+  return { id, digest, type, sender, payload, forge };
 }
 
 /** A JSON string on one line, whose end the text cannot fake. Invisible characters are escaped too. */

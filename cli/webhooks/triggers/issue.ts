@@ -32,21 +32,18 @@ export const ForgeEvent = z.object({
   label: optional(Label),
   changes: optional(z.object({ added_labels: optional(Labels) })),
   repository: optional(z.object({ full_name: Text })),
-  /** Only Gitea has `username`. */
-  sender: optional(z.object({ login: Text, id: optional(z.int()), username: Text, full_name: Text, email: Text })),
+  sender: optional(z.object({ login: Text, id: optional(z.int()), full_name: Text, email: Text })),
 });
 export type ForgeEvent = z.infer<typeof ForgeEvent>;
 
 const subjectOf = (event: ForgeEvent) => event.issue ?? event.pull_request;
 const oneLine = (text: string): string => text.replaceAll(/[\p{Cc}\p{Bidi_Control}\s]+/gu, " ").trim();
 
-/** Gitea has no action `labeled`. It has one for every change of labels, and none for those of a new issue. */
+/** Gitea has no action `labeled`. It has one for every change of labels. */
 export function addedLabels(event: ForgeEvent): string[] {
-  const { action, label, changes, sender } = event;
-  const all = subjectOf(event)?.labels ?? [];
+  const { action, label, changes } = event;
   if (action === "labeled") return label === undefined ? [] : [label];
-  if (action === "label_updated") return changes?.added_labels ?? all;
-  return action === "opened" && sender?.username !== undefined ? all : [];
+  return action === "label_updated" ? (changes?.added_labels ?? subjectOf(event)?.labels ?? []) : [];
 }
 
 /** An event about labels must add one of `wanted`. For any other, it is enough that the issue has one. */

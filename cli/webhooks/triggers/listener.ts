@@ -17,6 +17,7 @@ import { readSecret } from "../files.ts";
 import type { ClientProcess } from "../process.ts";
 import { isSigned } from "../signatures.ts";
 import { readDelivery } from "./delivery.ts";
+import { trackLabels } from "./label-history.ts";
 import { type Answer, createStarter } from "./starter.ts";
 import { readTrigger, triggerPaths } from "./store.ts";
 
@@ -57,7 +58,9 @@ export async function listen(target: Target, address: Address, host: ClientProce
       unsigned.take(from);
       return { status: 401, result: "unsigned", message: "the signature is missing, wrong or too old" };
     }
-    const delivery = readDelivery(trigger, request.headers, body);
+    const delivery = readDelivery(trigger, request.headers, body, (event, digest) =>
+      trackLabels(triggerPaths(target, name).labels, event, digest),
+    );
     const answer: Answer = "status" in delivery ? delivery : await start(trigger, delivery);
     const { result, runId, cause: message = answer.message } = answer;
     out.item(

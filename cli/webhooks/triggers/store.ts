@@ -35,6 +35,8 @@ export function triggerPaths(location: SpaceLocation, name: string) {
     failure: join(folder, "failure.json"),
     /** One file for each GitHub delivery that started a run. */
     deliveries: join(folder, "deliveries"),
+    /** One file for each issue on Gitea, with its last known labels. */
+    labels: join(folder, "labels"),
   } as const;
 }
 

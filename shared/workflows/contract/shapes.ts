@@ -36,7 +36,7 @@ export type RunError = z.infer<typeof RunError>;
 export const RunSummary = z.object({
   runId,
   name: z.string(),
-  /** The first line of the input's `task`, if that is text. The operator does not get it. */
+  /** The first line of the input's `task`, or its `issue.title`. The operator does not get it. */
   task: unlisted(z.string()),
   state: RunState,
   /** `owner.actor`. */

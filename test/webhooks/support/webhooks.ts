@@ -22,7 +22,7 @@ export async function startReceiver() {
         const { status } = receiver;
         received.push({ path: request.url ?? "", headers: request.headers, raw, body: JSON.parse(raw), status });
         if (status === 0) response.destroy();
-        else response.writeHead(status, { location: "/elsewhere" }).end();
+        else response.writeHead(status, { location: "/elsewhere" }).end(receiver.answer);
       },
       () => undefined,
     );
@@ -31,6 +31,7 @@ export async function startReceiver() {
   const receiver = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     status: 200,
+    answer: "",
     received,
     /** The notifications of one type that it has accepted. */
     accepted: (type: string) => received.filter(({ status, body }) => status === 200 && body.type === type),

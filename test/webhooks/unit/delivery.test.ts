@@ -1,9 +1,13 @@
 /** Which signed deliveries a trigger accepts, and what their runs receive. */
-import { expect, test } from "vitest";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
 import { type Delivery, inputOf, readDelivery } from "../../../cli/webhooks/triggers/delivery.ts";
+import { trackLabels } from "../../../cli/webhooks/triggers/label-history.ts";
 import type { Trigger } from "../../../cli/webhooks/triggers/store.ts";
 import { checkInput } from "../../../services/workflow/commands/start.ts";
-import { issueOpened } from "../support/webhooks.ts";
+import { issueLabeled, issueOpened } from "../support/webhooks.ts";
 
 const trigger: Trigger = {
   name: "t",
@@ -36,6 +40,11 @@ test.each([
     read({ ...issue, action: "edited", comment: {} }, "issue_comment"),
     { type: "issue_comment.edited" },
   ],
+  [
+    "Cotal's own comment",
+    read({ ...issue, comment: { body: "<!-- cotal:outcome -->" } }, "issue_comment"),
+    { result: "own-comment" },
+  ],
   ["a ping", read({}, "ping"), { status: 200, result: "ping" }],
   ["another action", read({ ...issue, action: "opened_again" }), { status: 422 }],
   ["another sender", read(issueOpened("a", "", "alice2")), { status: 403 }],
@@ -66,4 +75,54 @@ test("every accepted body gives a valid input, which says what was left out", ()
   const subject = { html_url: "\u200b".repeat(9000), title: "\u200b".repeat(9000), body: "\u200b".repeat(9000) };
   expect(eventOf({ ...issue, issue: subject, comment: subject }, "issue_comment").text).toContain("comment.body");
   expect(eventOf(issueOpened("\ud800")).untrusted).toMatchObject({ issue: { title: "\ufffd" } });
+});
+
+const byLabel: Trigger = { ...trigger, events: ["issues.labeled"], labels: ["Cotal"], isTask: true };
+const readByLabel = (body: object, track?: Parameters<typeof readDelivery>[3]) =>
+  readDelivery(
+    byLabel,
+    { "x-github-event": "issues", "x-github-delivery": "1" },
+    Buffer.from(JSON.stringify(body)),
+    track,
+  );
+
+test("a task gets its issue, and the sender as its author, unless the issue is closed", () => {
+  const event = issueLabeled(3, "cotal", "A\ncrash");
+  expect(inputOf(byLabel, readByLabel(event) as Delivery)).toMatchObject({
+    issue: { number: 3, title: "A crash", url: event.issue.html_url },
+    author: { name: "alice", email: "42+alice@users.noreply.github.com" },
+  });
+  const sender = { login: "alice", full_name: "Alice <A>", email: "alice@noreply.localhost" };
+  expect(inputOf(byLabel, readByLabel({ ...event, sender }) as Delivery)["author"]).toEqual({
+    name: "Alice A",
+    email: sender.email,
+  });
+  expect(readByLabel({ ...event, issue: { ...event.issue, state: "closed" } })).toMatchObject({ status: 422 });
+});
+
+test("of Gitea's events, which list all labels, only the one in which a listed sender adds the label is accepted", () => {
+  const folder = mkdtempSync(join(tmpdir(), "cotal-labels-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const accepts = (at: number, names: string[], login = "alice", action = "label_updated"): boolean => {
+    const body = {
+      action,
+      issue: { number: 1, updated_at: at, labels: names.map((name) => ({ name })) },
+      sender: { login },
+    };
+    return "id" in readByLabel(body, (event, digest) => trackLabels(folder, event, digest));
+  };
+  expect([accepts(1, ["cotal"]), accepts(2, ["bug", "cotal"]), accepts(1, ["cotal"])]).toEqual([true, false, true]);
+  expect([accepts(3, ["bug"], "bob"), accepts(4, ["bug", "cotal"])]).toEqual([false, true]);
+  expect([accepts(5, ["cotal"], "alice", "label_cleared"), accepts(6, ["cotal"])]).toEqual([false, true]);
+  expect([accepts(7, []), accepts(8, ["cotal"], "bob"), accepts(9, ["bug", "cotal"])]).toEqual([false, false, false]);
+});
+
+test.each([
+  [[], "{}", { type: "webhook" }],
+  [[], '{"type":"build"}', { type: "build" }],
+  [["webhook"], "{}", { type: "webhook" }],
+  [["build"], "{}", { status: 422 }],
+])("a Standard Webhooks trigger for %j reads %s", (events, body, expected) => {
+  const standard: Trigger = { ...trigger, scheme: "standard", events };
+  expect(readDelivery(standard, { "webhook-id": "1" }, Buffer.from(body))).toMatchObject(expected);
 });

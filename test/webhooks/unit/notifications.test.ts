@@ -179,3 +179,37 @@ test("a webhook's password becomes a header, redirects are not followed, and fai
   receiver.status = 0;
   expect((await send())?.reason).toMatch(/^the request failed \(\w+\)$/);
 });
+
+async function webhookAt(path: string, user = "") {
+  const location = { state: temporary(), space: "lab" };
+  const receiver = await startReceiver();
+  onTestFinished(receiver.close);
+  const url = receiver.url.replace("//", `//${user}`) + path;
+  writePrivate(webhookPaths(location).secret, generateSecret());
+  writePrivate(webhookPaths(location).webhook, JSON.stringify({ url, since: 0 }));
+  return { receiver, send: (event = testEvent(0)) => destinationsOf(location)[0]!.send("msg_1", event) };
+}
+
+test.each([
+  ["channel_is_archived\n", "channel_is_archived"],
+  ['{"message": "Unknown Webhook", "code": 10015}', '{"message": "Unknown Webhook", "code": 10015}'],
+  ["<pre>Cannot POST /hidden?k=sesame</pre>\u001b", "Cannot POST /***?***=***"],
+  [`%2Fhidden for me:p@ss ${btoa("me:p@ss")}`, "/*** for ***:***@*** ***=="],
+  ["no ".repeat(200), `${"no ".repeat(99)}no…`],
+])("a receiver's refusal is shown without the URL's secrets (%#)", async (answer, shown) => {
+  const { receiver, send } = await webhookAt("/hidden?k=sesame", "me:p%40ss@");
+  Object.assign(receiver, { status: 404, answer });
+  expect((await send())?.reason).toBe(`it answered with status 404: ${shown}`);
+});
+
+test("Discord gets content within its limit, without mentions, and is asked to confirm it", async () => {
+  const { receiver, send } = await webhookAt("/api/webhooks/123/a-b_c?thread_id=5");
+  expect([await send(), await send({ ...testEvent(0), summary: "x".repeat(3000) })]).toEqual([undefined, undefined]);
+  expect(receiver.received).toMatchObject([
+    {
+      path: "/api/webhooks/123/a-b_c?thread_id=5&wait=true",
+      body: { content: expect.stringContaining("a test notification"), allowed_mentions: { parse: [] } },
+    },
+    { body: { content: `${"x".repeat(1999)}…` } },
+  ]);
+});
