@@ -10,6 +10,7 @@
  * 4. A row has one of the four statuses. A rule that conforms has a test, and any other has a reason in its notes.
  * 5. The totals are those of the rows.
  * 6. CI does not run `.long` tests. A rule that has no others cannot conform, and its Coverage cell says so.
+ * 7. A rule is listed once in the rows `| KIND | Meaning | RULES |`, unless it conforms.
  */
 import { RULE_ID, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -18,6 +19,7 @@ const TABLE = "docs/appendix/conformance.md";
 const REQUIRED = "docs/appendix/required-rules.json";
 const COLUMNS = 6;
 const STATUSES: readonly string[] = ["conforms", "partial", "deviates", "not implemented"];
+const KINDS: readonly string[] = ["internal", "safer", "left open", "gap"];
 const FILE_NAME = /(?:[\w.-]+\/)+[\w.-]+\.[a-z]+/g;
 
 type Row = { readonly id: string; readonly line: number; readonly cells: readonly string[] };
@@ -49,7 +51,7 @@ export function checkConformance(tree: Tree): Finding {
     problems.push(...rowProblems.map((problem) => `${location} ${problem}`));
   }
   problems.push(...required.filter((id) => !seen.has(id)).map((id) => `${TABLE}: ${id} is required and has no row`));
-  problems.push(...checkTotals(rows, allRows));
+  problems.push(...checkTotals(rows, allRows), ...checkKinds(rows, allRows));
   return { problems, note: `${rows.length} rules, ${untested} not tested` };
 }
 
@@ -66,6 +68,15 @@ function checkTotals(rules: readonly Row[], allRows: readonly Row[]): string[] {
     if (stated === undefined) return [`${TABLE}: the totals have no row "${label}"; its count is ${count}`];
     if (stated.cells[1] === String(count)) return [];
     return [`${TABLE}:${stated.line}: "${label}" is given as ${stated.cells[1]}, but the count is ${count}`];
+  });
+}
+
+function checkKinds(rules: readonly Row[], allRows: readonly Row[]): string[] {
+  const listed = allRows.filter(({ id }) => KINDS.includes(id)).flatMap(({ cells }) => cells[2]?.match(RULE_ID) ?? []);
+  return rules.flatMap(({ id, line, cells }) => {
+    const count = listed.filter((other) => other === id).length;
+    const expected = cells[1] === "conforms" ? 0 : 1;
+    return count === expected ? [] : [`${TABLE}:${line}: ${id} is listed under ${count} kinds instead of ${expected}`];
   });
 }
 

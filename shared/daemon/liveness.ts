@@ -15,6 +15,9 @@ import { LIVE_QUEUE, type Plane, isReplyUnder, spaceSubjects } from "../core/con
 import type { LivenessAnswer, ResponderState } from "../messaging/contract/liveness.ts";
 import { reasonToDropRequest } from "./forged-requests.ts";
 
+/** §6.1 sets no minimum length. */
+const PROBE_NONCE = /^[\w-]{1,64}$/;
+
 export type LivenessOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
@@ -55,7 +58,7 @@ export function createLiveness({ nc, space, plane, verdict, onDropped, random }:
   const receive = (instance: string) => (error: Error | null, message: Msg) => {
     if (error !== null) return;
     const { subject, reply } = message;
-    if (reply === undefined || !isReplyUnder(subject, reply))
+    if (reply === undefined || !isReplyUnder(subject, reply, PROBE_NONCE))
       return onDropped("its reply subject is not under its request subject");
     const reason = reasonToDropRequest(message);
     if (reason !== undefined) return onDropped(reason);

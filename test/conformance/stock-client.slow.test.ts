@@ -126,6 +126,22 @@ function describeAuthenticated(getSpace, mode) {
     await insider.post("general", "no secret");
   });
 
+  test("W6.14 the roster is read by paged direct gets", async () => {
+    const readRoster = async () => {
+      await Promise.all([member.heartbeat(), insider.heartbeat()]);
+      const records = [];
+      for (let more = true; more; more = records.at(-1).pending > 0) {
+        const page = { next_by_subj: "$KV.cotal_presence_main.>", batch: 1, seq: (records.at(-1)?.seq ?? 0) + 1 };
+        const [record] = await all(member.jsm.direct.getBatch(PRESENCE, page));
+        if (record === undefined) break;
+        records.push(record);
+      }
+      return records.map(({ subject }) => subject.split(".").slice(2).join("."));
+    };
+    // Records expire, so a slow read is repeated.
+    await expect.poll(readRoster).toEqual(expect.arrayContaining([member.id, insider.id]));
+  });
+
   test("W9.05 the registry shows only the channels in the read list, however it is read", async () => {
     const visible = ["=defaults", "general", "team.a", "team.b"];
     const keyOf = ({ subject }) => subject.split(".").slice(2).join(".");

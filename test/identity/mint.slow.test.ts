@@ -72,7 +72,13 @@ describe("a mint", () => {
     const target = { owner: sender.view.principal.owner, actor: "later" };
     const subject = spaceSubjects("main").inst(target, sender.view.principal);
     const stored = (await nc.request(subject, "{}", LONG_TIMEOUT)).json<{ seq: number }>();
+    const requests = await tap(await space.store(), "$JS.API.>");
     const { view } = await space.mint({ actor: "later" });
+    await (await space.store()).flush();
+    requests.stop();
+    // The leader answers stream info, whereas any replica may answer a direct get.
+    const reads = requests.subjects().filter((one) => one.includes(names.dm) && !one.includes(".CONSUMER."));
+    expect(new Set(reads)).toEqual(new Set([jsApi.streamInfo(names.dm)]));
     expect(await consumer(names.dm, dmDurable(view.principal, view.uid))).toMatchObject({
       deliver_policy: "by_start_sequence",
       opt_start_seq: stored.seq + 1,

@@ -76,7 +76,6 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
     for (const reply of [
       "cotal.main.inst.x",
       `${subject}.reply`,
-      `${subject}.reply.short`,
       `cotal.main.live.delivery.others.peer.reply.${randomUUID()}`,
       `${subject}.reply.${randomUUID()}.more`,
     ]) {
@@ -84,7 +83,7 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
     }
     root.publish(subject, "");
     await root.flush();
-    expect(JSON.parse(await raw(root, subject, `${subject}.reply.${randomUUID()}`, 15_000))).toMatchObject({
+    expect(JSON.parse(await raw(root, subject, `${subject}.reply.short`, 15_000))).toMatchObject({
       responder: "bound",
     });
   }, 30_000);

@@ -1,6 +1,8 @@
 /** Work pools on a real broker: the SDK's worker, and the `lease` and `commit` commands that it uses. */
 import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { readDepth } from "../../services/provisioner/pools/queue.ts";
+import { poolConsumer } from "../../shared/actions/server/consumers.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { allRows } from "../../shared/core/broker/storage/rows.ts";
 import type { Session } from "../../shared/sdk/index.ts";
@@ -165,6 +167,28 @@ test("PC.05 an expired item is never leased, and expires without a worker too", 
   expect(await goal.outcome()).toMatchObject({ state: "expired", attempt: 0 });
   await expectDepth("stale", 0);
 }, 60_000);
+
+test.each([
+  ["filter_subject", "other.>"],
+  ["ack_policy", "none"],
+  ["deliver_subject", "pushed"],
+])("PC.03 the check before admission and leasing refuses another %s", async (field, value) => {
+  const store = await space.store();
+  const { consumers, streams } = await jetstreamManager(store);
+  // These settings cannot all be edited, so the consumer is created with them on a stream of its own.
+  const spec = { ...poolConsumer("main", { endpoint, pool: "edited" }), stream: "DRIFT" };
+  await streams.add({ name: spec.stream, storage: "file", max_bytes: 1024 });
+  try {
+    expect(await readDepth(store, spec)).toBe(0);
+    await consumers.delete(spec.stream, spec.name);
+    const { durable_name, filter_subject, ack_policy } = spec.config;
+    const config = { durable_name, filter_subject, ack_policy };
+    await consumers.add(spec.stream, { ...config, [field]: value });
+    await expect(readDepth(store, { ...spec, config } as typeof spec)).rejects.toThrow(field);
+  } finally {
+    await streams.delete(spec.stream);
+  }
+});
 
 test("PC.03 PD.04 an edited consumer stops admission and leasing until it is restored, and doctor reports it", async () => {
   const { consumers, streams } = await jetstreamManager(await space.store());

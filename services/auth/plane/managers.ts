@@ -135,7 +135,7 @@ export async function mayServeSessions(
   { instanceId, epoch }: Pick<Manager, "instanceId" | "epoch">,
 ): Promise<boolean> {
   const remote = (await readAuthority(deps.ledger, instanceId))?.value;
-  if (remote !== undefined) {
+  if (remote?.endpoint === endpoint) {
     const gate = await readRow(deps.ledger, "auth", endpointKey.gate(remote.endpoint, instanceId), EndpointGateRow);
     return remote.owner === owner && gate?.value.state === "open" && gate.value.processEpoch === epoch;
   }

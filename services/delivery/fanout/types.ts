@@ -6,7 +6,7 @@ import type { HandledReports } from "../handled/reports.ts";
 import type { Requests } from "./requests.ts";
 import type { WakeSignal } from "./wake-signal.ts";
 
-/** Events for logs and metrics. `unresolved` is a mention of an unknown or ambiguous name. */
+/** Events for logs and metrics. `unresolved` counts mentions of unknown or ambiguous names. */
 export type FanoutEvent =
   /** The writer now holds its member group. `position` is the marker's sequence in the chat stream. */
   | { readonly type: "claimed"; readonly position: number; readonly members: number }
@@ -22,7 +22,9 @@ export type FanoutEvent =
   | { readonly type: "unreadable"; readonly sequence: number }
   /** A stored position referred to messages that its stream has lost. */
   | ({ readonly type: "rollback" } & Rollback)
-  | { readonly type: "unresolved" }
+  | { readonly type: "unresolved"; readonly count: number }
+  /** A presence record was ignored while resolving a mention. */
+  | { readonly type: "malformed-presence" }
   /** Copies were removed because their members may no longer read them. */
   | { readonly type: "swept"; readonly count: number };
 

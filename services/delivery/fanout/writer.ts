@@ -135,7 +135,7 @@ async function claimAndWrite(
     // sweep is done. This write drops the marker's backfill progress, so it must come after the joins above finish.
     if (memberCache.latestAclSeq() > batching.row().acl) await commit();
   };
-  const presence = createPresenceCache(nc, space);
+  const presence = createPresenceCache(nc, space, () => onEvent({ type: "malformed-presence" }));
   const targets = cachedTargets(options, memberCache, presence);
   /** Like `commit`, but does not wait for the batch to be stored. It also refreshes `memberCache` and applies changes. */
   const flush = async (progress?: Pick<MarkerRow, "part">): Promise<void> => {
@@ -250,7 +250,12 @@ function cachedTargets(
   const { onEvent } = options;
   const cache = new Map<string, Recipients>();
   let version = -1;
-  const deps = { ...options, memberCache, presence, onUnresolved: () => onEvent({ type: "unresolved" }) };
+  const deps = {
+    ...options,
+    memberCache,
+    presence,
+    onUnresolved: (count: number) => onEvent({ type: "unresolved", count }),
+  };
   const none: Recipients = { kind: CopyKind.Mention, found: [] };
   return async (post) => {
     const { channel, message } = post;

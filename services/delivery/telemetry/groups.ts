@@ -53,7 +53,10 @@ export function groupTelemetry({
     // `lost` refers to the group's lease, not to posts. The next holder reports the backlog, so clear it here.
     if (event.type === "lost") waiting.set({ space, group }, 0);
     if (event.type === "held" || event.type === "lost") held.set({ space, group }, event.type === "held" ? 1 : 0);
-    fanout.inc({ space, group, state: event.type }, event.type === "gap" || event.type === "swept" ? event.count : 1);
+    fanout.inc(
+      { space, group, state: event.type },
+      event.type === "gap" || event.type === "swept" || event.type === "unresolved" ? event.count : 1,
+    );
     if (event.type === "failed") {
       const { code, message } = event.error;
       log.warn("Member group failed; restarting it", { space, group, code, why: message });

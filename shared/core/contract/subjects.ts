@@ -246,7 +246,7 @@ export function parseTake(subject: string): TakeSubject | undefined {
 }
 
 /** Whether the reply subject is `<request>.reply.<nonce>`, as §6.1 and §8.1 require. */
-export function isReplyUnder(request: string, reply: string | undefined): boolean {
+export function isReplyUnder(request: string, reply: string | undefined, nonce: RegExp = REQUEST_NONCE): boolean {
   const prefix = `${request}.reply.`;
-  return reply !== undefined && reply.startsWith(prefix) && REQUEST_NONCE.test(reply.slice(prefix.length));
+  return reply !== undefined && reply.startsWith(prefix) && nonce.test(reply.slice(prefix.length));
 }

@@ -14,6 +14,7 @@ import {
   registerPlatform,
 } from "../../../services/auth/managers/registration.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import { mayServeSessions } from "../../../services/auth/plane/managers.ts";
 import { registrationDeps } from "../../../services/auth/plane/instances.ts";
 import {
   activateInstance,
@@ -112,6 +113,26 @@ const crashes = (work: Promise<unknown>): Promise<boolean> =>
     () => false,
     (thrown: unknown) => thrown instanceof SimulatedCrash || Promise.reject(thrown as Error),
   );
+
+test.each([
+  ["manager-service", true],
+  ["service-endpoint", false],
+] as const)("W131S.09 whether an open gate of the family %s may serve a session: %s", async (family, expected) => {
+  const { deps } = await setUp();
+  expect(await mayServeSessions(deps, OWNER, await register(family, deps))).toBe(expected);
+});
+
+test("W131M.04 a restart disconnects the previous process before the epoch advances", async () => {
+  const { deps, rows } = await setUp();
+  const { epoch } = await register("manager-service", deps);
+  const gates: unknown[] = [];
+  const observed: RegistrationDeps = {
+    ...deps,
+    evictAndVerify: (...args) => (gates.push(...rows("epgate")), deps.evictAndVerify(...args)),
+  };
+  expect(await register("manager-service", observed, key("B"))).toMatchObject({ epoch: epoch + 1 });
+  expect(gates[0]).toMatchObject({ state: "frozen", processEpoch: epoch });
+});
 
 describe.each(AuthorityFamily.options)("%s", (family) => {
   test.each([
@@ -352,6 +373,8 @@ describe("an environment's manager", () => {
     const { deps, ledger } = await setUp();
     await register("environment-manager", deps);
     const before = ledger.writes.length;
+    expect(UNIMPLEMENTED_STEPS).toContain("manager-managed-agent-runtime-create");
+    expect(UNIMPLEMENTED_STEPS).toContain("manager-managed-agent-runtime-status");
     for (const kind of UNIMPLEMENTED_STEPS) {
       await expect(SEND["environment-manager"](deps, { kind })).rejects.toMatchObject({ code: "unimplemented" });
     }

@@ -89,6 +89,13 @@ describe("routes", () => {
     }
   });
 
+  test.each(BOTH)("W131S.21 the route of the optional service host answers 404: %s", async (face) => {
+    const faces = await open();
+    for (const request of [{ method: "GET" }, { body: "{}" }]) {
+      expect((await askAs(faces, face, "/service-endpoint-authority", request)).status).toBe(404);
+    }
+  });
+
   test("only the loopback face requires a capability, on every action route", async () => {
     const faces = await open({ devIssuer: true });
     const body = bodyOf(await idp.signIn("person"));

@@ -348,12 +348,26 @@ describe("W4.06 W4.07 mentions on a live channel", () => {
       await fanout.present(bob1);
       await fanout.passed(await fanout.post("loud", "both here", { mentions: ["bob"] }));
       expect(running.events.filter(({ type }) => type === "unresolved")).toHaveLength(3);
+      expect(running.events.filter(({ type }) => type === "malformed-presence")).toHaveLength(1);
     });
     expect(await copiesOf(fanout.nc, ann)).toMatchObject([{ text: "ann", kind: "mention", channel: "loud" }]);
     expect(await copies(out)).toEqual([]);
     expect(await copies(bob2)).toEqual(["one is here"]);
     expect(await copies(bob1)).toEqual([]);
   });
+});
+
+test("W4.06 every offline actor that a post mentions gets one copy, however many names precede it", async () => {
+  await fanout.config("crowded", { deliveryClass: "live" });
+  const names = Array.from({ length: 70 }, (_, n) => `crowd${n}`);
+  const unknown = Array.from({ length: 1000 }, (_, n) => `nobody${n}`);
+  const crowd = await Promise.all(names.map((name) => fanout.member(name, ["crowded"])));
+  await withWriter(async ({ events }) => {
+    await until("it writes", () => events.some(({ type }) => type === "claimed"));
+    await fanout.passed(await fanout.post("crowded", "all", { mentions: [...unknown, ...names] }));
+    expect(events.find(({ type }) => type === "unresolved")).toMatchObject({ count: 1000 });
+  });
+  for (const member of crowd) expect(await copies(member)).toEqual(["all"]);
 });
 
 test("a flood of mentions needs one lookup per online actor, not per post", async () => {

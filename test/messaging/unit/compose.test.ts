@@ -103,6 +103,11 @@ describe("mentions", () => {
     expect(mentioned("hi @bob", [])).toBeUndefined();
   });
 
+  test("W4.06 include every name in the text", () => {
+    const names = Array.from({ length: 200 }, (_, n) => `peer${n}`);
+    expect(mentioned(`@${names.join(" @")}`)).toEqual(names);
+  });
+
   test("are rejected if malformed or more than 64", () => {
     const many = Array.from({ length: 65 }, (_, n) => `peer${n}`);
     expect(refusal(() => mentioned("hi", many)).code).toBe(ErrorCode.BadRequest);
@@ -114,7 +119,6 @@ describe("mentions", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 300 }), (text) => {
         const names = extractMentions(text);
-        expect(names.length).toBeLessThanOrEqual(64);
         expect(names.every((name) => name.length > 0 && name.length <= 128 && !name.includes("@"))).toBe(true);
       }),
     );

@@ -13,11 +13,19 @@ function totalsOf(rows: string) {
   return `${byStatus.join("")}| total | ${count("| W99.")} | |\n\n`;
 }
 
+const kindsOf = (rows: string) => `| gap | | ${[...new Set(rows.match(/W99\.\d+(?= \| (?!conforms))/g))].join(", ")} |`;
+
 // These ids belong to no section, so the real check ignores them.
-function check(rows: string, tests: string, owed: readonly string[] = [], totals = totalsOf(rows)) {
+function check(
+  rows: string,
+  tests: string,
+  owed: readonly string[] = [],
+  totals = totalsOf(rows),
+  kinds = kindsOf(rows),
+) {
   return checkConformance(
     memoryTree({
-      "docs/appendix/conformance.md": totals + HEAD + rows,
+      "docs/appendix/conformance.md": `${totals}${HEAD}${rows}\n${kinds}`,
       "docs/appendix/required-rules.json": JSON.stringify(owed),
       [TEST]: tests,
       "test/unit/b.test.ts": "",
@@ -140,6 +148,17 @@ describe("conformance", () => {
         expect.stringContaining(':4: "total" is given as 2, but the count is 1'),
       ],
     );
+  });
+
+  test.each([
+    ["deviates", "", "0 kinds instead of 1"],
+    ["deviates", "| safer | | W99.01 |\n| gap | | W99.01 |", "2 kinds instead of 1"],
+    ["conforms", "| internal | | W99.01 |", "1 kinds instead of 0"],
+  ])("refuses a rule that %s with the kinds %j", (status, kinds, problem) => {
+    const row = `| W99.01 | ${status} | asks | all | ${TEST} | why |`;
+    expect(check(row, `test("W99.01 holds", () => {});`, [], totalsOf(row), kinds).problems).toEqual([
+      expect.stringContaining(problem),
+    ]);
   });
 
   test("refuses a tree without the table", () => {

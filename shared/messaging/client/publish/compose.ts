@@ -130,8 +130,8 @@ function mentionsOf(content: Content, explicit: readonly string[] | undefined): 
   const names = explicit ?? (typeof content === "string" ? extractMentions(content) : []);
   if (names.length === 0) return [];
   const lower = [...new Set(names.map(normaliseMention))];
-  if (lower.length > MAX_MENTIONS) {
-    throw badRequest(`a message can mention at most ${MAX_MENTIONS} peers, but this one mentions ${lower.length}`);
+  if (explicit !== undefined && lower.length > MAX_MENTIONS) {
+    throw badRequest(`the mentions option can name at most ${MAX_MENTIONS} peers, but it names ${lower.length}`);
   }
   return lower;
 }
@@ -149,9 +149,6 @@ const MENTION = /(?<![\p{L}\p{N}_@.-])@([\p{L}\p{N}_](?:[\p{L}\p{N}_-]{0,126}[\p
 export function extractMentions(content: string): string[] {
   if (!content.includes("@")) return [];
   const names = new Set<string>();
-  for (const match of content.matchAll(MENTION)) {
-    names.add((match[1] ?? "").toLowerCase());
-    if (names.size === MAX_MENTIONS) break;
-  }
+  for (const match of content.matchAll(MENTION)) names.add((match[1] ?? "").toLowerCase());
   return [...names];
 }
