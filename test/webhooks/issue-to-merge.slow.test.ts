@@ -21,7 +21,7 @@ test.runIf(TESTS_GITEA && TESTS_SANDBOX)(
     onTestFinished(space.stop);
     const [cwd, personas, secret] = [join(space.root, "shop"), join(space.root, "personas"), "a secret of the webhook"];
     // The sandbox shows the repository, so only its rule for the token hides that.
-    const tokens = join(cwd, ".git/tokens");
+    const tokens = join(cwd, "tokens");
     const command = [
       process.execPath,
       join(import.meta.dirname, "../support/coding-agent.mjs"),
