@@ -59,7 +59,7 @@ async function signIn({ options, out, target: getTarget }: Invocation<LoginOptio
       ? await signInWithProvider(target, options, out, exchangeField)
       : ({ v: 1, kind: "token", ...(await tokenFromOptions(options, options.tokenFile)), ...exchangeField } as const);
   // Store the login only after the exchange has accepted it.
-  const { owner } = await exchangeOnce(target, OWN_ACTOR, asTokenLogin(login));
+  const { owner, servers } = await exchangeOnce(target, OWN_ACTOR, asTokenLogin(login));
   await withLoginLock(target, () => Promise.resolve(writeLogin(target, login)));
   const isRenewable = login.kind === "provider" && login.refreshToken !== undefined;
   const expires = login.kind === "dev" || isRenewable ? undefined : idTokenTimes(login.idToken).expires;
@@ -80,6 +80,9 @@ async function signIn({ options, out, target: getTarget }: Invocation<LoginOptio
       ...(expires === undefined ? [] : [["until", new Date(expires * 1000).toISOString()]]),
     ]),
   );
+  const [server] = servers ?? [];
+  if (exchange !== undefined && server !== undefined && !target.hasExplicitServer)
+    out.note(`To use the space, set COTAL_SERVER to ${oneLine(server)}`);
 }
 
 /** Rejects malformed URLs as usage errors before any request is made. */

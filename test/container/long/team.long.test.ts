@@ -90,19 +90,22 @@ test("two signed-in people take a labelled issue to a merged pull request", { ti
   writeFiles(root, { "deploy/forge/decoy": DECOY });
   await project.shell(block("--build"));
 
+  const [, server] = /COTAL_SERVER=(\S+)/.exec(block("cotal login"));
   const as = (name) => ({
     cwd: root,
-    env: { COTAL_STATE: join(root, name), NODE_EXTRA_CA_CERTS: join(root, "authorities.pem") },
+    env: { COTAL_SERVER: server, COTAL_STATE: join(root, name), NODE_EXTRA_CA_CERTS: join(root, "authorities.pem") },
   });
   const argsOf = (line) => line.split(" ").slice(1);
   const signIn = async (name, { password }) => {
-    const login = startCli(argsOf(commandsOf(block("cotal login")).at(-1)), as(name));
+    const login = startCli(argsOf(commandsOf(block("cotal login")).at(-1)), {
+      env: { ...as(name).env, COTAL_SERVER: "" },
+    });
     await login.waitForOutput("/login/oauth/authorize", 60_000);
     await signInAtGitea(/https:\S+authorize\S+/.exec(login.out() + login.err())[0], name, password);
     return login.ended;
   };
   for (const name of ["alice", "bob"]) {
-    expect(await signIn(name, team[name])).toMatchObject({ code: 0 });
+    expect(await signIn(name, team[name])).toMatchObject({ code: 0, err: expect.stringContaining(server) });
     await project.shell(block("actor grant").replace("alice", name));
   }
   // The account of the forge's token is not in the organisation.
