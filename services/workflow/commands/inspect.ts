@@ -134,8 +134,12 @@ export async function listSteps(host: HostContext, caller: Caller, args: shape.S
     bytes += Buffer.byteLength(JSON.stringify(step));
   }
   const turns = page.steps.filter((step) => (step.kind === "turn" || step.kind === "ask") && step.state !== "pending");
+  const totals = turns.length === 0 ? undefined : await readRunUsage(host.store, row.runId);
   await mapConcurrent(turns, READ_CONCURRENCY, async (step) => {
     step.usage = await readStepUsage(host.store, row.runId, step.key);
+    // The scripted agent reports nothing for a turn, but is known to be free.
+    const { cost } = totals?.agents.find(({ agent }) => agent === step.agent) ?? {};
+    if (cost?.amount === 0) step.usage = { ...step.usage, cost };
   });
   return page;
 }

@@ -97,7 +97,7 @@ export function reviewCases(): void {
     await expectText(own, "[data-line=added]", line);
     await expectText(own, ".result.good", /Passed.*Before the change.*: passed/);
     await expectText(own, ".result.warn", "Not reviewed");
-    await expectText(own, ".result.warn", "Unknown");
+    await expectText(own, ".result", "0.00 USD");
 
     // With the quoted line, this is longer than an ordinary note may be.
     const comment = `Say hello instead. ${"Please! ".repeat(250)}Thanks.`;

@@ -26,7 +26,6 @@ import { DEFAULT_STALL_MS, formatDuration, watchForStall } from "./stall.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
 import type { WorkflowTurns } from "./workflow.ts";
-import { unreportedCost } from "../../../../shared/agents/contract/usage.ts";
 
 export type TurnContext = RunnerContext & {
   readonly session: Session;
@@ -254,7 +253,7 @@ export class Turn {
     // A provider outage with no reported usage does not count against the agent's limits.
     if (result.ended === "normally" || result.outage === undefined || (tokens ?? cost) !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
-      workflows.count(this.key, { tokens, cost: cost ?? unreportedCost(this.#context.command.preset) });
+      workflows.count(this.key, { tokens, cost });
     }
     if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
       status.warn("cost", "its cost leaves out turns for which its present program reported none");
