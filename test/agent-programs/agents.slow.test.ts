@@ -69,7 +69,9 @@ test("an issue that is delivered twice lands one commit, through a fallback, a k
       { status: 200, runId },
     ],
     runs: [runId],
+    // The repository has no forge to comment on, which does not fail the task.
     steps: [
+      "report",
       "base",
       "coder",
       "reviewer",
@@ -81,7 +83,8 @@ test("an issue that is delivered twice lands one commit, through a fallback, a k
       "restore",
       "accept",
       "land",
-    ].map((name) => `${name} ok`),
+      "comment",
+    ].map((name) => `${name} ${name === "comment" ? "failed" : "ok"}`),
     test: { before: 1, after: 0 },
     commits: ["Fix add", "First commit"],
     uncommitted: "",
