@@ -27,10 +27,11 @@ import { hostAgents } from "./host/agents.ts";
 import { hostContext } from "./host/context.ts";
 import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
 import { hostOperations } from "./host/operations.ts";
+import { instanceReads } from "./instance-reads.ts";
 import { type JoinedSpace, joinSpace } from "./join-space.ts";
 import { operationsWithoutExecution } from "./no-execution.ts";
 import { remoteHandlers } from "./relay/commands.ts";
-import type { RoutingContext } from "./routing/access.ts";
+import { type RoutingContext, assertAdmin } from "./routing/access.ts";
 import { authorityClient } from "./routing/authorities.ts";
 import { despawnChildren, managerHandlers } from "./routing/commands.ts";
 import { createFleet } from "./routing/fleet.ts";
@@ -77,6 +78,7 @@ export async function openSpace(
       ...transferHandlers(routing, buckets, callOn(transport)),
       ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(transport)) }),
     },
+    instanceHandlers: instanceReads(local, routing.workspace, (caller) => assertAdmin(routing, caller)),
     // Each lane has its own concurrency limit, so clients cannot block requests from other managers.
     lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,

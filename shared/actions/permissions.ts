@@ -38,6 +38,17 @@ export function submitterRows(
   ];
 }
 
+/** Allows following the holder's own goals at one endpoint. */
+export function followerRows({ space, holder }: Holder, endpoint: string): Row[] {
+  const submitter = journal.submitterOf(holder);
+  return [
+    ...(["dec", "goal"] as const).map((family) =>
+      sub(front, journal.factFilter(space, family, { endpoint, submitter }), "§13.4 own facts"),
+    ),
+    sub(front, journal.progressGrant(space, submitter, endpoint), "§13.6 progress of own goals"),
+  ];
+}
+
 /** Allows one instance to run its endpoint's goals at one epoch. */
 export function executorRows({ space, endpoint, instanceId, epoch }: journal.Executor & Pick<Holder, "space">): Row[] {
   const executor = { endpoint, instanceId, epoch };
@@ -67,6 +78,8 @@ export function canonicalizerRows(
       (filter) => pub(front, filter, "§13.4 notify callers"),
     ),
     ...journal.goalCommandFilters(space).map((filter) => queueSub(front, filter, journal.JOURNAL_QUEUE, why)),
+    queueSub(front, journal.pinnedSpawnFilter(space), journal.JOURNAL_QUEUE, "§9 submit spawns for one manager"),
+    pub(store, journal.spawnSubmissionFilter(space), "§9 submit spawns for one manager"),
     ...journal.goalCommandReplies(space, instanceId, epoch).map((subject) => pub(front, subject, why)),
     ...[front, store].map((account) => sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox")),
     ...[epj, epf].flatMap((stream) => [

@@ -36,7 +36,10 @@ export type DaemonEndpoint = {
   readonly maxGoals?: number;
   /** Disconnects a caller that floods the endpoint. */
   readonly disconnect?: Disconnect | undefined;
-} & Pick<ServeOptions, "handlers" | "connectionFor" | "lane" | "maxRequestBytes" | "checkTarget" | "guard">;
+} & Pick<
+  ServeOptions,
+  "handlers" | "instanceHandlers" | "connectionFor" | "lane" | "maxRequestBytes" | "checkTarget" | "guard"
+>;
 
 /** Serves with the service's request limits and metrics. The caller registers the instance. */
 export function serveBuiltin(

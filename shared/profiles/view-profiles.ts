@@ -9,6 +9,7 @@
  * 3. Every row applies to the front account. Unlike in the specification, a client never requests stream info or a last
  *    message from the store.
  */
+import { followerRows } from "../actions/permissions.ts";
 import { jsAck, jsApi, objectChunks, objectMeta } from "../core/contract/broker-subjects.ts";
 import { dmDurable, spaceNames, transferBucket, transferObject } from "../core/contract/names.ts";
 import { EndpointName, endpointSubjects, DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
@@ -41,6 +42,8 @@ export function managerCallerRows(scope: ManagerCallerScope): Row[] {
   const commands = scope.capabilities.includes(Scope.Spawn) ? commandsFor("pinned-spawner") : [];
   return [
     ...callerRows(scope),
+    pub(front, ep.oneGrant(EndpointName.Delivery, "artifacts", scope.holder), "§9 contract reads"),
+    ...(commands.length > 0 ? followerRows(scope, EndpointName.Manager) : []),
     ...[DESCRIBE, ...commands.map(({ name }) => name)].map((command) =>
       pub(
         front,

@@ -22,7 +22,7 @@ import { type AgentInfo, type Agents, agentsOf, attach } from "../../shared/agen
 import { agentExchange } from "../../shared/identity/client/agent-exchange.ts";
 import type { UserCredentials } from "../../shared/identity/client/identity.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
-import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import { addBuiltinEndpoint, builtinDigests } from "../../shared/endpoints/client/builtin-digests.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { createLog } from "../../shared/daemon/process/log.ts";
 import { notExecuted } from "../../shared/core/contract/errors.ts";
@@ -30,6 +30,7 @@ import type { SpawnGoal } from "../../shared/agents/rows.ts";
 import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
 import { REMOTE_CLUSTER } from "../../shared/agents/contract/remote.ts";
 import { newAgentSecret } from "../../shared/daemon/managed-identities.ts";
+import { expectViewsSeparated, openManagerView, postAs } from "../conformance/support/manager-view.ts";
 import { matching } from "../support/cli.ts";
 import { type ManagedSpace, credentialsOf, startManagedSpace } from "../support/managed-space.ts";
 import {
@@ -59,9 +60,10 @@ const target = () => resolveTarget({ state: space.state });
 /** Without the access secret, which a remote user does not have. */
 const exchange = () => ({ url: exchangeAt(target(), undefined).url });
 
+const person = (subject: string) => credentialsOf(space.state, subject, "cli") as UserCredentials;
+
 function asPerson(subject: string, name: string): Register {
-  const user = credentialsOf(space.state, subject, "cli") as UserCredentials;
-  return registerAsPerson(user, exchange, { name, installation: name.padEnd(26, "0") });
+  return registerAsPerson(person(subject), exchange, { name, installation: name.padEnd(26, "0") });
 }
 
 function hostingIn(name: string) {
@@ -121,6 +123,41 @@ test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and r
   for (const cwd of [".", "missing"])
     await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
   expect(readdirSync(planePaths(space.state).managed("main"))).not.toContain("agents");
+});
+
+test("W9.12 W10.11 W10.15 a stock client finds its owner's manager, and spawns there through the view", async () => {
+  const { instanceId } = laptop;
+  expect(await postAs(person("ana"), "/manager-instances")).toMatchObject({ managers: [{ instanceId, ready: true }] });
+  const view = await openManagerView(space.url, person("ana"));
+  expect(view.instance).toBe(instanceId);
+  const digests = (await view.describe()).clusters.map(({ digest }) => digest);
+  const artifacts = { endpoint: "delivery", command: "artifacts", ...builtinDigests("delivery", "artifacts") };
+  expect(await view.invoke(artifacts, { digests })).toMatchObject({ data: { artifacts: [{ digest: digests[0] }] } });
+  expect(await view.call("status")).toMatchObject({ data: { managers: [{ instanceId }] } });
+  expect(await view.call("models")).toMatchObject({ data: { models: expect.any(Array) } });
+  expect((await view.call("resolve-cwd", { cwd: "." })).data.cwd).toMatch(/laptop$/);
+  expect(await view.call("resolve-cwd", { cwd: ".." })).toMatchObject({ ok: false });
+
+  const result = await view.spawn({ persona: "coder" }, "once");
+  expect(result).toMatchObject({ state: "succeeded", data: { manager: instanceId, spawnedBy: view.id } });
+  expect(await view.spawn({ persona: "coder" }, "once")).toEqual(result);
+  expect((await view.call("ps")).data.agents).toMatchObject([{ name: "resident" }, { name: result.data.name }]);
+  await agents.despawn(result.data.name);
+  for (const args of [{ persona: 7 }, "coder"])
+    expect(await view.spawn(args)).toMatchObject({ error: { code: "bad-request", outcome: "not-executed" } });
+});
+
+test("W9.12 W9.23 W9.24 a view of a manager that runs nothing never reaches another manager", async () => {
+  const [{ instanceId }] = (await space.agents.managers()).managers;
+  const view = await openManagerView(space.url, person("ana"), instanceId);
+  const refused = { error: { code: "failed-precondition", message: matching(/this manager runs no agents/) } };
+  expect(await view.spawn({ persona: "coder" })).toMatchObject(refused);
+  expect(await view.call("models")).toMatchObject(refused);
+  for (const on of ["laptop", laptop.instanceId])
+    expect(await view.spawn({ persona: "coder", on })).toMatchObject({ error: DENIED });
+  expect(await view.call("status")).toMatchObject({ data: { managers: [{ instanceId, execution: "none" }] } });
+  expect((await view.call("ps")).data.agents).toEqual([]);
+  expect(await view.call("ps", { allOwners: true })).toMatchObject({ error: DENIED });
 });
 
 test("a workflow runs a command and lands its change on its owner's remote manager", async () => {
@@ -295,6 +332,13 @@ test("the operator sees how many managers are registered, and which are offline"
   const metrics = await space.metrics("auth");
   expect(metrics).toContain('instance_authorities{space="main",family="manager-service",state="revoking"} 0');
   expect(metrics).toContain('requests_total{space="main",command="manager-register",result="ok"}');
+});
+
+test("W9.12 W10.15 another owner cannot list a manager, select it or use its view", async () => {
+  for (const subject of ["vic", "wes"]) await space.openStranger(subject, CAPABILITIES);
+  expect(await postAs(person("vic"), "/manager-instances")).toEqual({ managers: [] });
+  await expect(openManagerView(space.url, person("vic"), laptop.instanceId)).rejects.toThrow("one that you may call");
+  await expectViewsSeparated(space.url, person("vic"), person("wes"));
 });
 
 test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing it ends both", async ({ expect }) => {

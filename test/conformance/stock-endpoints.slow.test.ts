@@ -17,6 +17,7 @@ import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { reservedSchemas } from "../../services/provisioner/endpoints/reserved-schemas.ts";
 import { textPool } from "../support/pool-endpoint.ts";
 import { createProber, tap } from "../support/probe.ts";
+import { expectViewsSeparated } from "./support/manager-view.ts";
 import { startMembers } from "./support/members.ts";
 import { frontRoot } from "../support/holders.ts";
 import { api } from "../support/raw-jetstream.ts";
@@ -303,6 +304,16 @@ test("PC.01 an endpoint is virtual, and described without an instance, only whil
   const session = await space.sdk("asker");
   await expect(session.endpoints.describe(QUEUE)).rejects.toMatchObject({ code: "unavailable" });
 });
+
+// Views need sign-in. `../agents/remote.slow.test.ts` runs these probes on one broker.
+test.runIf(cluster)(
+  "W9.12 another actor has none of the permissions of a manager's view",
+  async () => {
+    const signIn = (actor) => space.sdkCredentials(actor, { capabilities: ["spawn", "supervise"] });
+    await expectViewsSeparated(space.servers.at(-1), await signIn("first"), await signIn("second"));
+  },
+  90_000,
+);
 
 test("W136A.05 a repeated goal gets its result, or after retention its tombstone, and never looks rejected", async () => {
   const [decision, result] = [`${FACTS}.dec.${ann.caller}.a6`, `${FACTS}.goal.${ann.caller}.g6.result`];

@@ -1,18 +1,20 @@
 /**
  * Chooses the one manager instance that a bearer token with the view `manager-caller` may call (§10).
  *
- * A candidate belongs to the caller's owner (`own`) or to whoever runs the space (`host`). In practice only the space's
- * manager daemons qualify, because every manager that a user can register is a remote one, which is never selected.
+ * A candidate belongs to the caller's owner (`own`) or to whoever runs the space (`host`).
  *
  * Invariants
  * 1. An instance is available if its three ledger rows agree: its gate is open, its registration (`spec`) has the
  *    revision and owner stored in the gate, and its status has the gate's epoch. Nothing checks that it responds.
  *    A manager daemon has no gate per instance, and instead needs an active lifecycle and the status `ready`.
+ *    A remote manager has no `spec` or status, and instead needs an authority in force and an unexpired credential.
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */
 import { readAuthority } from "../../../shared/identity/server/authorities.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
+import { readLogin } from "../../../shared/identity/server/instances/login.ts";
+import { AUTHORITIES, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -30,6 +32,8 @@ export type Manager = {
   readonly epoch: number;
   /** Why the instance cannot be selected. */
   readonly unavailableReason?: string;
+  /** True for an environment's manager, which is selected only if the request names it. */
+  readonly mustBeNamed?: boolean;
 };
 
 /** Reasons for a failed selection, used in responses and metrics. */
@@ -47,6 +51,7 @@ export type Selection =
 
 type ManagerDeps = {
   readonly ledger: LedgerStore;
+  readonly now: () => number;
   /** True for the space's system owner, which owns the host's managers. */
   readonly isReservedOwner: (owner: string) => boolean;
   /** Default instance for users who do not request one (§10). Only the host can set it. */
@@ -56,7 +61,8 @@ type ManagerDeps = {
 const endpoint = EndpointName.Manager;
 
 /** Reads an instance of any owner. Returns `undefined` if there is none. */
-async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId: string): Promise<Manager | undefined> {
+async function readManager(deps: ManagerDeps, instanceId: string): Promise<Manager | undefined> {
+  const { ledger, isReservedOwner } = deps;
   const [gate, spec, status] = await Promise.all([
     readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow),
     readRow(ledger, "records", endpointKey.spec(endpoint, instanceId), InstanceSpec),
@@ -67,11 +73,10 @@ async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId:
     const isReady = status?.value.state === "ready" && (await readHead(ledger, daemon))?.value.state === "active";
     return isReady ? { instanceId, principal: daemon, epoch: status.value.epoch } : undefined;
   }
-  // `authorityFamily` marks a remote manager. Clients reach it only through the space's manager daemons.
-  if (gate?.value.authorityFamily !== undefined) return undefined;
   const principal = parseDotForm(gate?.value.principal ?? "");
   if (gate === undefined || principal === undefined) return undefined;
   const { state, registrationRevision, processEpoch: epoch } = gate.value;
+  if (gate.value.authorityFamily !== undefined) return readRemote(deps, { instanceId, principal, epoch }, state);
   const faults = [
     [state !== "open", `its issuance gate is ${state}`],
     [spec === undefined || spec.revision !== registrationRevision, "its registration does not match its gate"],
@@ -80,6 +85,23 @@ async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId:
   ] as const;
   const [, unavailableReason] = faults.find(([applies]) => applies) ?? [];
   return { instanceId, principal, epoch, ...(unavailableReason === undefined ? {} : { unavailableReason }) };
+}
+
+/** A manager that was removed, or whose authority has expired, no longer counts as its owner's. */
+async function readRemote(
+  { ledger, now }: ManagerDeps,
+  found: Manager,
+  gateState: EndpointGateRow["state"],
+): Promise<Manager | undefined> {
+  const authority = (await readAuthority(ledger, found.instanceId))?.value;
+  if (authority?.owner !== found.principal.owner || !isInForce(authority, now())) return undefined;
+  const { agents } = AUTHORITIES[authority.family];
+  if (agents === "none") return undefined;
+  const manager = { ...found, mustBeNamed: agents === "one" };
+  if (gateState !== "open") return { ...manager, unavailableReason: `its issuance gate is ${gateState}` };
+  const login = (await readLogin(ledger, found.instanceId))?.value;
+  const isCurrent = login?.epoch === found.epoch && now() < login.expires * 1000;
+  return isCurrent ? manager : { ...manager, unavailableReason: "it has no current credential" };
 }
 
 async function managersFor(deps: ManagerDeps, owner: string): Promise<{ own: Manager[]; host: Manager[] }> {
@@ -119,7 +141,8 @@ export async function selectManager(
 ): Promise<Selection> {
   if (request.pinned !== undefined) return checkManager(deps, owner, request.pinned);
   if (request.person && deps.localManager !== undefined) return checkManager(deps, owner, deps.localManager);
-  const { own, host } = await managersFor(deps, owner);
+  const { own: owned, host } = await managersFor(deps, owner);
+  const own = owned.filter(({ mustBeNamed }) => mustBeNamed !== true);
   const candidates = own.length > 0 ? own : host;
   const available = candidates.filter(({ unavailableReason }) => unavailableReason === undefined);
   const [only] = available;

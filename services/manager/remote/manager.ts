@@ -1,15 +1,17 @@
-/** A manager outside the deployment. It has no key of the space, and answers only the space's own managers (§13.1). */
+/** A manager outside the deployment. It has no key of the space (§13.1). */
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { Registration } from "../../../shared/identity/contract/authorities.ts";
+import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { PEER_CLUSTER } from "../../../shared/agents/contract/remote.ts";
 import { handlersOf, serveEndpoint } from "../../../shared/endpoints/server/serve.ts";
 import { type HostApi, runHostOperation } from "../host-api.ts";
 import type { HostSettings } from "../host/context.ts";
 import { lockDirectory, stopUnadoptedRunners } from "../instance.ts";
-import { operationsWithoutExecution } from "../no-execution.ts";
+import { instanceReads } from "../instance-reads.ts";
+import { operationsWithoutExecution, refuseExecution } from "../no-execution.ts";
 import { type Hosting, startRemoteHosting } from "./hosting.ts";
 import { Link, type LinkOptions } from "./link.ts";
 
@@ -31,6 +33,7 @@ export type RemoteOptions = RemoteSettings &
 
 /** High, because requests wait for turns to end. */
 const CONCURRENCY = 1024;
+const MAX_READ_BYTES = 16 * 1024;
 
 /** Resolves once stopped. Rejects if the first registration fails, or if the manager is removed from the space. */
 export async function runRemoteManager(options: RemoteOptions): Promise<void> {
@@ -53,7 +56,7 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
         ...(await operations.status(null)),
         degraded: link.problem?.message,
       });
-      return servePeers(connection, space, registration, { ...operations, status });
+      return servePeers(connection, space, registration, { ...operations, status }, settings?.workspace);
     },
   });
   try {
@@ -68,13 +71,25 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
   }
 }
 
-/** Serves the `peer` command, by which the space's own managers run `operations` on this instance. */
+/**
+ * Serves the `peer` command, by which the space's own managers run `operations` on this instance. With a `workspace`,
+ * it also answers its owner's `manager-caller` view.
+ */
 export async function servePeers(
   { nc }: Connection,
   space: string,
   { instanceId, epoch }: Registration,
   operations: HostApi,
+  workspace?: string,
 ): Promise<void> {
+  const handlers = {
+    ...handlersOf(PEER_CLUSTER, {
+      peer: (request) => runHostOperation((name, args) => operations[name](args), request),
+    }),
+    // `spawn` is only described here. The provisioner receives it, and the launch arrives through `peer`.
+    ...(workspace !== undefined && { ...instanceReads(operations, workspace), spawn: refuseExecution }),
+  };
+  const contract = compileContract([workspace === undefined ? PEER_CLUSTER : MANAGER_CLUSTER]);
   await serveEndpoint({
     nc,
     space,
@@ -82,11 +97,13 @@ export async function servePeers(
     epoch,
     endpoint: EndpointName.Manager,
     onlyRoute: Route.Inst,
-    contract: compileContract([PEER_CLUSTER]),
-    handlers: handlersOf(PEER_CLUSTER, {
-      peer: (request) => runHostOperation((name, args) => operations[name](args), request),
-    }),
-    registrationRevision: () => undefined,
+    contract: { ...contract, commands: new Map([...contract.commands].filter(([name]) => name in handlers)) },
+    handlers,
+    publicDescriptor: true,
+    // A remote manager has no service record, and its gate stores this revision.
+    registrationRevision: () => 0,
+    lane: (command) => (command === "peer" ? command : "clients"),
+    maxRequestBytes: (command) => (command === "peer" ? Infinity : MAX_READ_BYTES),
     concurrency: CONCURRENCY,
     perCaller: CONCURRENCY,
     onServed: () => undefined,

@@ -20,6 +20,7 @@ import { isTransient, noAgentError } from "../errors.ts";
 import { type Found, runHostOperation, type HostArgs } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
+import { modelsOf } from "../instance-reads.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
@@ -80,8 +81,7 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     },
     models: async (_args, { caller }) => {
       const { personas } = await listPersonas(context, caller);
-      const models = personas.flatMap(({ agent, model }) => (agent && model ? { agent, model } : []));
-      return { models: [...new Map(models.map((entry) => [JSON.stringify(entry), entry])).values()] };
+      return { models: modelsOf(personas) };
     },
     "resolve-cwd": async ({ cwd }) => ({ cwd: directoryInWorkspace(context.workspace ?? refuseExecution(), cwd) }),
     // Another manager forwards an operation for this one to run.

@@ -14,7 +14,11 @@ import { hasProvenance } from "../../../shared/core/contract/headers.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { checkRequest } from "../../../shared/endpoints/contract/wire/check-request.ts";
 import { ENVELOPE_VERSION, type EndpointReply, errorReply } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import { type EndpointRequestSubject, parseRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import {
+  type EndpointRequestSubject,
+  Route,
+  parseRequestSubject,
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import { deriveReply } from "../../../shared/endpoints/contract/wire/reply-subject.ts";
 import { ExecutorRequest, type Instruction } from "../../../shared/actions/contract/executor.ts";
@@ -27,6 +31,7 @@ import {
   executorSubjects,
   goalCommandFilters,
   parseExecutorRequest,
+  pinnedSpawnFilter,
 } from "../../../shared/actions/contract/subjects.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
 import { DESCRIBE_CONTRACT } from "../../../shared/endpoints/server/command-table.ts";
@@ -34,6 +39,7 @@ import { send } from "../../../shared/endpoints/server/send.ts";
 import { cancelGoal } from "./cancel.ts";
 import type { Journal } from "./context.ts";
 import { handleWork, isCurrent } from "./executors.ts";
+import { answerPinnedSpawn } from "./pinned-spawn.ts";
 import { describeFilters, workerCommandFilters } from "../../../shared/pools/contract/subjects.ts";
 import { workerCommands } from "../pools/worker-commands.ts";
 import { RESERVED_DIGESTS } from "../../../shared/endpoints/contract/schema/reserved.ts";
@@ -112,6 +118,13 @@ export function serveRequests(journal: Journal, deps: RequestDeps): ServedReques
     if (replyExpected) send(front, deriveReply(subject, self), reply);
   };
 
+  const limitSpawns = createLimiter();
+  const answerSpawner = async (message: Msg): Promise<void> => {
+    const subject = parseRequestSubject(message.subject);
+    if (subject?.route !== Route.Inst) return;
+    send(front, deriveReply(subject, self), await answerPinnedSpawn(journal, subject, message.data, limitSpawns));
+  };
+
   const subscribe = (filter: string, answer: (message: Msg) => Promise<void>) =>
     front.subscribe(filter, {
       queue: JOURNAL_QUEUE,
@@ -128,6 +141,7 @@ export function serveRequests(journal: Journal, deps: RequestDeps): ServedReques
     });
   const subscriptions = [
     subscribe(executorSubjects(space).request, answerExecutor),
+    subscribe(pinnedSpawnFilter(space), answerSpawner),
     ...reservedCommands(journal).flatMap((group) =>
       group.filters.map((filter) => subscribe(filter, (message) => answerCaller(message, group))),
     ),

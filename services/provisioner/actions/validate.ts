@@ -52,7 +52,7 @@ export type Invalid = Parsed & { readonly kind: "invalid"; readonly error: Cotal
 export type Malformed = { readonly kind: "malformed"; readonly address?: Address; readonly error: CotalError };
 
 /** Parse limits for a command that is unknown or not of the journal class. It is parsed only to be rejected. */
-const FALLBACK_CEILING = { maxBytes: 256 * 1024, maxDepth: MAX_DEPTH, maxItems: 100_000 };
+export const FALLBACK_CEILING = { maxBytes: 256 * 1024, maxDepth: MAX_DEPTH, maxItems: 100_000 };
 
 /** Caches parsed subjects, because a caller submits on the same subject each time. */
 const addresses = new LRUCache<string, { readonly address: PlaneAddress | undefined }>({

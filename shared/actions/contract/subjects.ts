@@ -128,8 +128,8 @@ export const progressTopic = (goal: GoalRef): string => ["goal", ...GOAL.write(g
 export const progressFilter = (space: string, goal: GoalRef): string =>
   subject(space, "epe", endpointToken(goal.endpoint), "*", "*", progressTopic(goal));
 
-export const progressGrant = (space: string, submitter: Submitter): string =>
-  subject(space, "epe", "*", "*", "*", "goal", ...SUBMITTER.write(submitter), ">");
+export const progressGrant = (space: string, submitter: Submitter, endpoint?: string): string =>
+  subject(space, "epe", matchEndpoint({ endpoint }), "*", "*", "goal", ...SUBMITTER.write(submitter), ">");
 
 export const noticeSubject = (space: string, submission: SubmissionRef): string =>
   `${prefixesOf(space, submission).notice}.${writeToken("id", submission.id)}`;
@@ -155,6 +155,10 @@ export const goalCommandFilters = (space: string): string[] =>
   Object.values(Rail).flatMap((rail) =>
     Object.values(GoalCommand).map((command) => [...railPrefix(space, rail), "one", "*", command, ">"].join(".")),
   );
+
+/** Matches a `spawn` that is sent to one manager instance. */
+export const pinnedSpawnFilter = (space: string): string => subject(space, "ep.inst.manager.*.spawn.>");
+export const spawnSubmissionFilter = (space: string): string => subject(space, "epj.manager.spawn.*.*.*");
 
 /** Allows one provisioner process to reply in the name of any endpoint. */
 export const goalCommandReplies = (space: string, instanceId: string, epoch: number): string[] =>

@@ -35,7 +35,7 @@ export const REMOTE_CLUSTER = defineBuiltinCluster({
   ],
 });
 
-/** `peer` lets another manager request an operation on this one's agents. A remote manager serves nothing else. */
+/** `peer` lets another manager request an operation on this one's agents. */
 export const PEER_CLUSTER = defineCluster({
   urn: "ai.cotal.manager-peer.v1",
   revision: 1,

@@ -34,6 +34,10 @@ export function remoteManagerRows(scope: RemoteManagerScope): Row[] {
   const ownersPresence = kvKey(spaceNames(space).bucket.presence, `${holder.principal.owner}.*`);
   return [
     ...controlManagerRows(scope),
+    ...["ps", "status", "models", "resolve-cwd"]
+      .flatMap((command) => endpointSubjects(space).serve(Manager, scope.instanceId, command))
+      .filter(({ route }) => route === Route.Inst)
+      .map(({ subject }) => sub(front, subject, "§9 answer its owner's manager-caller view")),
     sub(front, endpointSubjects(space).replyGrant(holder), "§13.2 reply rail"),
     sub(front, ownersPresence, "§13.6 see that an SDK program has started"),
   ];

@@ -22,6 +22,7 @@ import type { BodyTarget } from "../contract/wire/envelope.ts";
 import {
   DESCRIBE,
   type EndpointRequestSubject,
+  Route,
   endpointSubjects,
   parseRequestSubject,
 } from "../contract/wire/grammar.ts";
@@ -74,6 +75,8 @@ export type ServeOptions = {
   readonly epoch: number;
   readonly contract: Contract;
   readonly handlers: HandlerTable;
+  /** Replace some of `handlers` for requests that name this instance. */
+  readonly instanceHandlers?: HandlerTable;
   /** KV revision of this instance's service record; `undefined` until it is registered. */
   readonly registrationRevision: () => number | undefined;
   /** Shows the whole contract to every caller. With neither this nor `view`, `describe` is `unavailable`. */
@@ -122,6 +125,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     checkHandle: options.checkHandle,
     callerErrorOf: options.callerErrorOf,
   };
+  const instanceResponder = withInstanceHandlers(responder, options);
   const subjects = endpointSubjects(space);
   const replyTo = subjects.replies(endpoint, responder.self);
   const { lane = () => "", maxRequestBytes = () => Infinity, callerLimits } = options;
@@ -142,7 +146,8 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const slots = slotsFor(subject.command);
     let acquired = false;
     const acquireSlot = (): boolean => (acquired = slots.acquire(subject));
-    const { requestId, result, reply } = await handleEndpointRequest(responder, subject, bytes, acquireSlot);
+    const chosen = subject.route === Route.Inst ? instanceResponder : responder;
+    const { requestId, result, reply } = await handleEndpointRequest(chosen, subject, bytes, acquireSlot);
     if (acquired) slots.release(subject);
     let replyBytes = 0;
     const via = nc.isClosed() ? (options.replacement?.() ?? nc) : nc;
@@ -207,6 +212,13 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
       await Promise.all(running);
     },
   };
+}
+
+function withInstanceHandlers(responder: Responder, options: ServeOptions): Responder {
+  const { contract, handlers, instanceHandlers, checkTarget } = options;
+  if (instanceHandlers === undefined) return responder;
+  const commands = servedCommands(contract, { ...handlers, ...instanceHandlers }, checkTarget !== undefined);
+  return { ...responder, commands };
 }
 
 /** Message size including headers. nats.js implements `size()` but omits it from the `Msg` type. */

@@ -32,10 +32,10 @@ export function openLogin(actor) {
   return { id: `local.${actor}`, uid, isOpen: true, options: { inboxPrefix: `_INBOX_${uid}` } };
 }
 
-export async function stockClient(servers, { id, uid, options, isOpen = false }) {
+export async function stockClient(servers, { id, uid, options, isOpen = false, checkAPI = true }) {
   const nc = await connect({ servers, ignoreClusterUpdates: true, ...options });
   const js = jetstream(nc, { ...TIMEOUT });
-  const jsm = await jetstreamManager(nc, { ...TIMEOUT });
+  const jsm = await jetstreamManager(nc, { ...TIMEOUT, checkAPI });
   const name = id.split(".")[1];
   const consumerName = (kind) => `${kind}_${id.replace(".", "-")}-${uid}`;
   const bucket = (kind, more = {}) => new Kvm(js).open(`cotal_${kind}_${S}`, more);

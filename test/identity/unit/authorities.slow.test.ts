@@ -14,7 +14,7 @@ import {
   registerPlatform,
 } from "../../../services/auth/managers/registration.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { mayServeSessions } from "../../../services/auth/plane/managers.ts";
+import { mayServeSessions, ownManagers, selectManager } from "../../../services/auth/plane/managers.ts";
 import { registrationDeps } from "../../../services/auth/plane/instances.ts";
 import {
   activateInstance,
@@ -132,6 +132,27 @@ test("W131M.04 a restart disconnects the previous process before the epoch advan
   };
   expect(await register("manager-service", observed, key("B"))).toMatchObject({ epoch: epoch + 1 });
   expect(gates[0]).toMatchObject({ state: "frozen", processEpoch: epoch });
+});
+
+test("W10.11 W10.15 a remote manager is selected while it is ready, and counts until it is removed", async () => {
+  const { deps, clock } = await setUp();
+  const select = (pinned?: string) => selectManager(deps, OWNER, { pinned, person: true });
+  const expectUnavailable = async (unavailableReason: string): Promise<void> => {
+    expect(await ownManagers(deps, OWNER)).toMatchObject([{ unavailableReason }]);
+    expect(await select()).toEqual({ ok: false, refusal: "own-manager-unavailable" });
+  };
+  await SEND["manager-service"](deps, PREPARE);
+  await expectUnavailable("its issuance gate is frozen");
+  const { instanceId } = await register("manager-service", deps);
+  const box = await register("environment-manager", deps, key("B"));
+  expect(await ownManagers(deps, OWNER)).toHaveLength(2);
+  expect(await select()).toMatchObject({ manager: { instanceId } });
+  expect(await select(box.instanceId)).toMatchObject({ manager: { instanceId: box.instanceId } });
+  clock.now += 3_600_000;
+  await expectUnavailable("it has no current credential");
+  await revokeAuthority(registrationDeps(deps), instanceId);
+  expect(await ownManagers(deps, OWNER)).toEqual([]);
+  expect(await select(instanceId)).toEqual({ ok: false, refusal: "manager-not-live" });
 });
 
 describe.each(AuthorityFamily.options)("%s", (family) => {

@@ -67,7 +67,8 @@ describe("W10.11 manager selection", () => {
     const asked = ["describe", "spawn", "status", "models", "resolve-cwd", "ps"].map(
       (command) => `cotal.main.ep.inst.manager.${id("h")}.${command}.${owner}.${actor}.${lifecycleUid}.*`,
     );
-    expect(jwt.pub.toSorted()).toEqual(asked.toSorted());
+    const contracts = `cotal.main.ep.one.delivery.artifacts.${owner}.${actor}.${lifecycleUid}.*`;
+    expect(jwt.pub.toSorted()).toEqual([...asked, contracts].toSorted());
   });
 
   test("two host managers are ambiguous unless one is named", async () => {
@@ -189,8 +190,8 @@ describe("W10.11 a named manager must be eligible at the exchange and every conn
     await auth.manager({ owner: row.owner }, id("o"));
     const { bearer, claims } = await auth.bearer(body, Public);
     expect(claims.act).toMatchObject({ actor: "robot", managerInstanceId: id("o") });
-    // Without `spawn` it may describe, and nothing else.
-    expect(minted(await auth.connect(bearer)).pub).toHaveLength(1);
+    // Without `spawn` it may describe and read contracts, and nothing else.
+    expect(minted(await auth.connect(bearer)).pub).toHaveLength(2);
     expect(reasonOf(await auth.ask({ ...body, managerInstanceId: id("f") }, Public))).toBe("401 manager-not-live");
   });
 });

@@ -16,7 +16,11 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
   ];
   const front = [
     ...sub(`_INBOX_${connId}.>`, `cotal.${s}.epx.*.*.*.>`),
-    ...reserved.map((subject) => ({ op: "sub" as const, subject, queue: "journal" })),
+    ...[...reserved, `cotal.${s}.ep.inst.manager.*.spawn.>`].map((subject) => ({
+      op: "sub" as const,
+      subject,
+      queue: "journal",
+    })),
     ...pub(`cotal.${s}.epx.*.*.*.>`, `cotal.${s}.epn.*.*.*.*.>`),
     ...pub(...["dec", "goal", "eff", "wrk.*"].map((family) => `cotal.${s}.epf.*.${family}.*.*.*.>`)),
     ...pub(`cotal.${s}.epe.*.*.*.goal.*.*.*.*.waiting`),
@@ -35,6 +39,7 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
     ...records("goal.*.*.*.*.*.status", "oblig.*.*.*.*.*.*", "lease.*.*.*.*.*.*.status", "reserved.*.*"),
     ...records("resultlog.*.*.*"),
     ...pub(`$JS.API.STREAM.INFO.KV_cotal_records_${s}`),
+    ...pub(`cotal.${s}.epj.manager.spawn.*.*.*`),
     // For pruning.
     ...pub(`$JS.API.DIRECT.GET.EPF_${s}`, `$JS.API.STREAM.MSG.DELETE.EPJ_${s}`),
     ...records("goaleff.*.*.*.*.*.*"),

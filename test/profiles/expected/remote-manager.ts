@@ -5,6 +5,7 @@ export function remoteManager(who: Who, runsAgents: boolean): Expected {
   const { space: s, uid, epoch, stranger } = who;
   const presence = `$KV.cotal_presence_${s}.${who.owner}.*`;
   const call = (address: string): string => `cotal.${s}.ep.${address}.${caller(who)}.${NONCE}`;
+  const served = ["peer", "describe", ...(runsAgents ? ["ps", "status", "models", "resolve-cwd"] : [])];
   return {
     account: "front",
     must: [
@@ -12,7 +13,7 @@ export function remoteManager(who: Who, runsAgents: boolean): Expected {
         ? [...callerMust(who), ...callsOf("manager", who, "relay"), ...sub(presence)]
         : sub(`_INBOX_${who.connId}.>`)),
       ...["ep", "ep.v1"].flatMap((rail) =>
-        sub(...["peer", "describe"].map((command) => `cotal.${s}.${rail}.inst.manager.${uid}.${command}.>`)),
+        sub(...served.map((command) => `cotal.${s}.${rail}.inst.manager.${uid}.${command}.>`)),
       ),
       ...pub(
         `cotal.${s}.ep.reply.manager.${uid}.${epoch}.*.*.*.*`,
@@ -24,7 +25,8 @@ export function remoteManager(who: Who, runsAgents: boolean): Expected {
       ...["peer", "relay", "ps", "describe"].map(
         (command) => ({ op: "sub", subject: `cotal.${s}.ep.one.manager.${command}.>`, queue: "manager" }) as const,
       ),
-      ...sub(`cotal.${s}.ep.inst.manager.${stranger.uid}.peer.>`, `cotal.${s}.chat.>`, `$KV.cotal_presence_${s}.>`),
+      ...sub(`cotal.${s}.ep.inst.manager.${uid}.spawn.>`, `cotal.${s}.chat.>`, `$KV.cotal_presence_${s}.>`),
+      ...sub(...served.map((command) => `cotal.${s}.ep.inst.manager.${stranger.uid}.${command}.>`)),
       ...pub(call(`inst.manager.${stranger.uid}.peer`), call("one.manager.peer"), call("one.manager.despawn")),
       ...pub(call("one.auth.agent-enrol"), call("one.auth.manager-check"), call("one.provisioner.checkpoint")),
       ...pub(`$JS.API.CONSUMER.MSG.NEXT.EPF_${s}.eff_manager`, `cotal.${s}.chat.${dot(who)}.general`),

@@ -82,15 +82,24 @@ export function managerCaller(who: Who, { manager, other }: Named, spawns: boole
   const called = ["describe", ...(spawns ? ["spawn", "status", "models", "resolve-cwd", "ps"] : [])];
   const asked = (instance: string, command: string, nonce: string): string =>
     `cotal.${s}.ep.inst.manager.${instance}.${command}.${caller(who)}.${nonce}`;
+  const follows = (whose: string): Line[] =>
+    sub(...["epf.manager.dec", "epf.manager.goal", "epe.manager.*.*.goal"].map((at) => `cotal.${s}.${at}.${whose}.>`));
   const never = ["slots", "stop", "cancel", ...(spawns ? [] : ["spawn", "status", "models", "resolve-cwd", "ps"])];
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...pub(...called.map((command) => asked(manager, command, "*")))],
+      must: [
+        ...callerMust(who),
+        ...callsOf("delivery", who, "artifacts"),
+        ...(spawns ? follows(caller(who)) : []),
+        ...pub(...called.map((command) => asked(manager, command, "*"))),
+      ],
       deny: callerDeny(who),
       mustNot: [
         ...noPeer(who),
-        ...uncalled(who, []),
+        ...uncalled(who, ["delivery.artifacts"]),
+        ...follows(caller(who.stranger)),
+        ...pub(`cotal.${s}.epj.manager.spawn.${caller(who)}`),
         ...pub(...never.map((command) => asked(manager, command, NONCE))),
         ...pub(...called.flatMap((command) => [asked(other, command, NONCE), asked("*", command, NONCE)])),
         // No class calls or scatters (§9).

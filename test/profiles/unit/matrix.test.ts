@@ -444,7 +444,12 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         .map(({ op, subject }) => `${op} ${subject.replace(me, "<me>")}`)
         .toSorted();
     const asked = (command: string) => `pub cotal.main.ep.inst.manager.managermanagermanagermanag.${command}.<me>.*`;
-    const least = [`sub _INBOX_${uid}_${scope.inboxNonce}.>`, rail, asked("describe")];
+    const least = [
+      `sub _INBOX_${uid}_${scope.inboxNonce}.>`,
+      rail,
+      asked("describe"),
+      "pub cotal.main.ep.one.delivery.artifacts.<me>.*",
+    ];
 
     test("W9.12 has the one instance's describe, its replies and its inbox, and nothing of an agent's", () => {
       expect(rows([])).toEqual(least.toSorted());
@@ -452,7 +457,10 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
 
     test("W9.12 spawn adds the launch and what it reads, and no slots", () => {
       const more = ["spawn", "status", "models", "resolve-cwd", "ps"].map(asked);
-      expect(rows(["spawn"])).toEqual([...least, ...more].toSorted());
+      const follows = ["epf.manager.dec", "epf.manager.goal", "epe.manager.*.*.goal"].map(
+        (at) => `sub cotal.main.${at}.<me>.>`,
+      );
+      expect(rows(["spawn"])).toEqual([...least, ...more, ...follows].toSorted());
       expect(rows(["spawn", "spawn"])).toEqual(rows(["spawn"]));
     });
 
