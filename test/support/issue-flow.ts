@@ -41,7 +41,7 @@ export async function takeIssueToMerge({ alice, bob, bot }, { webhook, secret, j
   const read = async (file, ref) => atob((await get(`/contents/${file}?ref=${ref}`)).content);
   const head = async () => (await get("/pulls/2")).head.sha;
   const config = { url: webhook, content_type: "json", secret };
-  await post(alice, "/hooks", { type: "gitea", active: true, events: ["issue_label"], config });
+  await post(alice, "/hooks", { type: "gitea", active: true, events: ["issues"], config });
 
   await post(alice, "/issues", { title: "Greet our visitors", body: "Say hello." });
   for (const label of ["bug", "agent", "urgent"]) await post(alice, "/issues/1/labels", { labels: [label] });
