@@ -228,7 +228,7 @@ describe("PI.07 an endpoint", () => {
       `cotal.main.ep.one.${AT}.note.any.${owner}.${me}`,
       `cotal.main.ep.one.${AT}.note.exact.${me}.${me}`,
       `cotal.main.ep.v1.one.${AT}.note.self.${me}.${"0".repeat(32)}`,
-      `cotal.main.ep.inst.${AT}.${instanceId}.note.self.${me}`,
+      `cotal.main.ep.inst.${AT}.${instanceId}.note.self.${other}`,
       `cotal.main.ep.reply.${AT}.${instanceId}.1.${me}`,
     ].flatMap((head): Probe[] => [
       { op: "pub", subject: `${head}.${nonceOf()}`, data: JSON.stringify(valid()) },

@@ -12,16 +12,23 @@ const found = (pattern: RegExp, text: string): string[] => [
 ];
 
 const overlays = readdirSync(join(ROOT, "deploy")).filter((name) =>
-  ["alerts.yml", "cluster.yml", "observability.yml", "public.yml", "second-space.yml", "space-daemons.yml"].includes(
-    name,
-  ),
+  [
+    "alerts.yml",
+    "broker-tls.yml",
+    "cluster.yml",
+    "forge.yml",
+    "observability.yml",
+    "public.yml",
+    "second-space.yml",
+    "space-daemons.yml",
+  ].includes(name),
 );
 const compose = [textOf("docker-compose.yml"), ...overlays.map((name) => textOf("deploy", name))].join("\n");
 
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
   const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose);
   const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
-  expect(overlays.length).toBe(6);
+  expect(overlays.length).toBe(8);
   expect(documented.toSorted()).toEqual(read.toSorted());
   expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toEqual(["COTAL_IDP_REQUIRED_CLAIMS=email=*@example.invalid"]);
 });
@@ -82,7 +89,9 @@ describe("A.05 container configuration", () => {
   test("every mounted file exists, and every volume and network is declared", () => {
     const declared = found(/^ {2}([a-z0-9-]+):(?: [{&*].*)?$/gm, compose);
     // The operator's own certificate.
-    const files = found(/(?:- |\[|")(\.\/[^:\s"]+):\//g, compose).filter((file) => file !== "./deploy/tls");
+    const files = found(/(?:- |\[|")(\.\/[^:\s"]+):\//g, compose).filter(
+      (file) => !["./deploy/tls", "./deploy/forge"].includes(file),
+    );
     expect(files.length).toBeGreaterThan(6);
     expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
     const volumes = found(/(?:- |\[|, )([a-z][a-z0-9-]*):\//g, compose);

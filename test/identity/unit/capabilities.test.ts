@@ -242,6 +242,9 @@ describe("W10.05 the JWT that the callout mints", () => {
       `cotal.main.ep.one.com_example_echo.stop.self.${me}.*`,
       `cotal.main.ep.one.com_example_echo.stop.owner.${owner}.${me}.*`,
       `cotal.main.ep.one.provisioner.register.${me}.*`,
+      ...["say", "describe", `stop.owner.${owner}`, "stop.self"].map(
+        (command) => `cotal.main.ep.inst.com_example_echo.*.${command}.${me}.*`,
+      ),
     ]);
   });
 

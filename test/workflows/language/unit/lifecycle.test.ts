@@ -267,6 +267,7 @@ test("the programs in the reference of steps run", async () => {
   });
   expect(await Promise.all(results)).toMatchObject([
     { output: ["loaded", "loaded", "loaded"] },
+    { state: "completed" },
     { continued: { input: 500 } },
     { state: "completed" },
   ]);

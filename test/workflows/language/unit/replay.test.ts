@@ -32,7 +32,15 @@ async function expectSameAfterStops(
   expect(host.violations).toEqual([]);
 }
 
-const PROGRAMS = [...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM];
+const SIGNAL_PROGRAM = {
+  name: "signals",
+  source: `
+    for (const job of ["a", "b"]) await cotal.signal("jobs", job, { name: "send" });
+    cotal.output((await cotal.receive("jobs", 1, { name: "second" })).value);`,
+  script: {},
+  output: "b",
+};
+const PROGRAMS = [...SAMPLE_PROGRAMS, SIGNAL_PROGRAM, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM];
 
 test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name", async ({ source, script, output }) => {
   const program = compile(source);
