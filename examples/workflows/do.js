@@ -193,7 +193,8 @@ function objectionTo(change) {
   if (status === "cannot-run") {
     return setback(`the tests cannot run (${checkLabel})`, `${output}\n${reason}`, change, true);
   }
-  return tests.failsAsBefore
+  // If the pull request passes, this revision broke it.
+  return tests.failsAsBefore && pull.result?.tests !== "passed"
     ? setback(`the tests fail, as they did before the change (${checkLabel})`, output, change, true)
     : setback(`the tests fail (${checkLabel})`, output, change);
 }
@@ -379,7 +380,9 @@ function firstPrompt(before, conflicts) {
 
 function describeResult({ landed, commit: id, url, pushed, detail, tests }) {
   const where = url === undefined ? (pushed ? ` on ${pushed.branch}.` : ", but was not pushed.") : `, through ${url}`;
-  const what = landed ? `The change landed as ${id}${where}` : `The task is not merged yet: ${detail}`;
+  const what = landed
+    ? `The change landed as ${id}${where}`
+    : `The coder has finished, and you decide on the merge: ${url ?? detail}`;
   return `${what}\n\nTests of the coder's work: ${tests ?? "not run"}.`;
 }
 
@@ -522,7 +525,8 @@ async function address(agents, news, progress) {
     note = answer.note === undefined ? "" : `The user writes: ${answer.note}`;
     progress.roundsLeft = MAX_ROUNDS;
   }
-  log(`Back to the coder, because ${problem}.`);
+  const titles = news.items.map(({ text }) => text.split("\n")[0].slice(0, 200));
+  log(`Back to the coder, because ${problem}: ${titles.join("; ")}`);
   pull.feedback = endOf(`${pull.feedback}\n\n${feedback}`.trim(), 10000);
   const conflicts = news.needsRebase ? await rebase(pull.change.worktree) : "";
   const advice =
@@ -530,9 +534,16 @@ async function address(agents, news, progress) {
   const output = [feedback, conflicts, note, advice].filter((part) => part !== "").join("\n\n");
   const { result, change, summary } = await finish(agents, { prompt: promptFor({ problem, output }) }, progress);
   const action = change.commit === pull.change.commit ? "changed nothing" : "updated the change";
+  const isUnfixed = change.commit === pull.change.commit && news.items.some(({ kind }) => kind !== "comment");
+  const warning = isUnfixed
+    ? "\n\nThe failed check or conflict is not fixed. Write a comment to instruct the coder."
+    : "";
+  if (isUnfixed) {
+    log("The coder changed nothing, so the failed check or conflict is not fixed.");
+  }
   pull.result = result;
   pull.change = change;
-  await comment(news, `reply-${news.items[0].id}`, `The coder ${action}, and says:\n\n${summary}`);
+  await comment(news, `reply-${news.items[0].id}`, `The coder ${action}, and says:\n\n${summary}${warning}`);
 }
 
 // Returns the task's result once the pull request is merged. Fails the run if it is closed.
@@ -561,7 +572,11 @@ async function followPullRequest(agents, progress) {
       if (!error.hasEnded) {
         throw error;
       }
-      log("The pull request ended before its last feedback was addressed.");
+      const text = "The pull request ended before its last feedback was addressed.";
+      log(`${text} Any later work is only on the branch ${pull.change.branch}.`);
+      if (news !== null) {
+        await comment(news, `reply-${news.items[0].id}`, text);
+      }
     }
   }
 }

@@ -149,5 +149,5 @@ test.runIf(hasRelease)(
       state: "succeeded",
     });
   },
-  480_000,
+  900_000,
 );

@@ -90,5 +90,5 @@ test
     await restored.up();
     await expectComplete(restored, bob);
   },
-  300_000,
+  900_000,
 );

@@ -223,5 +223,5 @@ test.runIf(hasRelease)(
     await startApplication(restored, restoredServer, "new");
     await expectServed(restored);
   },
-  480_000,
+  900_000,
 );

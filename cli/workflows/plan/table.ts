@@ -54,10 +54,15 @@ export function printBoard(out: Output, board: Board): void {
   const isDelivered = integrationBranch === undefined || delivery?.landed === true;
   const notLanded = tasks.filter(({ state }) => state !== "landed" || !isDelivered);
   const lines = [...tableOf(out, tasks), ...footerOf(board)];
-  if (run.endedAt !== undefined && notLanded.length > 0) {
+  const isProposed = delivery?.url !== undefined;
+  const missing = notLanded.filter(({ state }) => state !== "landed" || !isProposed);
+  if (run.endedAt !== undefined && missing.length > 0) {
     const describe = (task: BoardTask): string =>
       `${task.id}: ${titleOf(task)}: ${task.detail || (task.state === "waiting" ? "not started" : task.state)}`;
-    lines.push("Not landed:", ...notLanded.map((task) => `  ${indented(describe(task).trim(), 6)}`));
+    lines.push(
+      isProposed ? "Not in the pull request:" : "Not landed:",
+      ...missing.map((task) => `  ${indented(describe(task).trim(), 6)}`),
+    );
   }
   if (run.error !== undefined || run.state === "cancelled") {
     const verb = run.state === "failed" ? "failed" : `is ${run.state}`;

@@ -14,6 +14,16 @@ export function compareFailures(before: FullRun, after: FullRun): "old" | "new" 
   return [...found].some(([name, count]) => count > (known.get(name) ?? 0)) ? "unknown" : "old";
 }
 
+/** Without the names of failed tests, only the same output suggests the same failure. */
+export function failsAsBefore(before: FullRun, after: FullRun): boolean {
+  if (compareFailures(before, after) !== "old") return false;
+  return occurrences(after).size > 0 || stableOutput(before) === stableOutput(after);
+}
+
+/** Leaves out directories, times and durations, which differ between runs. */
+const stableOutput = ({ output }: FullRun): string =>
+  output.replaceAll(/\/\S*\/|\b\d\d:\d\d:\d\d(?:\.\d+)?|\b\d+(?:\.\d+)? ?(?:ms|s|secs?|seconds)\b/g, "");
+
 function occurrences({ failures = [] }: FullRun): Map<string, number> {
   const counts = new Map<string, number>();
   for (const name of failures) counts.set(name, (counts.get(name) ?? 0) + 1);

@@ -8,7 +8,7 @@ import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts"
 import { type BaseResult, readBaseResult, saveBaseResult } from "./base-results.ts";
 import { type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { restoreCheckout } from "./checkouts.ts";
-import { compareFailures, doubtLostTests } from "./compare-runs.ts";
+import { compareFailures, doubtLostTests, failsAsBefore } from "./compare-runs.ts";
 import { listUnlanded, moveFiles } from "./extra-files.ts";
 import { isTestFile } from "./findings.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
@@ -45,7 +45,7 @@ export async function testChange(
   // The machine may have changed since an earlier task, in which case the failure is not the coder's.
   if (!hasPassed(after) && before.reused === true) before = await testBase(context, false);
   const runs = { command, before: shortened(before), after: shortened(doubtLostTests(before.counts, after)) };
-  if (!hasPassed(after)) return { ...runs, failsAsBefore: compareFailures(before, after) === "old" };
+  if (!hasPassed(after)) return { ...runs, failsAsBefore: failsAsBefore(before, after) };
   return { ...runs, changedTests: await testChangedTests(context, before) };
 }
 

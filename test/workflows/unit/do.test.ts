@@ -199,7 +199,16 @@ test.each<[string, object, string, Record<string, number>]>([
     "a merge during a round",
     { feedback: [open, merged], land: [{}, { result: { landed: false, ended: true } }] },
     "landed",
-    { decide: 0 },
+    { decide: 0, comment: 3 },
+  ],
+  [
+    "a revision that breaks the tests again",
+    {
+      feedback: [open, merged],
+      test: [{}, { result: { evidence: { tests: { ...failed("").result.evidence.tests, failsAsBefore: true } } } }, {}],
+    },
+    "landed",
+    { decide: 0, code: 3 },
   ],
   [
     "an outage of the forge",
