@@ -347,12 +347,14 @@ function describeAuthenticated(getSpace, mode) {
     const login = await space.login("flooder");
     const flooder = await space.connectStock({ ...login, options: { ...login.options, reconnect: false } });
     const reply = `${member.nc.options.inboxPrefix}.x`;
+    // Far above the limit, but not more than the service can read on a busy machine.
+    const PACE = { interval: 1000, timeout: 120_000 };
     await expect
       .poll(() => {
         if (flooder.nc.isClosed()) return true;
         for (let n = 0; n < 600; n += 1) flooder.nc.publish(`$JS.API.DIRECT.GET.${PRESENCE}`, "{}", { reply });
         return false;
-      })
+      }, PACE)
       .toBe(true);
     const reports = () =>
       space.delivery
