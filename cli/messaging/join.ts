@@ -41,7 +41,9 @@ async function joinOne(session: Session, channel: string): Promise<Joined> {
     const readList = session.me.allowSubscribe;
     if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.PermissionDenied) throw thrown;
     const next =
-      readList === undefined ? grantAdvice(session.me.principal, "subscribe", channel) : readListHint(readList);
+      readList === undefined
+        ? `read another channel with cotal tail --channel NAME, or ${grantAdvice(session.me.principal, "subscribe", channel)}`
+        : readListHint(readList);
     throw new CotalError(thrown.code, thrown.message, { outcome: Outcome.NotExecuted, next, cause: thrown });
   }
 }

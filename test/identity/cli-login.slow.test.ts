@@ -148,7 +148,7 @@ describe("usage errors with sign-in", () => {
     await done("actor", "grant", "narrow", "--subscribe", "news");
     expect(await refused("tail", "--as", "narrow", "--timeout", "2")).toMatchObject({
       code: "permission-denied",
-      next: expect.stringContaining("--channel") as unknown,
+      next: matching(/--channel NAME, or .* --add --subscribe general$/),
     });
   });
 });
