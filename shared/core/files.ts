@@ -11,7 +11,7 @@ function unlessMissing<T>(read: () => T): T | undefined {
   }
 }
 
-function unlessFailing<T>(read: () => T): T | undefined {
+export function unlessFailing<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {

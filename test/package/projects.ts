@@ -65,7 +65,7 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
         const fixing = startTask({ turns: [project.fix], messages });
         const question = await fixing.answer("y");
         expect(question).toContain(`Tests: passed (${project.check})`);
-        expect(question).not.toMatch(/Back to the coder|Warning/);
+        expect(question.match(/.*(Back to the coder|Warning).*/)?.[0]).toBeUndefined();
         expect(await fixing.exitCode()).toBe(0);
         const landed = git(cwd, "log", "--format=%s", "--name-only", `${start}..`);
         expect(landed).toBe(`fix: correct the sum\n\n${Object.keys(project.fix).join("\n")}`);

@@ -1,6 +1,7 @@
 /** The file system that a sandbox sees, as a list of rules. The rule with the longest matching path applies. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { unlessFailing } from "../../../shared/core/files.ts";
 
 export type Mount = {
   readonly path: string;
@@ -12,13 +13,13 @@ export type Mount = {
 
 export const isWithin = (parent: string, path: string): boolean => join(path, "/").startsWith(join(parent, "/"));
 
-/** Follows the links in the part of the path that exists. */
+/** Follows the links in the part of the path that exists. Another program may delete it at any moment. */
 export function realPath(path: string): string {
   const absolute = resolve(path);
-  return existsSync(absolute) ? realpathSync(absolute) : join(realPath(dirname(absolute)), basename(absolute));
+  return unlessFailing(() => realpathSync(absolute)) ?? join(realPath(dirname(absolute)), basename(absolute));
 }
 
-export const isDirectory = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
+export const isDirectory = (path: string): boolean => unlessFailing(() => statSync(path).isDirectory()) ?? false;
 
 /** Makes a rule for each of the paths that exists. */
 export const mountsOf = (access: Mount["access"], paths: readonly string[]): Mount[] =>

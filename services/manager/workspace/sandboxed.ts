@@ -1,6 +1,7 @@
 /** Runs Git and commands with their worktree's environment, and in its sandbox if it has one. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { sandboxError } from "../sandbox/bubblewrap.ts";
 import { confine } from "../sandbox/confine.ts";
 import type { Sandbox, SandboxPlace } from "../sandbox/place.ts";
@@ -9,6 +10,8 @@ import { openProxy } from "../sandbox/proxy.ts";
 import type { RunProcess } from "./processes.ts";
 import { withVariables, worktreeEnvironment } from "./worktree-environment.ts";
 import type { Preparation, WorktreeRecord, WorktreeRecords } from "./worktree-records.ts";
+
+const MAX_STARTS = 5;
 
 /** A temporary checkout of a worktree's commits. */
 export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox" | "shell"> & Preparation;
@@ -52,10 +55,16 @@ async function runConfined(
   request: Parameters<RunProcess>[0],
   proxy?: string,
 ): ReturnType<RunProcess> {
-  const { file, args, env } = confine(sandbox, { ...request, proxy });
-  const result = await run({ ...request, file, args, env });
-  // Bubblewrap's own failure must not be taken for a failed test, or for Git's answer "no".
-  const failure = /^bwrap: (?!execvp|Can't chdir).*(?=\n$)/.exec(result.stderr.text())?.[0];
-  if (result.exitCode === 1 && failure !== undefined) throw sandboxError(failure.slice(0, 500), "repeat the step");
-  return result;
+  let confined = confine(sandbox, { ...request, proxy });
+  for (let attempt = 1; ; attempt += 1) {
+    const { file, args, env } = confined;
+    const result = await run({ ...request, file, args, env });
+    // Bubblewrap's own failure must not be taken for a failed test, or for Git's answer "no".
+    const failure = /^bwrap: (?!execvp|Can't chdir).*(?=\n$)/.exec(result.stderr.text())?.[0];
+    if (result.exitCode !== 1 || failure === undefined) return result;
+    // It cannot hide another program's socket that has just been deleted. The command has not started then.
+    confined = confine(sandbox, { ...request, proxy });
+    if (attempt === MAX_STARTS || isDeepStrictEqual(confined.args, args))
+      throw sandboxError(failure.slice(0, 500), "repeat the step");
+  }
 }

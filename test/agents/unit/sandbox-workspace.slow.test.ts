@@ -1,11 +1,15 @@
 /** Git and commands in a sandboxed agent's worktree. Each case also runs without a sandbox, where it escapes. */
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, globSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { confine } from "../../../services/manager/sandbox/confine.ts";
+import { isDirectory, realPath } from "../../../services/manager/sandbox/mounts.ts";
+import { processRunner } from "../../../services/manager/workspace/processes.ts";
+import { withSandboxes } from "../../../services/manager/workspace/sandboxed.ts";
 import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../support/repository.ts";
@@ -85,6 +89,41 @@ describe.runIf(TESTS_SANDBOX)("a sandboxed worktree", () => {
       stdout: expect.stringContaining("does not allow"),
       stderr: expect.stringContaining(`[The sandbox blocked ${host}]`),
     });
+  });
+
+  test("starts a command once, even if a socket that it must hide is deleted meanwhile", async () => {
+    const { root, repository } = newWorkspace();
+    const cwd = join(repository, "inner");
+    mkdirSync(cwd);
+    const server = createServer().listen(join(repository, "s"));
+    await once(server, "listening");
+    const log = { warn: () => {} };
+    const runProcess = processRunner(join(root, "processes"), { closing: new AbortController().signal, log });
+    const closeAndRun = async (request) => {
+      if (server.listening) await once(server.close(), "close");
+      return runProcess(request);
+    };
+    const place = { data: join(root, "data"), workspace: repository, personas: join(repository, "agents") };
+    const run = withSandboxes(closeAndRun, place, { all: () => [] }, new Set());
+    const request = { kind: "command", file: "/bin/sh", cwd, env: {}, sandbox: {}, timeoutMs: 60_000, keepBytes: 999 };
+    expect(await run({ ...request, args: ["-c", "echo ran >> log"] })).toMatchObject({ exitCode: 0 });
+    expect(readFileSync(join(cwd, "log"), "utf8")).toBe("ran\n");
+    await expect(run({ ...request, args: ["-c", "echo 'bwrap: broken' >&2; exit 1"] })).rejects.toThrow("broken");
+  });
+
+  test("resolves a path that another program creates and deletes all the time", async () => {
+    const { root } = newWorkspace();
+    const path = join(root, "changing");
+    const script = "console.log(); for (;;) { fs.mkdirSync(process.argv[1]); fs.rmdirSync(process.argv[1]); }";
+    const other = spawn(process.execPath, ["-e", script, path]);
+    await once(other.stdout, "data");
+    try {
+      const results = Array.from({ length: 5000 }, () => (isDirectory(path), realPath(path)));
+      expect(new Set(results)).toEqual(new Set([path]));
+    } finally {
+      other.kill();
+      await once(other, "exit");
+    }
   });
 
   test("is refused if its branch is stored among others", async () => {
