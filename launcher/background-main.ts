@@ -2,11 +2,11 @@
 import { toCotalError } from "../shared/core/contract/errors.ts";
 import type { BackgroundOptions, LauncherMessage } from "./background.ts";
 import { openLogFile } from "./log-file.ts";
-import { runPlane } from "./run-plane.ts";
-import { planePaths } from "./state-folder.ts";
+import { runStack } from "./run-stack.ts";
+import { launcherPaths } from "./state-folder.ts";
 
 async function main(options: BackgroundOptions): Promise<void> {
-  const log = openLogFile(planePaths(options.state).log("launcher"));
+  const log = openLogFile(launcherPaths(options.state).log("launcher"));
   const write = (entry: object): void =>
     log.write(Buffer.from(`${JSON.stringify({ time: new Date().toISOString(), ...entry })}\n`));
   const notifyParent = (message: LauncherMessage): void => {
@@ -22,7 +22,7 @@ async function main(options: BackgroundOptions): Promise<void> {
     if (!parentConfirmed) orphaned.abort();
   });
   try {
-    await runPlane({
+    await runStack({
       ...options,
       until: orphaned.signal,
       report: (event) => {

@@ -8,11 +8,11 @@ import { closeSync, openSync } from "node:fs";
 import { CotalError, ErrorCode, isErrorCode } from "../shared/core/contract/errors.ts";
 import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 import { childEnv } from "./child-env.ts";
-import type { PlaneEvent, PlaneInfo, Report } from "./events.ts";
+import type { StackEvent, StackInfo, Report } from "./events.ts";
 import { programPath } from "./program-path.ts";
-import { planePaths, prepareState } from "./state-folder.ts";
+import { launcherPaths, prepareState } from "./state-folder.ts";
 import { userManagerSettings } from "./managed-agents.ts";
-import { userDaemonSettings } from "./plane-settings.ts";
+import { userDaemonSettings } from "./stack-settings.ts";
 
 export type BackgroundOptions = {
   /** Path of the state directory. */
@@ -25,14 +25,14 @@ export type BackgroundOptions = {
 };
 
 export type LauncherMessage =
-  | { readonly kind: "event"; readonly event: PlaneEvent }
-  | { readonly kind: "ready"; readonly facts: PlaneInfo }
+  | { readonly kind: "event"; readonly event: StackEvent }
+  | { readonly kind: "ready"; readonly facts: StackInfo }
   | { readonly kind: "failed"; readonly code: string; readonly message: string; readonly next: string | undefined };
 
 /** Resolves when the space is ready. */
-export async function startInBackground(launch: BackgroundOptions, report: Report): Promise<PlaneInfo> {
+export async function startInBackground(launch: BackgroundOptions, report: Report): Promise<StackInfo> {
   prepareState(launch.state);
-  const stderrFile = openSync(planePaths(launch.state).log("launcher-faults"), "w", 0o600);
+  const stderrFile = openSync(launcherPaths(launch.state).log("launcher-faults"), "w", 0o600);
   const child = spawn(process.execPath, [programPath("launcher/background-main"), JSON.stringify(launch)], {
     stdio: ["ignore", "ignore", stderrFile, "ipc"],
     detached: true,
@@ -46,7 +46,7 @@ export async function startInBackground(launch: BackgroundOptions, report: Repor
     child.once("exit", (code) =>
       reject(
         new CotalError(ErrorCode.Internal, `the background launcher exited with ${code ?? "a signal"}`, {
-          next: `read ${planePaths(launch.state).log("launcher-faults")}`,
+          next: `read ${launcherPaths(launch.state).log("launcher-faults")}`,
         }),
       ),
     );

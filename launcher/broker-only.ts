@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { brokerVersion, findBroker } from "./broker-binary.ts";
 import { assertPortFree, launchBroker } from "./broker-process.ts";
 import { takeLock } from "./lock.ts";
-import { alreadyRunningError } from "./plane.ts";
-import { LOOPBACK, planePaths, prepareState } from "./state-folder.ts";
+import { alreadyRunningError } from "./stack.ts";
+import { LOOPBACK, launcherPaths, prepareState } from "./state-folder.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
 
 const GRACE_MS = 10_000;
@@ -22,7 +22,7 @@ export async function withBroker<T>(state: string, port: number, run: (server: s
     const broker = await launchBroker({
       binary: binary.path,
       config: join(state, "broker", "nats-server.conf"),
-      log: planePaths(state).log("broker"),
+      log: launcherPaths(state).log("broker"),
       host: LOOPBACK,
       port,
     });

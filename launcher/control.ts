@@ -3,14 +3,20 @@
  *
  * Invariants
  * 1. The launcher's record file may be stale, so each process is verified before it is signalled or shown as running.
- * 2. `stopPlane` resolves only after every recorded process has exited.
+ * 2. `stopStack` resolves only after every recorded process has exited.
  */
 import { existsSync } from "node:fs";
 import { OPTIONAL_DAEMONS, daemonsFor } from "../shared/identity/keys/daemons.ts";
 import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
 import { sendsNatsGreeting } from "./broker-process.ts";
 import { isLocked } from "./lock.ts";
-import { type ChildRecord, type PlaneRecord, liveChildren, readPlane, removePlane } from "./plane-record.ts";
+import {
+  type ChildRecord,
+  type StackRecord,
+  liveChildren,
+  readStackRecord,
+  removeStackRecord,
+} from "./stack-record.ts";
 import {
   terminateProcess,
   isAlive,
@@ -18,7 +24,7 @@ import {
   waitForProcessExit,
 } from "../shared/daemon/process/process-identity.ts";
 import { type HealthCheck, failingChecks } from "./readyz.ts";
-import { LOOPBACK, planePaths } from "./state-folder.ts";
+import { LOOPBACK, launcherPaths } from "./state-folder.ts";
 import { stopRemainingAgents } from "./managed-agents.ts";
 
 export type ChildStatus = {
@@ -30,16 +36,16 @@ export type ChildStatus = {
   readonly failing: readonly HealthCheck[];
 };
 
-export type PlaneStatus =
+export type StackStatus =
   | { readonly kind: "none" }
   /** The launcher died without removing its record. `left` lists its children that are still running. */
-  | { readonly kind: "crashed"; readonly record: PlaneRecord; readonly left: readonly ChildRecord[] }
-  | { readonly kind: "running"; readonly record: PlaneRecord; readonly children: readonly ChildStatus[] };
+  | { readonly kind: "crashed"; readonly record: StackRecord; readonly left: readonly ChildRecord[] }
+  | { readonly kind: "running"; readonly record: StackRecord; readonly children: readonly ChildStatus[] };
 
 const STOP_TIMEOUT_MS = 15_000;
 
-export async function planeStatus(state: string): Promise<PlaneStatus> {
-  const record = readPlane(state);
+export async function stackStatus(state: string): Promise<StackStatus> {
+  const record = readStackRecord(state);
   if (record === undefined) {
     await assertReadable(state);
     return { kind: "none" };
@@ -50,9 +56,9 @@ export async function planeStatus(state: string): Promise<PlaneStatus> {
   return { kind: "running", record, children };
 }
 
-/** Throws if a launcher is running but its record is corrupt, which would otherwise look like a stopped plane. */
+/** Throws if a launcher is running but its record is corrupt, which would otherwise look like a stopped stack. */
 async function assertReadable(state: string): Promise<void> {
-  const { record } = planePaths(state);
+  const { record } = launcherPaths(state);
   if (!existsSync(record) || !(await isLocked(state))) return;
   throw new CotalError(
     ErrorCode.FailedPrecondition,
@@ -63,7 +69,7 @@ async function assertReadable(state: string): Promise<void> {
   );
 }
 
-async function childStatus(record: PlaneRecord, name: string): Promise<ChildStatus> {
+async function childStatus(record: StackRecord, name: string): Promise<ChildStatus> {
   const child = record.children.find((candidate) => candidate.name === name);
   if (child === undefined || !isAlive(child.process)) {
     return { name, pid: child?.process.pid ?? 0, restarts: child?.restarts ?? 0, health: "down", failing: [] };
@@ -74,7 +80,7 @@ async function childStatus(record: PlaneRecord, name: string): Promise<ChildStat
 
 type ChildHealth = Pick<ChildStatus, "health" | "failing">;
 
-async function brokerHealth(record: PlaneRecord): Promise<ChildHealth> {
+async function brokerHealth(record: StackRecord): Promise<ChildHealth> {
   return { health: (await sendsNatsGreeting(LOOPBACK, record.port, 2000)) ? "ok" : "silent", failing: [] };
 }
 
@@ -84,9 +90,9 @@ async function daemonHealth(child: ChildRecord): Promise<ChildHealth> {
   return { health: failing.length === 0 ? "ok" : "failing", failing };
 }
 
-/** Stops the plane and waits for its processes to exit. Returns false if nothing was running. */
-export async function stopPlane(state: string): Promise<boolean> {
-  const record = readPlane(state);
+/** Stops the stack and waits for its processes to exit. Returns false if nothing was running. */
+export async function stopStack(state: string): Promise<boolean> {
+  const record = readStackRecord(state);
   if (record === undefined) {
     await assertReadable(state);
     return false;
@@ -97,16 +103,16 @@ export async function stopPlane(state: string): Promise<boolean> {
     await waitForProcessExit(record.launcher, 2000);
   }
   // The launcher may have started another child before it was killed, so read the record again.
-  const orphans = liveChildren(readPlane(state) ?? record);
+  const orphans = liveChildren(readStackRecord(state) ?? record);
   for (const child of orphans.toReversed()) {
     if (await terminateProcess(child.process, 3000)) continue;
     throw new CotalError(ErrorCode.FailedPrecondition, `process ${child.process.pid} (${child.name}) did not exit`, {
       next: "stop it manually",
     });
   }
-  if (readPlane(state)?.startedAt === record.startedAt) {
+  if (readStackRecord(state)?.startedAt === record.startedAt) {
     await stopRemainingAgents(state);
-    removePlane(state);
+    removeStackRecord(state);
   }
   return wasRunning || orphans.length > 0;
 }

@@ -1,7 +1,7 @@
 /** The launcher's progress events. The CLI formats them. */
 import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 
-export type PlaneEvent =
+export type StackEvent =
   /** A start-up step finished. */
   | { readonly kind: "step"; readonly step: string; readonly ms: number; readonly detail?: string }
   /** A child is slow to start. `why` is its failing health check, or says that it is making progress. */
@@ -12,10 +12,10 @@ export type PlaneEvent =
   | { readonly kind: "warning"; readonly message: string; readonly next: string }
   | { readonly kind: "stopping" };
 
-export type Report = (event: PlaneEvent) => void;
+export type Report = (event: StackEvent) => void;
 
 /** Describes the local broker and daemons once they are ready. */
-export type PlaneInfo = {
+export type StackInfo = {
   readonly server: string;
   readonly port: number;
   readonly space: string;

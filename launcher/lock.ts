@@ -9,8 +9,8 @@ import { statSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { retry } from "../shared/core/async/retry.ts";
 import { tryLock } from "../shared/core/keys/file-lock.ts";
-import { runningPlane } from "./plane-record.ts";
-import { planePaths } from "./state-folder.ts";
+import { runningStack } from "./stack-record.ts";
+import { launcherPaths } from "./state-folder.ts";
 
 /** Outlasts `isLocked`, which has to take a file lock for a moment. */
 const FILE_WAIT_MS = 250;
@@ -18,10 +18,10 @@ const FILE_WAIT_MS = 250;
 export type Lock = { readonly release: () => Promise<void> };
 
 /** Locks an existing directory, or `file` off Linux. Returns `undefined` if another process holds the lock. */
-export async function takeLock(state: string, file = planePaths(state).launcherLock): Promise<Lock | undefined> {
+export async function takeLock(state: string, file = launcherPaths(state).launcherLock): Promise<Lock | undefined> {
   if (process.platform !== "linux") {
     // The launcher of an earlier version holds no lock.
-    if (runningPlane(state) !== undefined) return undefined;
+    if (runningStack(state) !== undefined) return undefined;
     const release = await retry({ until: Boolean, delay: 25, timeoutMs: FILE_WAIT_MS }, () => tryLock(file));
     return release && { release: () => Promise.resolve(release()) };
   }
@@ -40,9 +40,9 @@ export async function takeLock(state: string, file = planePaths(state).launcherL
 /** Tests the lock without keeping it. */
 export function isLocked(state: string): Promise<boolean> {
   if (process.platform !== "linux") {
-    const release = tryLock(planePaths(state).launcherLock);
+    const release = tryLock(launcherPaths(state).launcherLock);
     release?.();
-    return Promise.resolve(release === undefined || runningPlane(state) !== undefined);
+    return Promise.resolve(release === undefined || runningStack(state) !== undefined);
   }
   return new Promise((resolve) => {
     const socket = connect({ path: lockName(state) });

@@ -6,7 +6,7 @@ import { readIfThere } from "../shared/core/files.ts";
 import { killLeftovers } from "../services/manager/runner/descendants.ts";
 import { ProcessIdentity, terminateProcess } from "../shared/daemon/process/process-identity.ts";
 import { parseJson } from "../shared/core/contract/json.ts";
-import { knownSpaces, planePaths } from "./state-folder.ts";
+import { knownSpaces, launcherPaths } from "./state-folder.ts";
 
 /** The launcher drops all other `COTAL_MANAGER_*` variables. */
 const USER_SETTINGS = [
@@ -32,10 +32,12 @@ export function userManagerSettings(): Record<string, string> {
 /** `state` is the state directory. The manager replaces `{space}` in these paths with each space's name. */
 export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
   return {
-    COTAL_MANAGER_DATA: planePaths(state).managed("{space}"),
-    COTAL_MANAGER_EXCHANGE: planePaths(state).face("{space}"),
+    COTAL_MANAGER_DATA: launcherPaths(state).managed("{space}"),
+    COTAL_MANAGER_EXCHANGE: launcherPaths(state).face("{space}"),
     COTAL_MANAGER_WORKSPACE: process.cwd(),
-    ...(process.env["COTAL_MANAGER_WORKSPACE"] ? {} : { COTAL_MANAGER_PROJECT: planePaths(state).project("{space}") }),
+    ...(process.env["COTAL_MANAGER_WORKSPACE"]
+      ? {}
+      : { COTAL_MANAGER_PROJECT: launcherPaths(state).project("{space}") }),
     ...userManagerSettings(),
     ...(personas === undefined ? {} : { COTAL_MANAGER_PERSONAS: personas }),
   };
@@ -53,7 +55,7 @@ export function storedAgents(state: string, space: string): z.infer<typeof Store
 }
 
 function agentDirectories(state: string, space: string): string[] {
-  const agents = join(planePaths(state).managed(space), "agents");
+  const agents = join(launcherPaths(state).managed(space), "agents");
   return existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : [];
 }
 

@@ -11,7 +11,7 @@ import type { Report } from "./events.ts";
 import { openLogFile } from "./log-file.ts";
 import { programPath } from "./program-path.ts";
 import type { Recorder } from "./recorder.ts";
-import { LOOPBACK, knownSpaces, planePaths } from "./state-folder.ts";
+import { LOOPBACK, knownSpaces, launcherPaths } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 
 export const NOTIFIER = "notifier";
@@ -43,7 +43,7 @@ export function webhookPaths({ state, space }: SpaceLocation) {
 }
 
 /** Writing this file makes the launcher check whether the notifier is needed. */
-export const changeSignalFile = (state: string): string => join(planePaths(state).run, "notify.changed");
+export const changeSignalFile = (state: string): string => join(launcherPaths(state).run, "notify.changed");
 
 export const DESKTOP_PROGRAM = process.platform === "darwin" ? "osascript" : "notify-send";
 
@@ -103,7 +103,7 @@ export function superviseNotifier(
     const onChange = (_: unknown, name: string | null): void => {
       if (name === null || name === basename(changeSignalFile(state))) update();
     };
-    watch(planePaths(state).run, { signal, persistent: false }, onChange).on("error", warn);
+    watch(launcherPaths(state).run, { signal, persistent: false }, onChange).on("error", warn);
   } catch {
     // Without a watch, the notifier starts at the next `cotal up`. `cotal notify set` says so.
   }
@@ -111,7 +111,7 @@ export function superviseNotifier(
 }
 
 function launchNotifier(state: string, listening: (port: number) => void): Promise<Child> {
-  const log = planePaths(state).log(NOTIFIER);
+  const log = launcherPaths(state).log(NOTIFIER);
   const file = openLogFile(log);
   const args = [programPath("cli/main"), "notify", "serve", "--all-local", "--json", "--state", state];
   const child = spawn(process.execPath, ["--max-semi-space-size=1", ...args], {

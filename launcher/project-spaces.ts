@@ -15,7 +15,7 @@ import { createPrivate, trustPaths, writePrivate } from "../shared/identity/keys
 import { caseVariant } from "../shared/identity/keys/space-case.ts";
 import { storedAgents } from "./managed-agents.ts";
 import { findProject, realPath, searchPath } from "./project.ts";
-import { DEFAULT_SPACE, knownSpaces, planePaths } from "./state-folder.ts";
+import { DEFAULT_SPACE, knownSpaces, launcherPaths } from "./state-folder.ts";
 
 export type ProjectSpace = { readonly space: string; readonly record: ProjectRecord };
 
@@ -23,7 +23,7 @@ export type ProjectSpace = { readonly space: string; readonly record: ProjectRec
 const MAX_NAME_LENGTH = 24;
 
 export function projectOf(state: string, space: string): ProjectRecord | undefined {
-  return readProjectRecord(planePaths(state).project(space));
+  return readProjectRecord(launcherPaths(state).project(space));
 }
 
 export function projectSpaces(state: string): ProjectSpace[] {
@@ -69,11 +69,11 @@ export function claimSpace(state: string, project: string, fields: Partial<Proje
 
 /** Does nothing if the space already has a project. */
 export function recordProject(state: string, space: string, project: string, fields: Partial<ProjectRecord>): void {
-  createPrivate(planePaths(state).project(space), () => JSON.stringify({ ...newRecord(project), ...fields }));
+  createPrivate(launcherPaths(state).project(space), () => JSON.stringify({ ...newRecord(project), ...fields }));
 }
 
 export function updateProject(state: string, space: string, record: ProjectRecord): void {
-  writePrivate(planePaths(state).project(space), JSON.stringify(record));
+  writePrivate(launcherPaths(state).project(space), JSON.stringify(record));
 }
 
 /**
@@ -152,7 +152,7 @@ function spaceNameFor(project: string): string {
 
 /** Whether the name belongs to a space, which may also be a remote one that the user has signed in to. */
 function hasOtherFiles(state: string, space: string): boolean {
-  const record = basename(planePaths(state).project(space));
+  const record = basename(launcherPaths(state).project(space));
   return entriesOf(trustPaths(state).space(space)).some((entry) => !entry.startsWith(record));
 }
 

@@ -1,15 +1,15 @@
 /**
- * Keeps the launcher's record of its processes (`plane-record.ts`) up to date as children start and exit.
+ * Keeps the launcher's record of its processes (`stack-record.ts`) up to date as children start and exit.
  *
  * A child is recorded as soon as it has a PID, so it can be found if the launcher is killed. `end` stops all writes.
  */
 import { isDeepStrictEqual } from "node:util";
-import { type PlaneRecord, removePlane, writePlane } from "./plane-record.ts";
+import { type StackRecord, removeStackRecord, writeStackRecord } from "./stack-record.ts";
 import type { Supervised } from "./supervisor.ts";
 
 export type Recorder = {
-  readonly begin: (record: PlaneRecord) => void;
-  readonly phase: (phase: PlaneRecord["phase"]) => void;
+  readonly begin: (record: StackRecord) => void;
+  readonly phase: (phase: StackRecord["phase"]) => void;
   /** Moves the daemons on standby to those that should be running. */
   readonly endStandby: () => void;
   /** Sets a child's health port, or clears it while the child restarts. */
@@ -21,10 +21,10 @@ export type Recorder = {
 };
 
 export function createRecorder(state: string, supervised: readonly Supervised[]): Recorder {
-  let record: PlaneRecord | undefined;
-  let written: PlaneRecord | undefined;
+  let record: StackRecord | undefined;
+  let written: StackRecord | undefined;
   const ports = new Map<string, number>();
-  const children = (): PlaneRecord["children"] =>
+  const children = (): StackRecord["children"] =>
     supervised.flatMap(({ name, child, restarts }) => {
       const running = child();
       const health = ports.get(name);
@@ -42,7 +42,7 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
     if (record === undefined) return;
     const next = { ...record, children: children() };
     // Each write waits for the disk.
-    if (!isDeepStrictEqual(next, written)) writePlane(state, next);
+    if (!isDeepStrictEqual(next, written)) writeStackRecord(state, next);
     written = next;
   };
   return {
@@ -69,7 +69,7 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
     write,
     end: () => {
       record = undefined;
-      removePlane(state);
+      removeStackRecord(state);
     },
   };
 }

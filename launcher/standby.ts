@@ -9,19 +9,19 @@ import { join } from "node:path";
 import { repeat } from "../shared/core/async/retry.ts";
 import { toCotalError } from "../shared/core/contract/errors.ts";
 import type { Report } from "./events.ts";
-import { userDaemonSettings } from "./plane-settings.ts";
-import { planePaths } from "./state-folder.ts";
+import { userDaemonSettings } from "./stack-settings.ts";
+import { launcherPaths } from "./state-folder.ts";
 
 export const GATEWAY = "serving";
 const RETRY = { baseMs: 1000, capMs: 15_000 };
 
 /** Call it before anything creates the broker's folder. */
 export function standByIfNew(state: string): void {
-  if (!existsSync(join(state, "broker"))) writeFileSync(planePaths(state).servingStandby, "", { mode: 0o600 });
+  if (!existsSync(join(state, "broker"))) writeFileSync(launcherPaths(state).servingStandby, "", { mode: 0o600 });
 }
 
 export function isOnStandby(state: string): boolean {
-  const { servingStandby, servingPort, log } = planePaths(state);
+  const { servingStandby, servingPort, log } = launcherPaths(state);
   // An earlier version starts the gateway without removing the file.
   const hasRun = existsSync(servingPort) || existsSync(log(GATEWAY));
   return existsSync(servingStandby) && !hasRun && Object.keys(userDaemonSettings(GATEWAY)).length === 0;
@@ -29,7 +29,7 @@ export function isOnStandby(state: string): boolean {
 
 /** A running launcher starts the gateway now, and later ones start it with the other daemons. */
 export function endStandby(state: string): void {
-  rmSync(planePaths(state).servingStandby, { force: true });
+  rmSync(launcherPaths(state).servingStandby, { force: true });
 }
 
 type Options = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };
@@ -54,7 +54,7 @@ export async function startWhenNeeded(
 
 /** Resolves when `endStandby` is called or the signal aborts, or at once if the file cannot be watched. */
 async function untilStandbyEnds(state: string, signal: AbortSignal): Promise<void> {
-  const { run, servingStandby } = planePaths(state);
+  const { run, servingStandby } = launcherPaths(state);
   await new Promise<void>((resolve, reject) => {
     const check = (): void => {
       if (!existsSync(servingStandby)) watcher.close();

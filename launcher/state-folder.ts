@@ -5,7 +5,7 @@
  * - `trust/`, `spaces/`: keys and credentials (shared/identity/keys/folder.ts)
  * - `spaces/NAME/project.json`: the project in which the space's agents work (`project-spaces.ts`)
  * - `plane.json`: the saved port and auth mode
- * - `run/`: a second `plane.json`, which lists the running broker and daemons (`plane-record.ts`), and the token
+ * - `run/`: a second `plane.json`, which lists the running broker and daemons (`stack-record.ts`), and the token
  *   exchange files, which are secret and have mode 0600
  * - `logs/`: one size-limited log per child process of the launcher
  */
@@ -36,7 +36,7 @@ export function defaultState(env: Env): string {
   return base !== undefined && base !== "" ? join(base, "cotal") : join(homedir(), ".local", "state", "cotal");
 }
 
-export function planePaths(state: string) {
+export function launcherPaths(state: string) {
   const log = (name: string) => join(state, "logs", `${name}.log`);
   return {
     run: join(state, "run"),
@@ -77,7 +77,7 @@ const OWN_ENTRIES: ReadonlySet<string> = new Set([
  * changing its mode could lock other users out.
  */
 export function prepareState(state: string): void {
-  const { run, logs } = planePaths(state);
+  const { run, logs } = launcherPaths(state);
   try {
     if (!isStateDirectory(state)) throw unrelatedFilesError(state);
     for (const directory of [state, run, logs]) {
@@ -124,29 +124,29 @@ function unrelatedFilesError(state: string): CotalError {
   );
 }
 
-export const SavedPlaneSettings = z.looseObject({
+export const SavedStackSettings = z.looseObject({
   v: z.literal(1),
   port: z.number().int().min(1).max(65_535),
   auth: AuthMode,
   /** The spaces of a broker in auth mode `open`. They are recorded nowhere else. */
   spaces: z.array(z.string().regex(SPACE_TOKEN)).optional(),
 });
-export type SavedPlaneSettings = z.infer<typeof SavedPlaneSettings>;
+export type SavedStackSettings = z.infer<typeof SavedStackSettings>;
 
 /** Returns the settings saved by an earlier `cotal up`, if any. */
-export function readSavedSettings(state: string): SavedPlaneSettings | undefined {
-  const path = planePaths(state).savedSettings;
+export function readSavedSettings(state: string): SavedStackSettings | undefined {
+  const path = launcherPaths(state).savedSettings;
   const text = readIfThere(path);
   if (text === undefined) return undefined;
-  const parsed = SavedPlaneSettings.safeParse(parseJson(text));
+  const parsed = SavedStackSettings.safeParse(parseJson(text));
   if (parsed.success) return parsed.data;
   throw new CotalError(ErrorCode.FailedPrecondition, `cannot parse ${path}`, {
     next: 'restore it with the original auth mode, for example {"v":1,"port":4222,"auth":"user"}',
   });
 }
 
-export function writeSavedSettings(state: string, settings: SavedPlaneSettings): void {
-  writePrivate(planePaths(state).savedSettings, JSON.stringify(settings));
+export function writeSavedSettings(state: string, settings: SavedStackSettings): void {
+  writePrivate(launcherPaths(state).savedSettings, JSON.stringify(settings));
 }
 
 /**
@@ -154,7 +154,7 @@ export function writeSavedSettings(state: string, settings: SavedPlaneSettings):
  * starting any child.
  */
 export function sweepState(state: string): void {
-  const { run, savedSettings } = planePaths(state);
+  const { run, savedSettings } = launcherPaths(state);
   sweepStaged(run, () => true);
   sweepStaged(state, (file) => file === basename(savedSettings));
   const { auth } = trustPaths(state);

@@ -3,9 +3,9 @@ import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
 import { storedAgents } from "../../launcher/managed-agents.ts";
-import { predatesProjects, runningPlane } from "../../launcher/plane-record.ts";
+import { predatesProjects, runningStack } from "../../launcher/stack-record.ts";
 import { findProject, realPath } from "../../launcher/project.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { readPersonaFile } from "../../shared/agents/files/persona-file.ts";
 import { TEAM_FILE, readTeamFile } from "../../shared/agents/files/team-file.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
@@ -46,13 +46,13 @@ export async function checkedWorkspace(
 ): Promise<string | undefined> {
   const workspace = await workspaceOf(target, session);
   if (workspace === undefined) return undefined;
-  const plane = runningPlane(target.state);
-  if (plane?.server !== target.server) {
+  const stack = runningStack(target.state);
+  if (stack?.server !== target.server) {
     noteOtherDirectory(out, `the agents of space ${target.space}`, workspace);
     return workspace;
   }
   const isOtherProject = findProject(".") !== undefined && !isInCurrentProject(workspace);
-  if (isOtherProject && predatesProjects(plane) && !choosesSpace(options)) {
+  if (isOtherProject && predatesProjects(stack) && !choosesSpace(options)) {
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       `the agents of space ${target.space} work in ${workspace}, because an earlier version started it there`,
@@ -65,7 +65,7 @@ export async function checkedWorkspace(
 
 /** Names the personas that `cotal team up` installed from a team file in another project. */
 export function noteOtherTeams(out: Output, { state, space }: Target, workspace: string): void {
-  const folder = planePaths(state).installedPersonas(space);
+  const folder = launcherPaths(state).installedPersonas(space);
   for (const file of existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith(".md")) : []) {
     try {
       const { name, cwd = workspace } = readPersonaFile(join(folder, file)).persona;

@@ -1,7 +1,7 @@
 /** Finds what would make `cotal team up` fail, before it stops an agent or changes a persona. */
 import { join } from "node:path";
 import { readIfThere } from "../../shared/core/files.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
 import { type ActorPermissions, excessDelegation } from "../../services/auth/plane/envelope.ts";
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../services/manager/personas/defined.ts";
@@ -65,7 +65,7 @@ async function hostsFor({ agents, target }: TeamContext): Promise<ManagerInfo[]>
 }
 
 const localInstance = ({ state, space }: Target): string | undefined =>
-  readIfThere(join(planePaths(state).managed(space), "instance"))?.trim();
+  readIfThere(join(launcherPaths(state).managed(space), "instance"))?.trim();
 
 /** Applies the rules of `persona-set` to all the personas, so that none is stored if one would be refused. */
 async function checkDefinitions(agents: Agents, changes: readonly TeamChange[]): Promise<void> {

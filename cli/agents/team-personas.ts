@@ -1,7 +1,7 @@
 /** Stores a team's personas where its manager finds them. */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { CANDIDATE_PREFIX } from "../../services/manager/personas/catalog.ts";
 import { type Agents, personaVersion } from "../../shared/agents/client/agents.ts";
 import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts";
@@ -12,7 +12,7 @@ import { assertSandboxKnown } from "../../shared/agents/client/sandbox-support.t
 
 /** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
 export const isLocal = ({ auth, state, space }: Target): boolean =>
-  auth !== undefined && existsSync(planePaths(state).managed(space));
+  auth !== undefined && existsSync(launcherPaths(state).managed(space));
 
 /**
  * Installs a persona, or removes it if it has no `text`. For a local manager this writes the file directly, because a
@@ -24,7 +24,7 @@ export async function storePersona(agents: Agents, target: Target, name: string,
     return;
   }
   await assertSandboxKnown(text ?? "", agents.managers);
-  const path = join(planePaths(target.state).installedPersonas(target.space), `${name}.md`);
+  const path = join(launcherPaths(target.state).installedPersonas(target.space), `${name}.md`);
   if (text === undefined) rmSync(path, { force: true });
   else writePrivate(path, text);
 }

@@ -19,7 +19,7 @@ import { type AskedView, DevToken, ExchangePath, LocalExchangeFile } from "../..
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import {
   type Login,
   type LoginLocation,
@@ -112,7 +112,7 @@ export function exchangeAt(location: LoginLocation, url: string | undefined): Ex
 
 /** Reads the address and access secret (`capability`) that the local auth service wrote when it started. */
 function readLocalExchange({ state, space }: LoginLocation): ExchangeAt {
-  const path = planePaths(state).face(space);
+  const path = launcherPaths(state).face(space);
   let text: string;
   try {
     text = readFileSync(path, "utf8");

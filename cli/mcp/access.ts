@@ -1,6 +1,6 @@
 /** For `cotal mcp`: looks up the broker's current address and the agent's credentials and permissions. */
 import { existsSync } from "node:fs";
-import { runningPlane } from "../../launcher/plane-record.ts";
+import { runningStack } from "../../launcher/stack-record.ts";
 import type { Credentials } from "../../shared/identity/client/identity.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -68,5 +68,5 @@ async function readAccess(options: McpOptions, out: Output): Promise<Access> {
 function isKnownSpace(target: Target): boolean {
   const { hasExplicitServer, state, space, auth } = target;
   if (hasExplicitServer || isUserSpace(target) || existsSync(trustPaths(state).operatorCreds(space))) return true;
-  return auth === "open" && runningPlane(state) !== undefined;
+  return auth === "open" && runningStack(state) !== undefined;
 }

@@ -1,6 +1,6 @@
 /** Checks the notifications and triggers of this state directory. Each check returns undefined if there are none. */
 import { webhookPaths } from "../../launcher/notifier.ts";
-import { runningPlane } from "../../launcher/plane-record.ts";
+import { runningStack } from "../../launcher/stack-record.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { deploymentOf } from "../../shared/core/keys/deployment.ts";
@@ -22,7 +22,7 @@ const error = (check: string, message: string, next: string): Finding => ({ chec
 
 export function startNotifierAdvice({ state, server, hasExplicitServer }: Target): string {
   if (deploymentOf() === "compose") return "run docker compose --profile notify up -d --no-deps notifier";
-  if (runningPlane(state)?.server === server) return "run cotal notify serve, or cotal down and cotal up";
+  if (runningStack(state)?.server === server) return "run cotal notify serve, or cotal down and cotal up";
   return hasExplicitServer ? "keep cotal notify serve running" : "start the space with cotal up";
 }
 

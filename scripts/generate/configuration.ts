@@ -5,7 +5,7 @@
 import { KeyFile, LedgerFile, REQUESTER_FILE } from "../../shared/identity/keys/daemon-folder.ts";
 import { DAEMONS, DAEMON_NAMES, type DaemonName, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
 import { loginPath } from "../../cli/identity/login-file.ts";
-import { DEFAULT_PORT, planePaths } from "../../launcher/state-folder.ts";
+import { DEFAULT_PORT, launcherPaths } from "../../launcher/state-folder.ts";
 import { consoleConfig } from "../../console/server/config.ts";
 import { authConfig } from "../../services/auth/config.ts";
 import { deliveryConfig } from "../../services/delivery/config.ts";
@@ -184,7 +184,7 @@ function settingsTable(config: Pick<Config<unknown>, "settings">): string {
 
 function stateRows(): string[][] {
   const trust = trustPaths("<state>");
-  const plane = planePaths("<state>");
+  const launcher = launcherPaths("<state>");
   const space = "<space>";
   const rows: readonly (readonly [string, string, string])[] = [
     [trust.operatorKey, "The broker's operator key", "trust program"],
@@ -223,9 +223,9 @@ function stateRows(): string[][] {
     [trust.initialiserLock, "Lock held while container volumes are prepared", "container initialiser"],
     [trust.commandLock(space), "Lock held while a command writes its files", "command line"],
     ["<state>/broker", "The broker's configuration, accounts and data", "broker"],
-    [plane.savedSettings, "The port and auth mode chosen at the first start", "launcher"],
-    [plane.record, "The running processes", "launcher, command line"],
-    [plane.log("<name>"), "The size-limited log of one process", "you"],
+    [launcher.savedSettings, "The port and auth mode chosen at the first start", "launcher"],
+    [launcher.record, "The running processes", "launcher, command line"],
+    [launcher.log("<name>"), "The size-limited log of one process", "you"],
   ];
   return rows.map(([path, what, reader]) => [code(path), what, reader]);
 }

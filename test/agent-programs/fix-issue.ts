@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { readPlane } from "../../launcher/plane-record.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
 import { sigkill } from "../support/managed-space.ts";
 import { until } from "../support/until.ts";
 import { issueOpened } from "../webhooks/support/webhooks.ts";
@@ -34,7 +34,7 @@ export async function fixIssue(machine: OfflineMachine, cotal: readonly string[]
   const runTest = async () => (await start(["node", "add.test.js"], { reject: false })).exitCode;
   const commits = async () => (await start(["git", "log", "--format=%s", "main"])).stdout.split("\n");
   let state = "";
-  const hostPid = () => readPlane(state)?.children.find(({ name }) => name === "workflow")?.process.pid;
+  const hostPid = () => readStackRecord(state)?.children.find(({ name }) => name === "workflow")?.process.pid;
 
   // The script's word is only in the issue, so the agents follow it only if the issue's text reaches them.
   let killedHost: number | undefined;

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writ
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { cli } from "../support/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
 import { git } from "../support/repository.ts";
@@ -46,7 +46,7 @@ function teamUp(agents: string, state: string, ...flags: string[]) {
 }
 
 async function snapshot() {
-  const installed = planePaths(space.state).installedPersonas("main");
+  const installed = launcherPaths(space.state).installedPersonas("main");
   const [{ agents }, { personas }] = await Promise.all([space.agents.list(), space.agents.personas()]);
   return {
     agents: agents.map(({ name, pid }) => ({ name, pid })),

@@ -2,7 +2,7 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { Plane } from "../../shared/sdk/index.ts";
 import { cli, including, processesUsing } from "../support/cli.ts";
 import { personaText, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
@@ -90,7 +90,7 @@ test.each(["kept", "lost"])("a restore brings agents back when the manager's dat
   const { agents } = await start({}, async (state, port) => {
     expect(await cli(["restore", backup, "--state", state, "--port", String(port)])).toMatchObject({ code: 0 });
     if (data === "kept")
-      cpSync(planePaths(original.state).managed("main"), planePaths(state).managed("main"), { recursive: true });
+      cpSync(launcherPaths(original.state).managed("main"), launcherPaths(state).managed("main"), { recursive: true });
   });
   const after = await untilAgent(agents, "writer", { state: "idle" });
   expect(after.uid).not.toBe(before.uid);

@@ -8,8 +8,8 @@ import { connect as connectTcp, createServer } from "node:net";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { daemonEnv } from "../../launcher/plane-settings.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { daemonEnv } from "../../launcher/stack-settings.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { agentsOf } from "../../shared/agents/client/index.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
 import { newAuthority } from "../support/certificates.ts";
@@ -230,7 +230,7 @@ test("after a restore, a remote manager registers again and its agent returns", 
   expect(await stopManager()).toMatchObject({ code: 0 });
   await original.json("down");
 
-  const dataIn = (state: string): string => planePaths(state).remoteManager("main", "laptop");
+  const dataIn = (state: string): string => launcherPaths(state).remoteManager("main", "laptop");
   const restored = await startManagedSpace({}, async (state, port) => {
     expect(await cli(["restore", backup, "--state", state, "--port", String(port)])).toMatchObject({ code: 0 });
     cpSync(dataIn(original.state), dataIn(state), { recursive: true });

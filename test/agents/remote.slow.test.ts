@@ -11,7 +11,7 @@ import {
   registerAsPerson,
   registerAsPlatform,
 } from "../../cli/agents/manager/registration.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { claimInstance } from "../../services/manager/instance.ts";
 import { operationsWithoutExecution } from "../../services/manager/no-execution.ts";
 import { relayOn } from "../../services/manager/remote/hosting.ts";
@@ -122,7 +122,7 @@ test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and r
   await expect(space.agents.spawn({ persona: "helper" })).rejects.toMatchObject(refusal);
   for (const cwd of [".", "missing"])
     await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
-  expect(readdirSync(planePaths(space.state).managed("main"))).not.toContain("agents");
+  expect(readdirSync(launcherPaths(space.state).managed("main"))).not.toContain("agents");
 });
 
 test("W9.12 W10.11 W10.15 a stock client finds its owner's manager, and spawns there through the view", async () => {

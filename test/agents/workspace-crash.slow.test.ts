@@ -3,7 +3,7 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { readPlane } from "../../launcher/plane-record.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
 import type { Step } from "../../services/manager/host-api.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { identify } from "../../shared/daemon/process/process-identity.ts";
@@ -186,7 +186,7 @@ test(
     const names = Object.keys(commands);
     await expect.poll(() => names.flatMap(pidsOf).filter(identify), POLL).toHaveLength(3);
     const interrupted = names.flatMap(pidsOf);
-    sigkill(readPlane(space.state)?.children.find(({ name }) => name === "manager")?.process?.pid);
+    sigkill(readStackRecord(space.state)?.children.find(({ name }) => name === "manager")?.process?.pid);
 
     const output = { once: { outcome: "unknown" }, again: { ok: true }, land: { landed: true } };
     expect(await runs.result(runId)).toMatchObject({ output });

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { readPlane } from "../../launcher/plane-record.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
 import { freePort } from "../support/nats-server.ts";
 import { pause } from "./jobs.ts";
 import { type Report, benchLine } from "./line.ts";
@@ -55,9 +55,9 @@ async function measure(program: string, settleMs: number, measureMs: number): Pr
   const upMs = await time("up", "--detach", "--port", port);
 
   await pause(settleMs);
-  const plane = readPlane(state);
-  if (plane === undefined) throw new Error("the space has stopped");
-  const pids = [plane.launcher.pid, ...plane.children.map((child) => child.process.pid)];
+  const stack = readStackRecord(state);
+  if (stack === undefined) throw new Error("the space has stopped");
+  const pids = [stack.launcher.pid, ...stack.children.map((child) => child.process.pid)];
   const before = schedulerCounts(pids);
   await pause(measureMs);
   const after = schedulerCounts(pids);

@@ -9,7 +9,7 @@ import { COMMAND_GROUPS } from "../../cli/command-table.ts";
 import { CliPath } from "../../cli/console/messages.ts";
 import { Exit } from "../../cli/core/exit.ts";
 import { createProgram } from "../../cli/run.ts";
-import { readPlane } from "../../launcher/plane-record.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { child, children, parseSource, resolveImport } from "../../scripts/check/source.ts";
 import { generateMetrics } from "../../scripts/generate/metrics.ts";
@@ -101,7 +101,7 @@ async function endpointCommands(): Promise<string[]> {
 /** What the running daemons serve on their health ports. */
 async function daemonPages(state: string): Promise<string[]> {
   const lines: string[] = [];
-  for (const { name, health } of readPlane(state)?.children ?? []) {
+  for (const { name, health } of readStackRecord(state)?.children ?? []) {
     if (health === undefined) continue;
     for (const path of ["/livez", "/readyz", "/metrics"]) {
       const response = await fetch(`http://127.0.0.1:${health}${path}`);

@@ -2,7 +2,7 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test, vi } from "vitest";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { runnerProgram } from "../../services/manager/runner/files.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { matching } from "../support/cli.ts";
@@ -40,7 +40,7 @@ test.concurrent("a restart that cannot reach the token exchange is not a crash",
   const { agents, state, stop } = await startManagedSpace();
   onTestFinished(stop);
   const agent = await agents.spawn({ persona: "helper", supervise: { maxRestarts: 1, restartWindowMs: 3_600_000 } });
-  const address = planePaths(state).face("main");
+  const address = launcherPaths(state).face("main");
   renameSync(address, `${address}.moved`);
   sigkill(agent.pid);
   const log = async (): Promise<string> => JSON.stringify(await collect(agents.logs("helper")));

@@ -20,7 +20,7 @@ import {
   readLogin,
   writeLogin,
 } from "../../cli/identity/login-file.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import { newBearerJwk } from "../../shared/identity/keys/bearer.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
@@ -233,7 +233,7 @@ describe("by browser", () => {
 test("needs no arguments on the space's own machine", async () => {
   const away = place;
   place = { state: space.state, space: "main" };
-  symlinkSync(join("auth", "exchange-main.json"), planePaths(space.state).face("main"));
+  symlinkSync(join("auth", "exchange-main.json"), launcherPaths(space.state).face("main"));
   const ran = await signIn(alice);
   expect(ran.items()).toMatchObject([{ kind: "login", by: "provider", issuer: idp.issuer }]);
   expect(kept()).not.toHaveProperty("exchange");

@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { type TestContext, expect, test, vi } from "vitest";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { type Session, type SessionEvent, connect } from "../../shared/sdk/index.ts";
 import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
@@ -42,7 +42,7 @@ async function setUp(context: Pick<TestContext, "onTestFinished">): Promise<Setu
   context.onTestFinished(() => idp.stop());
   const kept = await createStoredSignIn(idp, "alice");
   context.onTestFinished(() => rmSync(kept.place.state, { recursive: true }));
-  const face = planePaths(kept.place.state).face("main");
+  const face = launcherPaths(kept.place.state).face("main");
   writePrivate(face, JSON.stringify({ url: exchange.url, capability: exchange.capability }));
   const open: Setup["open"] = async (actor) => {
     const told: SessionEvent[] = [];

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
@@ -36,7 +36,7 @@ test("cotal up renews every credential, and no daemon has to reopen the space", 
   const { expires } = readCredsFile(trustPaths(state).operatorCreds("main")).view;
   expect(expires).toBeLessThanOrEqual(Date.now() / 1000 + LIFETIME_SECONDS);
   for (const daemon of DAEMON_NAMES) {
-    const log = readFileSync(planePaths(state).log(daemon), "utf8");
+    const log = readFileSync(launcherPaths(state).log(daemon), "utf8");
     expect(log).toContain('"status":"down"');
     expect(log.match(/Serving the space/g)?.length === 1 || log).toBe(true);
     expect(log).not.toContain("The broker rejected");

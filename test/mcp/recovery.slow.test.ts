@@ -8,7 +8,7 @@ import Fastify from "fastify";
 import { type JWK, SignJWT, decodeJwt, decodeProtectedHeader } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { post } from "../../shared/identity/client/exchange.ts";
 import { type Session, type SessionEvent, connect } from "../../shared/sdk/index.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
@@ -68,7 +68,7 @@ async function startBehindProxy(actor: string) {
 /** Puts a proxy in front of the test space's exchange that makes its next `count` bearer tokens expire after 6 s. */
 async function shortenBearers(count = Infinity): Promise<void> {
   let shortened = 0;
-  const file = planePaths(space.state).face("main");
+  const file = launcherPaths(space.state).face("main");
   const face = LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8")));
   const key = JSON.parse(readFileSync(join(space.state, "spaces/main/auth/bearer.jwk"), "utf8")) as JWK;
   const proxy = Fastify({ forceCloseConnections: true }).post("/*", async (request, reply) => {

@@ -15,7 +15,7 @@ const PATIENCE_MS = 60_000;
 
 afterAll(stopAllProcesses);
 
-async function withPlane(auth: string, run: (space: LocalSpace) => Promise<void>): Promise<void> {
+async function withStack(auth: string, run: (space: LocalSpace) => Promise<void>): Promise<void> {
   const space = await startLocalSpace("--auth", auth);
   try {
     await run(space);
@@ -25,7 +25,7 @@ async function withPlane(auth: string, run: (space: LocalSpace) => Promise<void>
 }
 
 test("W12.04 steps 1-5 and 7: two owners meet in team.backend, write to each other, and a late joiner catches up", () =>
-  withPlane("static", async (space) => {
+  withStack("static", async (space) => {
     // 1: a space, and credentials of two owners.
     const file = (actor: string): string => join(space.state, `${actor}.creds`);
     const minted = new Map<string, Item | undefined>();
@@ -91,7 +91,7 @@ test("W12.04 steps 1-5 and 7: two owners meet in team.backend, write to each oth
   }));
 
 test("W12.04 W12.01 steps 1-7 where people sign in: durable members, a request that one reviewer takes, and a late joiner", () =>
-  withPlane("user", async (space) => {
+  withStack("user", async (space) => {
     // 1: the space and its grants, usable as soon as `cotal up` returns.
     const lists = ["--subscribe", "team.>", "--publish", "team.>"];
     for (const name of ["alice", "bob", "late"]) await space.json("actor", "grant", name, ...lists);

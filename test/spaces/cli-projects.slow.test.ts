@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { readPlane, writePlane } from "../../launcher/plane-record.ts";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { readStackRecord, writeStackRecord } from "../../launcher/stack-record.ts";
+import { launcherPaths } from "../../launcher/state-folder.ts";
 import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/cli.ts";
 import { personaText } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
@@ -159,14 +159,14 @@ test("a second up names the keys and options that the agents do not get", async 
 });
 
 test("services that an earlier version started refuse work for another project", async () => {
-  const record = readPlane(local.state);
+  const record = readStackRecord(local.state);
   if (record === undefined) throw new Error("no space is running");
   const fourth = join(root, "fourth");
   createRepository(fourth);
-  writePlane(local.state, { ...record, manager: undefined });
+  writeStackRecord(local.state, { ...record, manager: undefined });
   const refused = await run(fourth, "run", "start", join(root, "empty.js"));
   const chosen = await run(fourth, "run", "start", join(root, "empty.js"), "--space", "main");
-  writePlane(local.state, record);
+  writeStackRecord(local.state, record);
   expect([refused.code, chosen.code]).toEqual([1, 0]);
   expect(refused.err).toContain("run cotal down and cotal up");
 });
@@ -175,7 +175,7 @@ test("down names every project, and each keeps its space and agents after up in 
   const { out } = await run(first, "down");
   for (const project of [first, second, third]) expect(out).toContain(project);
   // An earlier version wrote no record.
-  rmSync(planePaths(local.state).project("main"));
+  rmSync(launcherPaths(local.state).project("main"));
   expect(await json(third, ...upArgs())).toMatchObject([{ project: third }]);
   for (const project of [first, second, third]) await expectAgents(project, { coder: project });
 });

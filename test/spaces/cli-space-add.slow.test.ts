@@ -1,7 +1,7 @@
 /** `cotal space add` returns only when every daemon serves the new space. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { readPlane } from "../../launcher/plane-record.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
 import { eventually, withDaemons } from "../support/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
@@ -13,7 +13,7 @@ afterAll(() => local.stop());
 
 /** Runs `during` while the daemon is paused. */
 async function paused<T>(daemon: string, during: () => Promise<T>): Promise<T> {
-  const child = readPlane(local.state)?.children.find(({ name }) => name === daemon);
+  const child = readStackRecord(local.state)?.children.find(({ name }) => name === daemon);
   if (child === undefined) throw new Error(`${daemon} is not running`);
   process.kill(child.process.pid, "SIGSTOP");
   try {
@@ -43,7 +43,7 @@ test.each([
   expect(await adding.ended).toMatchObject({ code: 0 });
   for (const command of commands) expect(await local.run(...command, "--space", space)).toMatchObject({ code: 0 });
   // The alert about missing daemons depends on it.
-  const port = readPlane(local.state)?.children.find(({ name }) => name === "provisioner")?.health;
+  const port = readStackRecord(local.state)?.children.find(({ name }) => name === "provisioner")?.health;
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   expect(metrics).toContain(`cotal_provisioner_space_info{space="${space}",auth="${auth}"} 1`);
 });

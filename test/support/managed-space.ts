@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
 import { signedIn } from "../../cli/signed-in.ts";
 import { managerEnv } from "../../launcher/managed-agents.ts";
-import { readPlane } from "../../launcher/plane-record.ts";
-import { daemonEnv } from "../../launcher/plane-settings.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
+import { daemonEnv } from "../../launcher/stack-settings.ts";
 import { type AgentInfo, type Agents, agentsOf } from "../../shared/agents/client/index.ts";
 import type { InboxItem, SessionCredentials, Session } from "../../shared/sdk/index.ts";
 import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
@@ -73,7 +73,7 @@ async function addManager(space: LocalSpace, env: Readonly<Record<string, string
       ),
     /** Fetches the metrics of a daemon that the launcher started. */
     metrics: async (daemon: string): Promise<string> => {
-      const port = readPlane(state)?.children.find(({ name }) => name === daemon)?.health;
+      const port = readStackRecord(state)?.children.find(({ name }) => name === daemon)?.health;
       return (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
     },
     /** Opens a session of another owner. */

@@ -9,7 +9,7 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { notificationFindings } from "../../cli/webhooks/doctor.ts";
 import { standardHeaders } from "../../cli/webhooks/signatures.ts";
-import { readPlane } from "../../launcher/plane-record.ts";
+import { readStackRecord } from "../../launcher/stack-record.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { tryReadFile } from "../../shared/core/files.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
@@ -35,7 +35,7 @@ const space = localSpaceAt(state, await freePort());
 const receiver = await startReceiver();
 const env = { PATH: [bin, process.env["PATH"]].join(delimiter), COTAL_STATE: state };
 const target = () => resolveTarget({ state, space: "main" });
-const notifier = () => readPlane(state)?.children.find(({ name }) => name === "notifier");
+const notifier = () => readStackRecord(state)?.children.find(({ name }) => name === "notifier");
 
 async function cotal(args: string[], input?: string) {
   const result = await cli(args, { cwd, env, ...(input === undefined ? {} : { input }) });
@@ -312,7 +312,7 @@ test("a start that the host answers too late is reported as pending, and is the 
     "--rate",
     "99",
   ]);
-  const { pid } = readPlane(state)!.children.find(({ name }) => name === "workflow")!.process;
+  const { pid } = readStackRecord(state)!.children.find(({ name }) => name === "workflow")!.process;
   process.kill(pid, "SIGSTOP");
   try {
     expect(await label(100, "cotal")).toMatchObject({ status: 503, result: "pending" });

@@ -3,7 +3,7 @@ import { rmSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
@@ -100,7 +100,7 @@ async function start({ options, out, target: getTarget }: Invocation<StartOption
   const { state, space, server } = target;
   const { name = /[\w-]{1,64}/.exec(hostname())?.[0] ?? "manager", capacity, registerAt } = options;
   const url = exchangeUrl(loginOf(target));
-  const data = planePaths(state).remoteManager(space, name);
+  const data = launcherPaths(state).remoteManager(space, name);
   // Holds the ID from which the auth service derives the instance ID, so that a restart is the same instance.
   const idFile = join(data, "installation");
   const user = userCredentials(target, options.as ?? OWN_ACTOR);
@@ -109,7 +109,7 @@ async function start({ options, out, target: getTarget }: Invocation<StartOption
     installation: readOrCreateUid(idFile),
   });
   // `exchange` is where agents sign in: the token exchange's URL, or the file in which a local space records it.
-  const hosting = { ...directoriesOf(options), data, capacity, exchange: url ?? planePaths(state).face(space) };
+  const hosting = { ...directoriesOf(options), data, capacity, exchange: url ?? launcherPaths(state).face(space) };
   try {
     await runManagerProcess({ name, register, settings: { space, server, hosting } }, out);
   } catch (thrown) {

@@ -19,9 +19,9 @@ import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
 import { withBroker } from "../../../launcher/broker-only.ts";
 import { takeLock } from "../../../launcher/lock.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { recordRestoredSpace } from "../../../launcher/project-spaces.ts";
-import { DEFAULT_PORT, planePaths, readSavedSettings, writeSavedSettings } from "../../../launcher/state-folder.ts";
+import { DEFAULT_PORT, launcherPaths, readSavedSettings, writeSavedSettings } from "../../../launcher/state-folder.ts";
 import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
 import { diagnose } from "../../spaces/doctor/diagnosis.ts";
 import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
@@ -68,13 +68,13 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   const target = { ...resolveTarget(options), space: manifest.space };
   assertNoCaseVariant(state, manifest.space);
   mkdirSync(trustPaths(state).spaces, { recursive: true, mode: 0o700 });
-  const lock = await takeLock(trustPaths(state).spaces, planePaths(state).restoreLock);
+  const lock = await takeLock(trustPaths(state).spaces, launcherPaths(state).restoreLock);
   if (lock === undefined) throw restoreInProgress(state);
   try {
     // The backup may have published services.
     await startLocalGateway(state);
     if (options.server === undefined) recordRestoredSpace(state, manifest.space, ".");
-    if (options.server !== undefined || runningPlane(state) !== undefined) {
+    if (options.server !== undefined || runningStack(state) !== undefined) {
       printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));
       if (!options.wait) return Exit.Done;
       return await checkRestoredSpace(out, { ...target, auth: manifest.auth }, options.server === undefined);

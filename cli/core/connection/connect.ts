@@ -12,7 +12,7 @@ import type { SessionCredentials } from "../../../shared/identity/client/identit
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import type { Target } from "./target.ts";
 import { containerAdvice, deploymentOf, setupCommand } from "../../../shared/core/keys/deployment.ts";
 
@@ -53,7 +53,7 @@ export function notRunningError(state: string, cause?: unknown): CotalError {
 
 function unreachableError(target: Target, cause: CotalError): CotalError {
   const { state, server, hasExplicitServer } = target;
-  const isRunning = runningPlane(state) !== undefined;
+  const isRunning = runningStack(state) !== undefined;
   if (!hasExplicitServer && !isRunning) return notRunningError(state, cause);
   return new CotalError(ErrorCode.Unavailable, `cannot connect to ${server}: ${cause.message}`, {
     outcome: Outcome.NotExecuted,

@@ -27,7 +27,7 @@ import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/cor
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { knownSpaces } from "../../../launcher/state-folder.ts";
 import { addSpaceAdvice, notRunningError, withConnectAdvice } from "./connect.ts";
 import { readFullRoster } from "../../messaging/roster.ts";
@@ -84,7 +84,7 @@ export function operatorCredentials(target: Target): Credentials {
   if (target.auth === "open") return { kind: "open", actor: "operator" };
   const file = trustPaths(target.state).operatorCreds(target.space);
   if (existsSync(file)) return { kind: "static", file };
-  if (!target.hasExplicitServer && runningPlane(target.state) === undefined) throw notRunningError(target.state);
+  if (!target.hasExplicitServer && runningStack(target.state) === undefined) throw notRunningError(target.state);
   assertSpaceExists(target);
   throw notExecuted(
     ErrorCode.FailedPrecondition,

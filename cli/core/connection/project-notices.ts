@@ -1,6 +1,6 @@
 /** Tells the user when a command reaches agents that work outside the current project. */
 import { existsSync } from "node:fs";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { projectOf, projectSpaces, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
 import { findProject, realPath, searchPath } from "../../../launcher/project.ts";
 import type { Output } from "../output/output.ts";
@@ -17,9 +17,9 @@ export function localWorkspace({
   space,
   server,
 }: Pick<Target, "state" | "space" | "server">): string | undefined {
-  const plane = runningPlane(state);
-  if (plane?.manager === undefined || plane.server !== server) return undefined;
-  const { workspace, directory } = plane.manager;
+  const stack = runningStack(state);
+  if (stack?.manager === undefined || stack.server !== server) return undefined;
+  const { workspace, directory } = stack.manager;
   if (workspace !== undefined) return realPath(workspace.replaceAll("{space}", space));
   return projectOf(state, space)?.directory ?? directory;
 }
@@ -49,7 +49,7 @@ type ListedProject = { readonly space: string; readonly project: string };
 /** Lists the running spaces that have a project. A damaged record must not keep `cotal down` from working. */
 export function listProjects(state: string): ListedProject[] {
   try {
-    const server = runningPlane(state)?.server ?? "";
+    const server = runningStack(state)?.server ?? "";
     return projectSpaces(state).flatMap(({ space }) => {
       const project = localWorkspace({ state, space, server });
       return project === undefined ? [] : { space, project };
@@ -68,7 +68,7 @@ export function projectTable(projects: readonly ListedProject[]): string[] {
 /** Warns if a project that has no space yet falls back to the space of another. */
 export function warnOfOtherProject(out: Output, options: CommonOptions, { state, space }: Target): void {
   if (choosesSpace(options)) return;
-  const manager = runningPlane(state)?.manager;
+  const manager = runningStack(state)?.manager;
   if (manager === undefined || manager.workspace !== undefined) return;
   const other = projectOf(state, space)?.directory;
   if (other === undefined || findProject(".") === undefined || spaceOfDirectory(state, ".") !== undefined) return;

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { storedAgents } from "../../../launcher/managed-agents.ts";
 import { unusedSettings } from "../../../launcher/manager-start.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { claimSpace, projectOf, spaceOfDirectory, updateProject } from "../../../launcher/project-spaces.ts";
 import { findProject } from "../../../launcher/project.ts";
 import { knownSpaces } from "../../../launcher/state-folder.ts";
@@ -22,8 +22,8 @@ const RESTART = "run cotal down, then cotal up here; that restarts the agents of
  * no agents in projects. Repeating it completes an interrupted call. Returns whether it added the space.
  */
 export async function addProjectSpace(state: string, out: Output): Promise<boolean> {
-  const plane = runningPlane(state);
-  if (plane?.manager === undefined || plane.manager.workspace !== undefined) return false;
+  const stack = runningStack(state);
+  if (stack?.manager === undefined || stack.manager.workspace !== undefined) return false;
   const project = findProject(".");
   const own = spaceOfDirectory(state, ".");
   if (own !== undefined && !existsSync(own.record.directory)) {
@@ -37,8 +37,8 @@ export async function addProjectSpace(state: string, out: Output): Promise<boole
   if (exists && record.isPending !== true) return false;
 
   out.note(`Adding the space ${space} for the project ${oneLine(record.directory)}.`);
-  await runTrust(TrustCommand.Space, { state, space, server: plane.server, auth: "user" });
-  await waitForSpace(resolveTarget({ state, space, server: plane.server }));
+  await runTrust(TrustCommand.Space, { state, space, server: stack.server, auth: "user" });
+  await waitForSpace(resolveTarget({ state, space, server: stack.server }));
   updateProject(state, space, { ...record, isPending: undefined });
   return true;
 }
@@ -53,7 +53,7 @@ export async function enterProject(options: CommonOptions, out: Output): Promise
 
 /** The manager keeps the environment and options of the `cotal up` that started it. */
 export function warnOfUnusedSettings(out: Output, state: string, personas?: string): void {
-  const manager = runningPlane(state)?.manager;
+  const manager = runningStack(state)?.manager;
   const names = manager === undefined ? [] : unusedSettings(manager, personas);
   if (names.length === 0) return;
   warn(

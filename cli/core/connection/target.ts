@@ -11,7 +11,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { spaceToken } from "../../../shared/core/contract/subjects.ts";
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { spaceOfDirectory } from "../../../launcher/project-spaces.ts";
 import {
   DEFAULT_PORT,
@@ -97,7 +97,7 @@ function serverOf({ COTAL_SERVER: server = "" }: Readonly<Record<string, string 
 /** The local broker's address, whether or not it is running. */
 function localServer(state: string): string {
   const port = readSavedSettings(state)?.port ?? DEFAULT_PORT;
-  return runningPlane(state)?.server ?? `nats://${LOOPBACK}:${port}`;
+  return runningStack(state)?.server ?? `nats://${LOOPBACK}:${port}`;
 }
 
 function fromLink(state: string, options: CommonOptions, text: string): Target {

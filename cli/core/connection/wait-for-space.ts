@@ -1,6 +1,6 @@
 /** Waits for the services to start serving a newly added space. */
 import { type RetryPolicy, retry } from "../../../shared/core/async/retry.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { servesSpace } from "../../../launcher/readyz.ts";
 import { GATEWAY, endStandby } from "../../../launcher/standby.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -27,7 +27,7 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
   const { auth } = reply.settings;
   // A space with sign-in is not usable until its token exchange responds too.
   if (auth === "user") await retry({ ...UNTIL_READY, retryIf: () => true }, () => checkLocalExchange(target));
-  if (runningPlane(target.state)?.server === target.server) {
+  if (runningStack(target.state)?.server === target.server) {
     await retry(UNTIL_READY, () => assertLocalDaemonsServe(target, daemonsFor(auth)));
   } else {
     await waitBrieflyForDelivery(target);
@@ -37,27 +37,27 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
 
 /** Waits for a daemon that has just restarted or found the space. Does nothing if the launcher does not run this one. */
 export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Promise<void> {
-  if (runningPlane(target.state)?.server !== target.server) return;
+  if (runningStack(target.state)?.server !== target.server) return;
   await retry(USUAL_WAIT, () => assertLocalDaemonsServe(target, [daemon]));
 }
 
 /** Ends the serving gateway's standby, and waits for a running launcher to start it. */
 export async function startLocalGateway(state: string): Promise<void> {
   endStandby(state);
-  await retry({ ...UNTIL_READY, until: Boolean, delay: 25 }, () => runningPlane(state)?.standby === undefined);
+  await retry({ ...UNTIL_READY, until: Boolean, delay: 25 }, () => runningStack(state)?.standby === undefined);
 }
 
 /** Call it before sending a request to an endpoint. */
 export async function startIfOnStandby(target: Target, endpoint: string): Promise<void> {
-  if (endpoint !== GATEWAY || runningPlane(target.state)?.standby === undefined) return;
+  if (endpoint !== GATEWAY || runningStack(target.state)?.standby === undefined) return;
   await startLocalGateway(target.state);
   await waitForLocalDaemon(target, GATEWAY);
 }
 
 /** A daemon serves a space a moment before it has registered there. Until then, `describe` is unavailable. */
 export function retryWhileRegistering<T>(target: Target, daemon: DaemonName, read: () => Promise<T>): Promise<T> {
-  const plane = runningPlane(target.state);
-  const isLaunched = plane?.server === target.server && plane.daemons?.includes(daemon) === true;
+  const stack = runningStack(target.state);
+  const isLaunched = stack?.server === target.server && stack.daemons?.includes(daemon) === true;
   return isLaunched ? retry(USUAL_WAIT, read) : read();
 }
 
@@ -65,10 +65,10 @@ async function assertLocalDaemonsServe(
   { state, space }: Target,
   daemons: ReturnType<typeof daemonsFor>,
 ): Promise<void> {
-  const plane = runningPlane(state);
-  if (plane === undefined) throw notRunningError(state);
-  for (const daemon of daemons.filter((name) => plane.daemons?.includes(name))) {
-    const port = plane.children.find(({ name }) => name === daemon)?.health;
+  const stack = runningStack(state);
+  if (stack === undefined) throw notRunningError(state);
+  for (const daemon of daemons.filter((name) => stack.daemons?.includes(name))) {
+    const port = stack.children.find(({ name }) => name === daemon)?.health;
     if (port !== undefined && (await servesSpace(port, space))) continue;
     throw new CotalError(
       ErrorCode.Unavailable,

@@ -1,7 +1,7 @@
 /** `cotal keys`: rotates a space's or the broker's keys in two steps. Old and new keys are both valid in between. */
 import type { Command } from "commander";
 import { z } from "zod";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
 import { assertSpaceExists } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";
@@ -36,7 +36,7 @@ async function rotate(invocation: Invocation<KeyOptions>): Promise<void> {
   const { space } = target;
   out.item({ kind: "rotated", space, keys: count }, `Generated ${plural(count, "signing key")} for ${space}.`);
   const restart =
-    runningPlane(target.state) === undefined ? "restart each of the space's services in turn" : RESTART_HINT;
+    runningStack(target.state) === undefined ? "restart each of the space's services in turn" : RESTART_HINT;
   out.note(
     `Next, ${restart}${isUserSpace(target) ? "" : " and mint every credential again"}. Then run cotal keys finish.`,
   );
@@ -50,7 +50,7 @@ async function finish(invocation: Invocation<KeyOptions>): Promise<void> {
     count === 0 ? `No key rotation is in progress for ${space}.` : `Revoked ${plural(count, "old signing key")}.`;
   invocation.out.item({ kind: "rotation-finished", space, keys: count, switched }, text);
   if (switched > 0) {
-    const restart = runningPlane(target.state) === undefined ? "restart the auth service" : RESTART_HINT;
+    const restart = runningStack(target.state) === undefined ? "restart the auth service" : RESTART_HINT;
     invocation.out.note(
       `Now ${restart} once more. Until then, the auth service still signs and accepts bearers with the old key.`,
     );
@@ -58,7 +58,7 @@ async function finish(invocation: Invocation<KeyOptions>): Promise<void> {
 }
 
 const brokerRestartHint = (state: string): string =>
-  runningPlane(state) === undefined ? "restart the broker as docs/operations/rotate.md describes" : RESTART_HINT;
+  runningStack(state) === undefined ? "restart the broker as docs/operations/rotate.md describes" : RESTART_HINT;
 
 async function rotateBroker({ target, out }: Invocation<object>): Promise<void> {
   const { state } = target();

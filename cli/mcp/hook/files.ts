@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { lstatSync, mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { CommonOptions, Target } from "../../core/connection/target.ts";
 
@@ -14,7 +14,7 @@ export const shortHash = (value: unknown): string =>
 
 /** The directory of one agent in one space. */
 export function hookDirectory({ state, space }: Target, { as, creds = "" }: CommonOptions): string {
-  const path = join(planePaths(state).run, "hooks", shortHash([space, as ?? resolve(creds)]));
+  const path = join(launcherPaths(state).run, "hooks", shortHash([space, as ?? resolve(creds)]));
   return Buffer.byteLength(path) <= MAX_DIRECTORY_BYTES ? path : ownDirectory(`/tmp/cotal-hooks-${shortHash(path)}`);
 }
 

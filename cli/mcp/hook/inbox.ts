@@ -1,5 +1,5 @@
 /** Finds out which messages wait for an agent: from its `cotal mcp` if one runs, and otherwise from the space. */
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { senderFilter } from "../../../services/manager/runner/turns/accept.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
@@ -33,7 +33,7 @@ export type HookInbox = {
 };
 
 export function isStopped({ state, hasExplicitServer }: Target): boolean {
-  return !hasExplicitServer && deploymentOf(state) === "local" && runningPlane(state) === undefined;
+  return !hasExplicitServer && deploymentOf(state) === "local" && runningStack(state) === undefined;
 }
 
 /** Whether the space is stopped, starting or out of reach. */

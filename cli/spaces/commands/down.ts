@@ -1,6 +1,6 @@
 /** `cotal down`: stops the local broker and services, and waits for them to exit. */
 import type { Command } from "commander";
-import { stopPlane } from "../../../launcher/control.ts";
+import { stopStack } from "../../../launcher/control.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { listProjects, projectTable } from "../../core/connection/project-notices.ts";
 import { stateOf } from "../../core/connection/target.ts";
@@ -12,7 +12,7 @@ export function registerDown(program: Command): void {
 async function down({ options, out }: Invocation<object>): Promise<void> {
   const state = stateOf(options);
   const projects = listProjects(state);
-  const wasRunning = await stopPlane(state);
+  const wasRunning = await stopStack(state);
   const stopped =
     projects.length > 1
       ? ["Stopped the spaces of every project. Their agents return at the next cotal up.", ...projectTable(projects)]

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { recordProject, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
 import { findProject } from "../../../launcher/project.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -55,7 +55,7 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
   assertCompatibleMode(target, auth);
   const advice = existsSync(trustPaths(target.state).operatorKey) ? undefined : addSpaceAdvice(target);
   if (advice !== undefined) throw notExecuted(ErrorCode.FailedPrecondition, "the broker runs in a container", advice);
-  if (runningPlane(target.state) === undefined && !target.hasExplicitServer) {
+  if (runningStack(target.state) === undefined && !target.hasExplicitServer) {
     throw notExecuted(ErrorCode.Unavailable, `no space is running in ${target.state}`, "start it with cotal up");
   }
   if (isNew) recordCurrentProject(target);
@@ -67,8 +67,8 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
 
 /** Makes the new space's agents work in the current project. Its commands still need `--space`. */
 function recordCurrentProject({ state, space, server }: Target): void {
-  const plane = runningPlane(state);
-  if (plane?.server !== server || plane.manager === undefined || plane.manager.workspace !== undefined) return;
+  const stack = runningStack(state);
+  if (stack?.server !== server || stack.manager === undefined || stack.manager.workspace !== undefined) return;
   const project = findProject(".") ?? spaceOfDirectory(state, ".")?.record.directory;
   if (project !== undefined) recordProject(state, space, project, { isDefault: false });
 }

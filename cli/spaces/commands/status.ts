@@ -1,6 +1,6 @@
 /** `cotal status`: shows the health of the local broker and services. */
 import type { Command } from "commander";
-import { type ChildStatus, type PlaneStatus, planeStatus } from "../../../launcher/control.ts";
+import { type ChildStatus, type StackStatus, stackStatus } from "../../../launcher/control.ts";
 import { projectOf, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { Plane } from "../../../shared/core/contract/subjects.ts";
@@ -33,7 +33,7 @@ export function registerStatus(program: Command): void {
 
 async function status({ options, out }: Invocation<object>): Promise<Exit> {
   const state = stateOf(options);
-  const launcher = inCurrentSpace(state, await planeStatus(state));
+  const launcher = inCurrentSpace(state, await stackStatus(state));
   const delivery = await probeDelivery(state, launcher);
   const projects = listProjects(state);
   out.item(
@@ -46,21 +46,21 @@ async function status({ options, out }: Invocation<object>): Promise<Exit> {
 }
 
 /** The launcher's record names the space that it was started for, which may be another project's. */
-function inCurrentSpace(state: string, launcher: PlaneStatus): PlaneStatus {
+function inCurrentSpace(state: string, launcher: StackStatus): StackStatus {
   if (launcher.kind !== "running" || projectOf(state, launcher.record.space)?.isDefault !== true) return launcher;
   const space = spaceOfDirectory(state, ".")?.space ?? launcher.record.space;
   return { ...launcher, record: { ...launcher.record, space } };
 }
 
 /** Asks whether the delivery service responds. Skipped in an open space, which has no durable delivery. */
-async function probeDelivery(state: string, launcher: PlaneStatus): Promise<LivenessGrade | undefined> {
+async function probeDelivery(state: string, launcher: StackStatus): Promise<LivenessGrade | undefined> {
   if (launcher.kind !== "running" || launcher.record.auth === "open" || launcher.record.phase !== "ready")
     return undefined;
   const { space, server } = launcher.record;
   return planeLiveness({ state, space, server }, Plane.Delivery);
 }
 
-function toJson(state: string, launcher: PlaneStatus, delivery: LivenessGrade | undefined): Item {
+function toJson(state: string, launcher: StackStatus, delivery: LivenessGrade | undefined): Item {
   if (launcher.kind === "none") return { kind: "status", running: false, state };
   const { server, port, space, auth, phase, startedAt, brokerVersion, standby } = launcher.record;
   const details = { state, server, port, space, auth, startedAt, brokerVersion };
@@ -72,7 +72,7 @@ function toJson(state: string, launcher: PlaneStatus, delivery: LivenessGrade | 
   return { kind: "status", running: true, phase, ...details, parts: launcher.children, standby, ...planes };
 }
 
-function toLines(out: Output, state: string, launcher: PlaneStatus, delivery: LivenessGrade | undefined): string[] {
+function toLines(out: Output, state: string, launcher: StackStatus, delivery: LivenessGrade | undefined): string[] {
   if (launcher.kind === "none" && deploymentOf(state) !== "local")
     return ["This space runs in containers, which cotal status does not cover.", "Check it with cotal doctor."];
   if (launcher.kind === "none") return [`No space is running in ${state}.`, "Start one with cotal up."];

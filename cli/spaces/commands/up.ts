@@ -7,13 +7,13 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { OPTIONAL_DAEMONS } from "../../../shared/identity/keys/daemons.ts";
 import { type BackgroundOptions, startInBackground } from "../../../launcher/background.ts";
-import type { PlaneEvent, PlaneInfo, Report } from "../../../launcher/events.ts";
+import type { StackEvent, StackInfo, Report } from "../../../launcher/events.ts";
 import { isLocked } from "../../../launcher/lock.ts";
 import { MAX_START_MS } from "../../../launcher/start-limit.ts";
-import { predatesProjects, runningPlane } from "../../../launcher/plane-record.ts";
-import { alreadyRunningError } from "../../../launcher/plane.ts";
+import { predatesProjects, runningStack } from "../../../launcher/stack-record.ts";
+import { alreadyRunningError } from "../../../launcher/stack.ts";
 import { spaceOfDirectory } from "../../../launcher/project-spaces.ts";
-import { runPlane } from "../../../launcher/run-plane.ts";
+import { runStack } from "../../../launcher/run-stack.ts";
 import { defaultState, knownSpaces } from "../../../launcher/state-folder.ts";
 import { UsageError, wholeNumber } from "../../core/exit.ts";
 import { type Output, outputFailureSignal } from "../../core/output/output.ts";
@@ -72,9 +72,9 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     without: options.without,
     personas: options.personas,
   };
-  if (runningPlane(launchOptions.state) === undefined) await provideBroker(out);
-  const steps: PlaneEvent[] = [];
-  const report = (event: PlaneEvent): void => {
+  if (runningStack(launchOptions.state) === undefined) await provideBroker(out);
+  const steps: StackEvent[] = [];
+  const report = (event: StackEvent): void => {
     if (event.kind === "step") steps.push(event);
     printEvent(out, event);
   };
@@ -85,7 +85,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
   }
   // A closed terminal or pipe must stop the child processes cleanly instead of exiting at once.
   const until = outputFailureSignal();
-  await runPlane({ ...launchOptions, report, until, ready: (details) => printReady(out, details, steps, false) });
+  await runStack({ ...launchOptions, report, until, ready: (details) => printReady(out, details, steps, false) });
   out.item({ kind: "stopped", state: launchOptions.state }, "Stopped.");
 }
 
@@ -114,8 +114,8 @@ function parseAuthMode({ auth, open }: UpOptions): AuthMode | undefined {
 }
 
 /** Returns `undefined` if another launcher is running, which may have started at the same time. */
-async function startUnlessRunning(launch: BackgroundOptions, report: Report): Promise<PlaneInfo | undefined> {
-  if (runningPlane(launch.state) !== undefined) return undefined;
+async function startUnlessRunning(launch: BackgroundOptions, report: Report): Promise<StackInfo | undefined> {
+  if (runningStack(launch.state) !== undefined) return undefined;
   try {
     return await startInBackground(launch, report);
   } catch (thrown) {
@@ -125,34 +125,34 @@ async function startUnlessRunning(launch: BackgroundOptions, report: Report): Pr
 }
 
 /** Makes `--detach` idempotent: adds the project's space to a running broker, or throws if the options differ. */
-async function joinRunning({ state, port, auth, space, personas }: BackgroundOptions, out: Output): Promise<PlaneInfo> {
+async function joinRunning({ state, port, auth, space, personas }: BackgroundOptions, out: Output): Promise<StackInfo> {
   const startedAt = performance.now();
-  let plane = runningPlane(state);
-  for (let polls = 1; plane === undefined ? await isLocked(state) : plane.phase === "starting"; polls++) {
-    if (performance.now() - startedAt > (plane === undefined ? JOIN_TIMEOUT_MS : MAX_START_MS)) break;
+  let stack = runningStack(state);
+  for (let polls = 1; stack === undefined ? await isLocked(state) : stack.phase === "starting"; polls++) {
+    if (performance.now() - startedAt > (stack === undefined ? JOIN_TIMEOUT_MS : MAX_START_MS)) break;
     if (polls === 100) out.note("Waiting for another cotal command that is starting the space.");
     await sleep(100);
-    plane = runningPlane(state);
+    stack = runningStack(state);
   }
-  if (plane?.phase !== "ready" || (port ?? plane.port) !== plane.port || (auth ?? plane.auth) !== plane.auth) {
+  if (stack?.phase !== "ready" || (port ?? stack.port) !== stack.port || (auth ?? stack.auth) !== stack.auth) {
     throw alreadyRunningError(state);
   }
   const isAdded = space === undefined && (await addProjectSpace(state, out));
   const selected = space ?? spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE;
-  if (selected !== plane.space && !knownSpaces(state).includes(selected)) throw alreadyRunningError(state);
+  if (selected !== stack.space && !knownSpaces(state).includes(selected)) throw alreadyRunningError(state);
   warnOfUnusedSettings(out, state, personas);
-  if (predatesProjects(plane)) {
+  if (predatesProjects(stack)) {
     const message = "an earlier version started the space, so its agents work where that cotal up was run";
     warn(out, message, "run cotal down and cotal up to give each project a space");
   }
   const ms = isAdded ? Math.round(performance.now() - startedAt) : 0;
-  return { server: plane.server, port: plane.port, space: selected, auth: plane.auth, state, ms };
+  return { server: stack.server, port: stack.port, space: selected, auth: stack.auth, state, ms };
 }
 
-function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[], detached: boolean): void {
+function printReady(out: Output, details: StackInfo, steps: readonly StackEvent[], detached: boolean): void {
   const { server, port, space, auth, state, ms } = details;
   const project = localWorkspace(details);
-  const personas = runningPlane(state)?.manager?.personas;
+  const personas = runningStack(state)?.manager?.personas;
   const isDefault = space === DEFAULT_SPACE && (spaceOfDirectory(state, ".")?.space ?? space) === space;
   const item = {
     kind: "ready",
@@ -207,7 +207,7 @@ function warning(out: Output, auth: AuthMode): string[] {
   return text === undefined ? [] : [out.style("red", text)];
 }
 
-function printEvent(out: Output, event: PlaneEvent): void {
+function printEvent(out: Output, event: StackEvent): void {
   switch (event.kind) {
     case "step":
       out.note(
@@ -231,7 +231,7 @@ function printEvent(out: Output, event: PlaneEvent): void {
   }
 }
 
-function announce(out: Output, event: PlaneEvent, text: string): void {
+function announce(out: Output, event: StackEvent, text: string): void {
   // A child's message may quote untrusted text from the broker.
   out.notice({ ...event }, oneLine(text));
 }

@@ -15,7 +15,7 @@ import { CheckAnswer, type Finding } from "../../../shared/spaces/contract/provi
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { brokerVersion, findBroker } from "../../../launcher/broker-binary.ts";
-import { type ChildStatus, planeStatus } from "../../../launcher/control.ts";
+import { type ChildStatus, stackStatus } from "../../../launcher/control.ts";
 import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
 import { toDisplayError } from "../../core/output/system-errors.ts";
 import { frozenGateFindings } from "../../identity/doctor.ts";
@@ -23,7 +23,7 @@ import { type CommandClient, operatorCredentials, withClient } from "../../core/
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../../core/connection/connect.ts";
 import { readLogin } from "../../identity/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { RESTRICT_SIGN_IN_ADVICE } from "../../../shared/identity/contract/exchange.ts";
 import { fetchSignInSettings } from "../../identity/oidc/select-provider.ts";
 import {
@@ -174,7 +174,7 @@ async function checkBinary(): Promise<Results> {
 }
 
 async function checkProcesses({ state }: Target): Promise<readonly Finding[]> {
-  const status = await planeStatus(state);
+  const status = await stackStatus(state);
   switch (status.kind) {
     case "none":
       return [asFinding("daemons", notRunningError(state))];
@@ -267,7 +267,7 @@ async function checkSignIn(target: Target, credentials?: Credentials): Promise<r
   // `out` means that the user has signed out, so there is no sign-in to test.
   else if (readLogin(target)?.kind !== "out") await checkLocalExchange(target);
   // The sign-in policy can be checked only if the loopback exchange has written its address on this machine.
-  if (!existsSync(planePaths(target.state).face(target.space))) return [];
+  if (!existsSync(launcherPaths(target.state).face(target.space))) return [];
   const { issuer, unrestricted } = await fetchSignInSettings(exchangeAt(target, undefined));
   if (unrestricted !== true) return [];
   const message = `anyone with an account at ${issuer} can join this space, and read and post in its default channels`;

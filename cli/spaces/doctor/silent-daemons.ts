@@ -2,7 +2,7 @@
  * Names the daemon that a check got no answer from. Only a request shows whether a daemon is up: the registry still
  * lists one that was killed, and not yet one that has just started.
  */
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { type CotalError, ErrorCode, isUnreachable, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { DAEMONS, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { containerAdvice, deploymentOf, deploysDaemon } from "../../../shared/core/keys/deployment.ts";
@@ -14,7 +14,7 @@ import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
 
 export type OptionalDaemon = "manager" | "workflow" | "serving";
 
-export const isLaunched = ({ state, server }: Target): boolean => runningPlane(state)?.server === server;
+export const isLaunched = ({ state, server }: Target): boolean => runningStack(state)?.server === server;
 
 function silentError(target: Target, daemon: DaemonName): CotalError {
   const [title, service] = daemon === "auth" ? ["authority plane", "auth-plane"] : [DAEMONS[daemon].title, daemon];
@@ -51,7 +51,7 @@ export async function withDaemon<T>(
 }
 
 async function isUsed(target: Target, client: Pick<CommandClient, "endpoints">, daemon: DaemonName): Promise<boolean> {
-  if (isLaunched(target)) return runningPlane(target.state)?.daemons?.includes(daemon) === true;
+  if (isLaunched(target)) return runningStack(target.state)?.daemons?.includes(daemon) === true;
   // The delivery service reads the registry, also for the check that failed. If it is down, the daemon may well be up.
   const registered = await withCoreDaemon(target, "delivery", () => client.endpoints.endpoints(daemon));
   // A daemon that the deployment runs but that has never registered has failed to start.

@@ -3,7 +3,7 @@ import { existsSync, rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { Argument, type Command, Option } from "commander";
 import { NOTIFIER, changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/notifier.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
@@ -120,7 +120,7 @@ async function set(invocation: Invocation<SetOptions>): Promise<void> {
 /** Has the launcher start or stop the notifier, and warns if none then runs. */
 async function announce({ out, target: getTarget }: Invocation<object>, isNeeded: boolean): Promise<void> {
   const target = getTarget();
-  const isLaunched = runningPlane(target.state)?.server === target.server;
+  const isLaunched = runningStack(target.state)?.server === target.server;
   if (isLaunched) writePrivate(changeSignalFile(target.state), "");
   if (!isNeeded) return;
   const policy = { until: Boolean, delay: 100, timeoutMs: isLaunched ? START_TIMEOUT_MS : 0 };

@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { z } from "zod";
 import { usesDesktop, webhookPaths } from "../../../launcher/notifier.ts";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
@@ -80,7 +80,7 @@ async function notifySpace(target: Target, telemetry: Telemetry, signal: AbortSi
       (destination) => new Outbox(paths.outbox(destination.name), destination, telemetry.outbox(target, destination)),
     );
     const types = destinations.flatMap(({ events }) => events);
-    const daemons = target.hasExplicitServer ? undefined : runningPlane(target.state)?.daemons;
+    const daemons = target.hasExplicitServer ? undefined : runningStack(target.state)?.daemons;
     const sources = createSources().filter(
       ({ prefix, daemon }) => types.some((type) => type.startsWith(prefix)) && (daemons?.includes(daemon) ?? true),
     );

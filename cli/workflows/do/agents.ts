@@ -1,8 +1,8 @@
 /** Chooses the coder and the reviewer of `cotal do`, and stores their personas in a local manager's state directory. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { runningPlane } from "../../../launcher/plane-record.ts";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { groupFindings } from "../../../services/manager/personas/launch-check.ts";
 import { SIGN_IN_CHECKS } from "../../../services/manager/personas/sign-in.ts";
 import { isOnPath } from "../../../services/manager/runner/command.ts";
@@ -54,7 +54,7 @@ const presetNamed = (name: string | undefined): (typeof PRESETS)[number] | undef
 const programOf = (name: string | undefined): Program | undefined => PROGRAMS[presetNamed(name) ?? "scripted"];
 
 export const personaDirectory = ({ state, space }: Target, project: string): string =>
-  resolve(project, (runningPlane(state)?.manager?.personas ?? PERSONA_FOLDER).replaceAll("{space}", space));
+  resolve(project, (runningStack(state)?.manager?.personas ?? PERSONA_FOLDER).replaceAll("{space}", space));
 
 /** Returns the name of a preset or persona for each job. Throws if the coder's program lacks its adapter. */
 export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
@@ -114,7 +114,7 @@ export async function installAgent(
   const directories =
     project === undefined
       ? []
-      : [planePaths(target.state).installedPersonas(target.space), personaDirectory(target, project)];
+      : [launcherPaths(target.state).installedPersonas(target.space), personaDirectory(target, project)];
   const base =
     preset === undefined
       ? readFilePersona(directories, name)
@@ -152,7 +152,7 @@ export async function installAgent(
   const shell = job === "coder" && project !== undefined ? JSON.stringify(captureShell(process.env)) : "";
   // The name depends on the text, so that runs with different options never share a file.
   const stored = `do-${job}-${digestHex(digestOf(text + shell)).slice(0, 8)}`;
-  if (shell !== "") writePrivate(shellFile(planePaths(target.state).managed(target.space), stored), shell);
+  if (shell !== "") writePrivate(shellFile(launcherPaths(target.state).managed(target.space), stored), shell);
   await storePersona(agents, target, stored, text);
   const program = preset === undefined && base.agent !== undefined ? `${name}, ${base.agent}` : name;
   const label = isScripted ? `${program} (an example agent without a model)` : program;

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { tokenizer } from "acorn";
 import { z } from "zod";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/agents/contract/forge.ts";
 import { Change, ChangeRef, LandResult } from "../../../shared/agents/contract/workspace.ts";
@@ -145,7 +145,7 @@ async function findTask({ session, project }: Context, runId: string | undefined
 
 /** Earlier releases recorded only the names of stored personas, which contain the options. */
 function storedChoices({ state, space }: Target, { coder, reviewer, check, checkLabel }: Input): Chosen {
-  const file = join(planePaths(state).installedPersonas(space), `${coder}.md`);
+  const file = join(launcherPaths(state).installedPersonas(space), `${coder}.md`);
   const isSandboxed = existsSync(file) && sandboxOf(readPersonaFile(file).persona) !== undefined;
   const command = check?.startsWith("do-check-") === true ? checkLabel : check;
   return { coder, reviewer, check: command ?? undefined, sandbox: false, isSandboxed };

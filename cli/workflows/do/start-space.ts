@@ -1,6 +1,6 @@
 /** Makes sure that the project's local space is running, for `cotal do`. */
 import { spawnSync } from "node:child_process";
-import { runningPlane } from "../../../launcher/plane-record.ts";
+import { runningStack } from "../../../launcher/stack-record.ts";
 import { programPath } from "../../../launcher/program-path.ts";
 import { addProjectSpace, warnOfUnusedSettings } from "../../core/connection/project-space.ts";
 import { type CommonOptions, choosesSpace, resolveTarget } from "../../core/connection/target.ts";
@@ -12,7 +12,7 @@ import { ownCommand, shellQuote } from "../../core/own-command.ts";
 export async function startSpace(options: CommonOptions, out: Output): Promise<boolean> {
   const { state, hasExplicitServer } = resolveTarget(options);
   if (hasExplicitServer) return true;
-  if (runningPlane(state)?.phase === "ready") {
+  if (runningStack(state)?.phase === "ready") {
     if (!choosesSpace(options)) await addProjectSpace(state, out);
     warnOfUnusedSettings(out, state);
     return true;

@@ -1,7 +1,7 @@
 /** Chooses the command with which `cotal do` tests a change, and declares it to a local manager. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { commandFiles, installedCommandFile } from "../../../services/manager/workspace/open.ts";
 import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
@@ -39,7 +39,7 @@ export function chooseTestCommand(
   const name = `do-check-${digestHex(digestOf(label)).slice(0, 12)}`;
   const commands = { [name]: { command: ["sh", "-c", label], repeatable: true } };
   writePrivate(
-    installedCommandFile(planePaths(target.state).managed(target.space), name),
+    installedCommandFile(launcherPaths(target.state).managed(target.space), name),
     JSON.stringify({ commands }),
   );
   return { name, label };

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { stopRemainingAgents } from "../../../launcher/managed-agents.ts";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { adoptRunner } from "../../../services/manager/runner/control/handle.ts";
 import {
   identify,
@@ -65,7 +65,7 @@ const ENDINGS: Record<string, (agent: TestAgent) => Promise<unknown>> = {
   "a crash of the runner, once the space is stopped": async (agent) => {
     await killUnwatched(agent);
     const state = mkdtempSync(join(root, "state-"));
-    const link = join(planePaths(state).managed("main"), "agents/one");
+    const link = join(launcherPaths(state).managed("main"), "agents/one");
     mkdirSync(dirname(link), { recursive: true });
     symlinkSync(agent.dir, link);
     const trust = trustPaths(state).spaceTrust("main");

@@ -1,7 +1,7 @@
 /** Manager scenarios that run with a few agents in CI, and at full size in the long tests. */
 import { readdirSync } from "node:fs";
 import { expect } from "vitest";
-import { planePaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { consumerNames } from "../../../shared/core/broker/consumers/list.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -43,7 +43,7 @@ export async function expectAdoptionAfterKill(space: ManagedSpace, count: number
 
 /** Asserts that no agent has a process, file or consumer. `prefix` begins the names of the agents that were spawned. */
 export async function expectNothingLeft({ state, url, agents }: ManagedSpace, prefix: string): Promise<void> {
-  const data = planePaths(state).managed("main");
+  const data = launcherPaths(state).managed("main");
   expect((await agents.list()).agents).toEqual([]);
   expect(readdirSync(data, { recursive: true, encoding: "utf8" }).toSorted()).toEqual([
     "agents",

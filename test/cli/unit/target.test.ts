@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { UsageError } from "../../../cli/core/exit.ts";
 import { resolveTarget, requireUserAuth } from "../../../cli/core/connection/target.ts";
 import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
-import { writePlane } from "../../../launcher/plane-record.ts";
+import { writeStackRecord } from "../../../launcher/stack-record.ts";
 import { defaultState, prepareState, writeSavedSettings } from "../../../launcher/state-folder.ts";
 import { refusal } from "../../support/refusal.ts";
 
@@ -22,10 +22,10 @@ describe("the server", () => {
     expect(resolveTarget({ state })).toMatchObject({ server: "nats://127.0.0.1:4222", space: "main" });
   });
 
-  test("a remembered port is used while nothing runs, the running plane's address otherwise", () => {
+  test("a remembered port is used while nothing runs, the running stack's address otherwise", () => {
     writeSavedSettings(state, { v: 1, port: 4999, auth: "static" });
     expect(resolveTarget({ state })).toMatchObject({ server: "nats://127.0.0.1:4999", auth: "static" });
-    writePlane(state, {
+    writeStackRecord(state, {
       v: 1,
       phase: "ready",
       launcher: ownIdentity(),

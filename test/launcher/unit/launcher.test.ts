@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { childEnv } from "../../../launcher/child-env.ts";
-import { planeStatus, stopPlane } from "../../../launcher/control.ts";
+import { stackStatus, stopStack } from "../../../launcher/control.ts";
 import { isLocked, takeLock } from "../../../launcher/lock.ts";
 import { lastLines, openLogFile } from "../../../launcher/log-file.ts";
-import { startPlane } from "../../../launcher/plane.ts";
-import { type PlaneRecord, runningPlane, readPlane, writePlane } from "../../../launcher/plane-record.ts";
-import { daemonEnv, userDaemonSettings } from "../../../launcher/plane-settings.ts";
+import { startStack } from "../../../launcher/stack.ts";
+import { type StackRecord, runningStack, readStackRecord, writeStackRecord } from "../../../launcher/stack-record.ts";
+import { daemonEnv, userDaemonSettings } from "../../../launcher/stack-settings.ts";
 import {
   terminateProcess,
   identify,
@@ -18,7 +18,7 @@ import {
   ownIdentity,
   signalProcess,
 } from "../../../shared/daemon/process/process-identity.ts";
-import { knownSpaces, planePaths, prepareState, readSavedSettings } from "../../../launcher/state-folder.ts";
+import { knownSpaces, launcherPaths, prepareState, readSavedSettings } from "../../../launcher/state-folder.ts";
 import { tryLock } from "../../../shared/core/keys/file-lock.ts";
 import { pretendPlatform } from "../../support/platform.ts";
 import { refusal } from "../../support/refusal.ts";
@@ -45,7 +45,7 @@ async function sleeper() {
   return { child, identity };
 }
 
-const record = (changes: Partial<PlaneRecord>): PlaneRecord => ({
+const record = (changes: Partial<StackRecord>): StackRecord => ({
   v: 1,
   phase: "ready",
   launcher: ownIdentity(),
@@ -88,7 +88,7 @@ describe("a process is identified by pid, start time and boot", () => {
 describe.each([process.platform, "darwin"])("the state directory lock on %s", (platform) => {
   beforeEach(() => {
     // Load the addon for the real platform.
-    tryLock(planePaths(state).launcherLock)?.();
+    tryLock(launcherPaths(state).launcherLock)?.();
     pretendPlatform(platform);
   });
 
@@ -96,7 +96,7 @@ describe.each([process.platform, "darwin"])("the state directory lock on %s", (p
     const first = await takeLock(state);
     onTestFinished(() => first?.release());
     const { signal } = new AbortController();
-    const second = startPlane({ state, report: () => undefined, signal, killSignal: signal });
+    const second = startStack({ state, report: () => undefined, signal, killSignal: signal });
     await expect(second).rejects.toMatchObject({
       code: "already-exists",
       message: expect.stringContaining(state) as string,
@@ -126,40 +126,40 @@ describe.each([process.platform, "darwin"])("the state directory lock on %s", (p
 describe("the run record", () => {
   test("does not count as running if its launcher is gone", async () => {
     const { identity } = await sleeper();
-    writePlane(state, record({ launcher: identity }));
-    expect(runningPlane(state)).toBeDefined();
+    writeStackRecord(state, record({ launcher: identity }));
+    expect(runningStack(state)).toBeDefined();
     await terminateProcess(identity, 2000);
-    expect(runningPlane(state)).toBeUndefined();
-    expect((await planeStatus(state)).kind).toBe("crashed");
+    expect(runningStack(state)).toBeUndefined();
+    expect((await stackStatus(state)).kind).toBe("crashed");
   });
 
   test("down clears a stale record without signalling unrelated processes", async () => {
     const { identity } = await sleeper();
     const other = { ...identity, start: "1" };
-    writePlane(state, record({ launcher: other, children: [{ name: "broker", process: other, restarts: 0 }] }));
-    expect(await stopPlane(state)).toBe(false);
+    writeStackRecord(state, record({ launcher: other, children: [{ name: "broker", process: other, restarts: 0 }] }));
+    expect(await stopStack(state)).toBe(false);
     expect(isAlive(identity)).toBe(true);
-    expect(readPlane(state)).toBeUndefined();
+    expect(readStackRecord(state)).toBeUndefined();
   });
 
   test("down stops the children of a killed launcher", async () => {
     const { identity } = await sleeper();
     const gone = { pid: identity.pid, start: "1", boot: identity.boot };
-    writePlane(state, record({ launcher: gone, children: [{ name: "broker", process: identity, restarts: 0 }] }));
-    expect(await stopPlane(state)).toBe(true);
+    writeStackRecord(state, record({ launcher: gone, children: [{ name: "broker", process: identity, restarts: 0 }] }));
+    expect(await stopStack(state)).toBe(true);
     expect(isAlive(identity)).toBe(false);
   });
 
   test.each(["", "{", "null", '{"v":2}', '{"v":1,"launcher":{"pid":-1}}'])(
     "ignores the malformed record %j",
     (text) => {
-      writeFileSync(planePaths(state).record, text);
-      expect(readPlane(state)).toBeUndefined();
+      writeFileSync(launcherPaths(state).record, text);
+      expect(readStackRecord(state)).toBeUndefined();
     },
   );
 
   test("rejects a malformed stored mode", () => {
-    writeFileSync(planePaths(state).savedSettings, '{"v":1,"port":"x"}');
+    writeFileSync(launcherPaths(state).savedSettings, '{"v":1,"port":"x"}');
     expect(refusal(() => readSavedSettings(state)).code).toBe("failed-precondition");
   });
 });
@@ -173,9 +173,9 @@ describe("the state directory", () => {
   });
 
   test("makes directories private, including existing ones", () => {
-    chmodSync(planePaths(state).logs, 0o755);
+    chmodSync(launcherPaths(state).logs, 0o755);
     prepareState(state);
-    const { run, logs } = planePaths(state);
+    const { run, logs } = launcherPaths(state);
     expect([state, run, logs].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o700, 0o700]);
   });
 
@@ -236,11 +236,11 @@ describe("the state directory", () => {
   });
 
   test("a log is bounded: the current file and the one before it", () => {
-    const path = planePaths(state).log("x");
+    const path = launcherPaths(state).log("x");
     const log = openLogFile(path, 1000);
     for (let n = 0; n < 100; n += 1) log.write(Buffer.from(`line ${n}`.padEnd(99) + "\n"));
     log.close();
-    expect(readdirSync(planePaths(state).logs).toSorted()).toEqual(["x.log", "x.log.1"]);
+    expect(readdirSync(launcherPaths(state).logs).toSorted()).toEqual(["x.log", "x.log.1"]);
     expect(statSync(path).size + statSync(`${path}.1`).size).toBeLessThanOrEqual(2000);
     expect(lastLines(path, 1)[0]?.trim()).toBe("line 99");
     expect(readFileSync(`${path}.1`, "utf8")).toContain("line 8");
@@ -248,7 +248,7 @@ describe("the state directory", () => {
 
   test("a deleted log is recreated at the next rotation", () => {
     prepareState(state);
-    const path = planePaths(state).log("deleted");
+    const path = launcherPaths(state).log("deleted");
     const log = openLogFile(path, 10);
     log.write(Buffer.from("before\n"));
     rmSync(path);

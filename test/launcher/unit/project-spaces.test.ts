@@ -10,9 +10,9 @@ import {
   spaceOfDirectory,
 } from "../../../launcher/project-spaces.ts";
 import { resolveTarget } from "../../../cli/core/connection/target.ts";
-import { resolvePlaneSettings } from "../../../launcher/plane-settings.ts";
+import { resolveStackSettings } from "../../../launcher/stack-settings.ts";
 import { ensureSpaceTrust } from "../../../services/trust/space-trust.ts";
-import { planePaths, writeSavedSettings } from "../../../launcher/state-folder.ts";
+import { launcherPaths, writeSavedSettings } from "../../../launcher/state-folder.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { pretendPlatform } from "../../support/platform.ts";
 import { writeFiles } from "../../support/repository.ts";
@@ -37,7 +37,7 @@ function machine() {
       mkdirSync(trustPaths(state).spaceTrust(space), { recursive: true });
       for (const [index, cwd] of directories.entries()) {
         const record = JSON.stringify({ name: "coder", cwd, spawnedAt: index });
-        writeFiles(planePaths(state).managed(space), { [`agents/${index}/agent.json`]: record });
+        writeFiles(launcherPaths(state).managed(space), { [`agents/${index}/agent.json`]: record });
       }
     },
     up: (cwd: string, space?: string): string => assignProjects(state, cwd, space),
@@ -102,7 +102,7 @@ test("a restored space returns to the project that it is named after", () => {
 test("a damaged record is an error, not a reason to use another project", () => {
   const { state, project, up, spaceOf } = machine();
   up(project("app"));
-  writeFileSync(planePaths(state).project("main"), "{");
+  writeFileSync(launcherPaths(state).project("main"), "{");
   expect(() => spaceOf(project("app"))).toThrow(/cannot parse .*project\.json/);
 });
 
@@ -113,7 +113,7 @@ test("only Linux allows space names that differ in case alone", () => {
   const uses = [
     () => resolveTarget({ state, space: "main" }),
     () => resolveTarget({ state, server: "cotal://127.0.0.1:1/main" }),
-    () => resolvePlaneSettings(state, "OPEN", { space: "OPEN" }),
+    () => resolveStackSettings(state, "OPEN", { space: "OPEN" }),
     () => ensureSpaceTrust(state, "MAIN"),
   ];
   pretendPlatform("darwin");

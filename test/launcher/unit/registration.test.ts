@@ -2,7 +2,7 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import type { PlaneEvent } from "../../../launcher/events.ts";
+import type { StackEvent } from "../../../launcher/events.ts";
 import { servesSpace } from "../../../launcher/readyz.ts";
 import { waitForRegistration } from "../../../launcher/registration.ts";
 import { createHealth } from "../../../shared/daemon/process/health.ts";
@@ -20,7 +20,7 @@ async function unregisteredDaemon() {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   onTestFinished(() => void server.close());
   const { port } = server.address() as AddressInfo;
-  const events: PlaneEvent[] = [];
+  const events: StackEvent[] = [];
   const { signal } = new AbortController();
   const wait = (space: string, timeoutMs: number) =>
     waitForRegistration(["delivery"], {

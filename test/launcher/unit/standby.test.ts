@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { PlaneEvent } from "../../../launcher/events.ts";
+import type { StackEvent } from "../../../launcher/events.ts";
 import { endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "../../../launcher/standby.ts";
-import { planePaths, prepareState } from "../../../launcher/state-folder.ts";
+import { launcherPaths, prepareState } from "../../../launcher/state-folder.ts";
 
 function newState() {
   const state = mkdtempSync(join(tmpdir(), "cotal-standby-"));
@@ -20,7 +20,7 @@ function newState() {
 
 test.each<[string, (state: string) => unknown]>([
   ["a command has needed it", endStandby],
-  ["an earlier version has started it", (state) => writeFileSync(planePaths(state).servingPort, "12000")],
+  ["an earlier version has started it", (state) => writeFileSync(launcherPaths(state).servingPort, "12000")],
   ["the user has configured it", () => vi.stubEnv("COTAL_SERVING_PORT", "7580")],
 ])("the gateway is not on standby at the next start if %s", (_, change) => {
   const state = newState();
@@ -32,7 +32,7 @@ test.each<[string, (state: string) => unknown]>([
 
 test("the gateway starts when its standby ends, and a failed start is reported and repeated", async () => {
   const state = newState();
-  const events: PlaneEvent[] = [];
+  const events: StackEvent[] = [];
   const start = vi.fn<() => Promise<void>>().mockRejectedValueOnce(new Error("no port")).mockResolvedValue();
   const onAttempt = vi.fn<() => void>();
   const { signal } = new AbortController();

@@ -1,7 +1,7 @@
 /** A supervised child reports a failed first start and restarts after later exits. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Child } from "../../../launcher/child.ts";
-import type { PlaneEvent } from "../../../launcher/events.ts";
+import type { StackEvent } from "../../../launcher/events.ts";
 import { supervise } from "../../../launcher/supervisor.ts";
 
 /** A child that runs until stopped. */
@@ -22,7 +22,7 @@ function lasting(): Child {
 
 /** A child that follows `launches`, repeating the last entry. */
 function supervised(...launches: readonly ("fails" | "lasts")[]) {
-  const events: PlaneEvent[] = [];
+  const events: StackEvent[] = [];
   const children: Child[] = [];
   let tries = 0;
   const part = supervise({

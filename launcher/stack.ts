@@ -1,5 +1,5 @@
 /**
- * Starts and stops the local plane: the broker and the daemons, as children of one launcher process.
+ * Starts and stops the local stack: the broker and the daemons, as children of one launcher process.
  *
  * Start-up creates the operator keys, starts the broker, creates the space's accounts and starts the daemons. Shutdown
  * stops the daemons before the broker.
@@ -22,14 +22,21 @@ import { storedAuthMode } from "../shared/identity/keys/space-file.ts";
 import { type BrokerBinary, brokerVersion, findBroker } from "./broker-binary.ts";
 import { assertPortFree, launchBroker } from "./broker-process.ts";
 import { DAEMON_DRAIN_MS, launchDaemon } from "./daemon-process.ts";
-import type { PlaneInfo, Report } from "./events.ts";
+import type { StackInfo, Report } from "./events.ts";
 import type { Child } from "./child.ts";
 import { type Lock, takeLock } from "./lock.ts";
-import { daemonEnv, resolvePlaneSettings } from "./plane-settings.ts";
+import { daemonEnv, resolveStackSettings } from "./stack-settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
-import { liveChildren, runningPlane, readPlane, removePlane } from "./plane-record.ts";
+import { liveChildren, runningStack, readStackRecord, removeStackRecord } from "./stack-record.ts";
 import { terminateProcess, ownIdentity } from "../shared/daemon/process/process-identity.ts";
-import { DEFAULT_SPACE, LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
+import {
+  DEFAULT_SPACE,
+  LOOPBACK,
+  launcherPaths,
+  prepareState,
+  sweepState,
+  writeSavedSettings,
+} from "./state-folder.ts";
 import { GATEWAY, endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "./standby.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
@@ -41,7 +48,7 @@ import { assignProjects, spaceOfDirectory } from "./project-spaces.ts";
 import { waitForRegistration } from "./registration.ts";
 import { renewUntilStopped, updateOtherSpaces } from "./renewal.ts";
 
-export type PlaneOptions = {
+export type StackOptions = {
   /** Path of the state directory. */
   readonly state: string;
   /** Defaults to the space of the current directory's project. */
@@ -61,8 +68,8 @@ export type PlaneOptions = {
   readonly killSignal: AbortSignal;
 };
 
-export type Plane = {
-  readonly facts: PlaneInfo;
+export type Stack = {
+  readonly facts: StackInfo;
   /** Drains and stops every child. Idempotent. */
   readonly stop: () => Promise<void>;
 };
@@ -74,8 +81,8 @@ const BROKER_GRACE_MS = 2500;
 /** After this time, daemons start even if the auth service is not ready, and report what they are waiting for. */
 const ISSUER_WAIT_MS = 3000;
 
-/** Resolves when the plane is ready. On failure it stops every child before rejecting. */
-export async function startPlane(options: PlaneOptions): Promise<Plane> {
+/** Resolves when the stack is ready. On failure it stops every child before rejecting. */
+export async function startStack(options: StackOptions): Promise<Stack> {
   const { state } = options;
   prepareState(state);
   const lock = await takeLock(state);
@@ -109,19 +116,19 @@ export async function startPlane(options: PlaneOptions): Promise<Plane> {
 }
 
 export function alreadyRunningError(state: string): CotalError {
-  const plane = runningPlane(state);
-  const where = plane === undefined ? "" : ` at ${plane.server} (process ${plane.launcher.pid})`;
+  const stack = runningStack(state);
+  const where = stack === undefined ? "" : ` at ${stack.server} (process ${stack.launcher.pid})`;
   return new CotalError(ErrorCode.AlreadyExists, `a space is already running in ${state}${where}`, {
     outcome: Outcome.NotExecuted,
     next: "use it for this project with cotal up --detach, stop it with cotal down, or choose another directory with --state",
   });
 }
 
-async function bringUp(options: PlaneOptions, children: Supervised[], recorder: Recorder): Promise<PlaneInfo> {
+async function bringUp(options: StackOptions, children: Supervised[], recorder: Recorder): Promise<StackInfo> {
   const { state, report, signal } = options;
   const startedAt = performance.now();
   const requested = options.space === undefined ? undefined : spaceToken(options.space);
-  const { port, auth, spaces } = resolvePlaneSettings(state, requested ?? DEFAULT_SPACE, options);
+  const { port, auth, spaces } = resolveStackSettings(state, requested ?? DEFAULT_SPACE, options);
   await assertPortFree(LOOPBACK, port);
   const server = `nats://${LOOPBACK}:${port}`;
   const timed = stepTimer(report);
@@ -152,7 +159,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
       return launchDaemon({
         name,
         program: daemonProgram(name),
-        log: planePaths(state).log(name),
+        log: launcherPaths(state).log(name),
         env: {
           ...daemonEnv(name, state, server, { auth, spaces }),
           ...(name === "manager" && managerEnv(state, options.personas)),
@@ -244,7 +251,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }
 
-function initTrust(options: PlaneOptions, port: number, isOpen: boolean, version: string): Promise<unknown> {
+function initTrust(options: StackOptions, port: number, isOpen: boolean, version: string): Promise<unknown> {
   return runTrust(
     TrustCommand.Init,
     {
@@ -269,7 +276,7 @@ function brokerOptions(state: string, binary: BrokerBinary, port: number): Param
   return {
     binary: binary.path,
     config: join(state, "broker", "nats-server.conf"),
-    log: planePaths(state).log("broker"),
+    log: launcherPaths(state).log("broker"),
     host: LOOPBACK,
     port,
   };
@@ -299,7 +306,7 @@ function stepTimer(report: Report) {
 
 /** Stops the children of a killed launcher. Usually only the broker remains, since daemons exit with their parent. */
 async function stopOrphans(state: string, report: Report): Promise<void> {
-  const record = readPlane(state);
+  const record = readStackRecord(state);
   if (record === undefined) return;
   for (const child of liveChildren(record).toReversed()) {
     report({
@@ -313,14 +320,14 @@ async function stopOrphans(state: string, report: Report): Promise<void> {
       });
     }
   }
-  removePlane(state);
+  removeStackRecord(state);
 }
 
 function createStop(
   children: readonly Supervised[],
   lock: Lock,
   recorder: Recorder,
-  { state, report }: PlaneOptions,
+  { state, report }: StackOptions,
 ): () => Promise<void> {
   let stopping: Promise<void> | undefined;
   const stop = async (): Promise<void> => {

@@ -1,5 +1,5 @@
 /**
- * `run/plane.json` in the state directory: the address and processes of the running broker and daemons (the plane).
+ * `run/plane.json` in the state directory: the address and processes of the running broker and daemons (the stack).
  *
  * Only the launcher writes it, atomically, after each change. It can outlive a crash, so readers must check that the
  * processes are alive.
@@ -12,7 +12,7 @@ import { AuthMode } from "../shared/core/contract/space-settings.ts";
 import { writePrivate } from "../shared/identity/keys/folder.ts";
 import { ProcessIdentity, isAlive } from "../shared/daemon/process/process-identity.ts";
 import { ManagerStart } from "./manager-start.ts";
-import { planePaths } from "./state-folder.ts";
+import { launcherPaths } from "./state-folder.ts";
 
 export const ChildRecord = z.looseObject({
   name: z.string(),
@@ -23,7 +23,7 @@ export const ChildRecord = z.looseObject({
 });
 export type ChildRecord = z.infer<typeof ChildRecord>;
 
-export const PlaneRecord = z.looseObject({
+export const StackRecord = z.looseObject({
   v: z.literal(1),
   phase: z.enum(["starting", "ready", "stopping"]),
   launcher: ProcessIdentity,
@@ -42,34 +42,34 @@ export const PlaneRecord = z.looseObject({
   manager: ManagerStart.optional(),
   children: z.array(ChildRecord),
 });
-export type PlaneRecord = z.infer<typeof PlaneRecord>;
+export type StackRecord = z.infer<typeof StackRecord>;
 
 /** Returns `undefined` if the record is missing or corrupt. */
-export function readPlane(state: string): PlaneRecord | undefined {
-  const text = readIfThere(planePaths(state).record);
-  const parsed = text === undefined ? undefined : PlaneRecord.safeParse(parseJson(text));
+export function readStackRecord(state: string): StackRecord | undefined {
+  const text = readIfThere(launcherPaths(state).record);
+  const parsed = text === undefined ? undefined : StackRecord.safeParse(parseJson(text));
   return parsed?.success === true ? parsed.data : undefined;
 }
 
-export function writePlane(state: string, record: PlaneRecord): void {
-  writePrivate(planePaths(state).record, JSON.stringify(record));
+export function writeStackRecord(state: string, record: StackRecord): void {
+  writePrivate(launcherPaths(state).record, JSON.stringify(record));
 }
 
-export function removePlane(state: string): void {
-  rmSync(planePaths(state).record, { force: true });
+export function removeStackRecord(state: string): void {
+  rmSync(launcherPaths(state).record, { force: true });
 }
 
 /** Returns the record only if its launcher is running. */
-export function runningPlane(state: string): PlaneRecord | undefined {
-  const record = readPlane(state);
+export function runningStack(state: string): StackRecord | undefined {
+  const record = readStackRecord(state);
   return record !== undefined && isAlive(record.launcher) ? record : undefined;
 }
 
 /** Whether an earlier version started the manager, which then has one workspace for all spaces. */
-export function predatesProjects({ manager, daemons }: PlaneRecord): boolean {
+export function predatesProjects({ manager, daemons }: StackRecord): boolean {
   return manager === undefined && daemons?.includes("manager") === true;
 }
 
-export function liveChildren(record: PlaneRecord): ChildRecord[] {
+export function liveChildren(record: StackRecord): ChildRecord[] {
   return record.children.filter((child) => isAlive(child.process));
 }

@@ -10,23 +10,23 @@ import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 import { trustPaths } from "../shared/identity/keys/folder.ts";
 import { assertNoCaseVariant } from "../shared/identity/keys/space-case.ts";
 import { storedAuthMode } from "../shared/identity/keys/space-file.ts";
-import { DEFAULT_PORT, knownSpaces, planePaths, readSavedSettings } from "./state-folder.ts";
+import { DEFAULT_PORT, knownSpaces, launcherPaths, readSavedSettings } from "./state-folder.ts";
 
-export type RequestedPlaneSettings = {
+export type RequestedStackSettings = {
   readonly space?: string | undefined;
   readonly port?: number | undefined;
   readonly auth?: AuthMode | undefined;
 };
-export type ResolvedPlaneSettings = { readonly port: number; readonly auth: AuthMode; readonly spaces: string[] };
+export type ResolvedStackSettings = { readonly port: number; readonly auth: AuthMode; readonly spaces: string[] };
 
 const DEFAULT_AUTH: AuthMode = "user";
 
 /** Uses the requested settings, falling back to the saved ones and then the defaults. */
-export function resolvePlaneSettings(
+export function resolveStackSettings(
   state: string,
   space: string,
-  requested: RequestedPlaneSettings,
-): ResolvedPlaneSettings {
+  requested: RequestedStackSettings,
+): ResolvedStackSettings {
   const saved = readSavedSettings(state);
   const existingMode = saved?.auth ?? inferAuthMode(state);
   const auth = requested.auth ?? existingMode ?? DEFAULT_AUTH;
@@ -67,7 +67,7 @@ export function daemonEnv(
   name: DaemonName,
   state: string,
   server: string,
-  { auth, spaces }: Pick<ResolvedPlaneSettings, "auth" | "spaces">,
+  { auth, spaces }: Pick<ResolvedStackSettings, "auth" | "spaces">,
 ): Record<string, string> {
   const own = userDaemonSettings(name);
   // Open spaces are listed, because they have no key folders to discover.
@@ -80,13 +80,13 @@ export function daemonEnv(
   };
   if (name === "serving") {
     // A port file would override `COTAL_SERVING_PORT`, so there is none if the user chose a port.
-    return { ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : planePaths(state).servingPort };
+    return { ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : launcherPaths(state).servingPort };
   }
   if (name !== "auth") return env;
   // The development issuer signs in anyone who can read the state directory. `cotal up` prints a warning.
   return {
     ...env,
-    COTAL_AUTH_FACE_FILE: planePaths(state).face("{space}"),
+    COTAL_AUTH_FACE_FILE: launcherPaths(state).face("{space}"),
     COTAL_AUTH_DEV_ISSUER: "true",
     // Signing in creates the actor, so it needs no grant beforehand.
     COTAL_AUTH_POLICY: "auto",

@@ -4,7 +4,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { runningPlane } from "../../launcher/plane-record.ts";
+import { runningStack } from "../../launcher/stack-record.ts";
 import { type Item, cli, processesUsing, matching, oldNode, startCli, textsOf } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/foreground.ts";
@@ -109,7 +109,7 @@ describe("startup and shutdown", () => {
     process.kill(space.pid("provisioner"), "SIGSTOP");
     ctrlC(running);
     // Signals that the launcher handles within half a second count as one, so wait until it has handled the first.
-    await expect.poll(() => runningPlane(space.state)?.phase).toBe("stopping");
+    await expect.poll(() => runningStack(space.state)?.phase).toBe("stopping");
     await sleep(800);
     expect(running.process.exitCode).toBeNull();
     ctrlC(running);

@@ -1,25 +1,25 @@
 /** Runs the local broker and daemons until a signal stops them. Used by `cotal up`, with or without `--detach`. */
 import { whenAborted } from "../shared/core/async/wait.ts";
 import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
-import type { PlaneInfo } from "./events.ts";
-import { type PlaneOptions, startPlane } from "./plane.ts";
+import type { StackInfo } from "./events.ts";
+import { type StackOptions, startStack } from "./stack.ts";
 import { stopSignals } from "./stop-signals.ts";
 
-export type RunOptions = Omit<PlaneOptions, "signal" | "killSignal"> & {
-  readonly ready: (facts: PlaneInfo) => void;
-  /** Also stops the plane when aborted. */
+export type RunOptions = Omit<StackOptions, "signal" | "killSignal"> & {
+  readonly ready: (facts: StackInfo) => void;
+  /** Also stops the stack when aborted. */
   readonly until?: AbortSignal;
 };
 
 /** Resolves after a graceful stop, even during start-up. Rejects if start-up fails or the stop is forced. */
-export async function runPlane(options: RunOptions): Promise<void> {
+export async function runStack(options: RunOptions): Promise<void> {
   const signals = stopSignals();
   const stop = AbortSignal.any([signals.stop, ...(options.until === undefined ? [] : [options.until])]);
   try {
-    const plane = await startPlane({ ...options, signal: stop, killSignal: signals.force });
-    options.ready(plane.facts);
+    const stack = await startStack({ ...options, signal: stop, killSignal: signals.force });
+    options.ready(stack.facts);
     await whenAborted(stop);
-    await plane.stop();
+    await stack.stop();
     if (signals.force.aborted) throw forcedStopError();
   } catch (thrown) {
     const wasRequested = stop.aborted && thrown instanceof CotalError && thrown.code === ErrorCode.Cancelled;
