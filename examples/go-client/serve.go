@@ -39,8 +39,8 @@ type instance struct {
 }
 
 // subject is one of those that name this instance and epoch.
-func (i *instance) subject(plane, rest string) string {
-	return i.host.subject(plane, endpointToken(i.endpoint), i.InstanceID, fmt.Sprint(i.Epoch), rest)
+func (i *instance) subject(category, rest string) string {
+	return i.host.subject(category, endpointToken(i.endpoint), i.InstanceID, fmt.Sprint(i.Epoch), rest)
 }
 
 // serve registers a new instance, and serves it until the program exits or a renewal fails.

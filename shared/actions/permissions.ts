@@ -7,7 +7,7 @@
 import { inboxGrant, jsAck, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
 import { type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
-import { planeGrants } from "../endpoints/contract/wire/planes.ts";
+import { publisherGrants } from "../endpoints/contract/wire/data-subjects.ts";
 import * as journal from "./contract/subjects.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { Account, type Row, extra, pub, queueSub, sub } from "../core/contract/permission-row.ts";
@@ -59,7 +59,7 @@ export function executorRows({ space, endpoint, instanceId, epoch }: journal.Exe
     pub(front, jsAck.of(epf, durable), "§13.4 take accepted work"),
     pub(front, all, "§13.6 commit through the provisioner"),
     sub(front, all, "§13.6 commit through the provisioner"),
-    pub(front, planeGrants(space, executor).event, "publish own events"),
+    pub(front, publisherGrants(space, executor).event, "publish own events"),
   ];
 }
 

@@ -7,7 +7,7 @@ import { ID_TOKEN } from "../core/contract/grammar.ts";
 import { ROOT, spaceToken } from "../core/contract/subjects.ts";
 import { joinSubject } from "../endpoints/contract/wire/forms.ts";
 import { endpointToken } from "../endpoints/contract/wire/names.ts";
-import { planeSubject } from "../endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../endpoints/contract/wire/data-subjects.ts";
 import { factTopic } from "../endpoints/contract/wire/topics.ts";
 import { CallingInstance } from "../endpoints/contract/records.ts";
 
@@ -66,7 +66,7 @@ export const derivedId = (value: unknown): string =>
 
 /** Settlements are stored under `epf` (endpoint facts), and timers under `ept` (endpoint timers). */
 export function settlementSubject(space: string, { endpoint, token }: CheckpointRef): string {
-  return planeSubject(space, { plane: "epf", endpoint, topic: factTopic({ family: "cp", token }) });
+  return dataSubject(space, { category: "epf", endpoint, topic: factTopic({ family: "cp", token }) });
 }
 
 /** Matches the settlements of one endpoint, or of all. */
@@ -86,7 +86,7 @@ export function timerSubject(
   { endpoint, instanceId, epoch, token }: CallingInstance & CheckpointRef,
   stage: "schedule" | "armed" | "fire",
 ): string {
-  return planeSubject(space, { plane: "ept", endpoint, instanceId, epoch, timerId: token, timer: stage });
+  return dataSubject(space, { category: "ept", endpoint, instanceId, epoch, timerId: token, timer: stage });
 }
 
 /** The durable consumers of schedule requests and of fired timers. */

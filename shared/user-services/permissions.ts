@@ -1,7 +1,7 @@
 /** NATS permissions of an instance of a user-defined endpoint. */
 import { DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/names.ts";
-import { planeGrants } from "../endpoints/contract/wire/planes.ts";
+import { publisherGrants } from "../endpoints/contract/wire/data-subjects.ts";
 import { forAnyCommand } from "../endpoints/contract/wire/rail-grants.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { executorRows } from "../actions/permissions.ts";
@@ -22,7 +22,7 @@ export function serviceRows(scope: ServiceScope): Row[] {
   if (isCoreEndpoint(endpoint) || !commands.every(isDeclarableCommand)) {
     throw badRequest("a service cannot serve a built-in endpoint or a reserved command");
   }
-  const { timer, record } = planeGrants(space, { endpoint, instanceId, epoch });
+  const { timer, record } = publisherGrants(space, { endpoint, instanceId, epoch });
   return [
     inbox(front, scope),
     ...compactServeRows(scope, [...new Set([...commands, DESCRIBE])]),

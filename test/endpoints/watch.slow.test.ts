@@ -4,7 +4,7 @@ import { apiRequest } from "../../shared/core/broker/api.ts";
 import { type Session, watchEvents, watchRecords } from "../../shared/sdk/index.ts";
 import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
-import { planeSubject } from "../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../shared/endpoints/contract/wire/data-subjects.ts";
 import { DEPLOY, deployed, failed, hostDeploy, release } from "../support/deploy-endpoint.ts";
 import { failure } from "../support/refusal.ts";
 import type { Sessions } from "../support/sessions.ts";
@@ -117,8 +117,8 @@ test("W132.20 an event of an earlier epoch is stale, a malformed one is skipped 
   await host.emit(deployed, "removed");
   await apiRequest(store, jsApi.streamPurge("EPE_main"), "purge");
   const topic = "ev.com_example_deploy_v1.deployed";
-  const subject = planeSubject("main", {
-    plane: "epe",
+  const subject = dataSubject("main", {
+    category: "epe",
     endpoint: DEPLOY,
     instanceId: host.instanceId,
     epoch: 0,

@@ -19,7 +19,7 @@ import { schemaChanges } from "../../shared/endpoints/contract/schema/schema-gro
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
 import { parseCapability } from "../../shared/endpoints/contract/wire/capabilities.ts";
 import { parseReplySubject, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { parsePlaneSubject } from "../../shared/endpoints/contract/wire/planes.ts";
+import { parseDataSubject } from "../../shared/endpoints/contract/wire/data-subjects.ts";
 import { readEvent, readReply, readRequest } from "../../shared/endpoints/contract/wire/read-envelope.ts";
 import { parseStrictJson } from "../../shared/actions/contract/strict-json.ts";
 import { parseDecisionSubject } from "../../shared/actions/contract/subjects.ts";
@@ -70,7 +70,7 @@ const NAME_PARSERS = [
   parseTake,
   parseRequestSubject,
   parseReplySubject,
-  parsePlaneSubject,
+  parseDataSubject,
   parseDecisionSubject,
   parseAck,
   parseRecordKey,

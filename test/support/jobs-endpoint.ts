@@ -14,7 +14,7 @@ import {
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
 import type { TargetBlock } from "../../shared/endpoints/contract/wire/modes.ts";
-import { planeSubject } from "../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../shared/endpoints/contract/wire/data-subjects.ts";
 import { type SubmissionRef, submitterOf } from "../../shared/actions/contract/subjects.ts";
 import type { TestSpace } from "./space.ts";
 import type { Minted } from "./clients.ts";
@@ -107,7 +107,7 @@ export function rawSubmission(ref: SubmissionRef, changes: object = {}, command 
   const from = { id: dotForm(ref), name: "test" };
   const body = { v: 1, id, goalId: id, op, class: "journal", replyExpected: false, from, deadlineMs: 5000 };
   return {
-    subject: planeSubject("main", { ...ref, plane: "epj", command, ...(target && { target }) }),
+    subject: dataSubject("main", { ...ref, category: "epj", command, ...(target && { target }) }),
     data: Buffer.from(JSON.stringify({ ...body, args: { text: id }, ...changes })),
   };
 }

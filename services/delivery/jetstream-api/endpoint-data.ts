@@ -29,7 +29,7 @@ import { type Caller, dotForm } from "../../../shared/core/contract/principals.t
 import { eventFilter } from "../../../shared/endpoints/contract/events.ts";
 import { endpointCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { endpointName, isEndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { parseFactTopic } from "../../../shared/endpoints/contract/wire/topics.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { INSTANCE_KIND, declaredRecordFilter } from "../../../shared/endpoints/rows/records.ts";
@@ -118,8 +118,8 @@ function forCaller(entry: StoredEntry): StoredEntry {
 
 /** The summary of a pruned goal is stored in its decision, but read from the subject of its result. */
 async function readTombstone(reader: Reader, subject: string): Promise<StoredEntry | undefined> {
-  const address = parsePlaneSubject(subject);
-  if (address?.plane !== "epf") return undefined;
+  const address = parseDataSubject(subject);
+  if (address?.category !== "epf") return undefined;
   const topic = parseFactTopic(address.topic);
   if (topic?.family !== "goal" || topic.fact !== "result") return undefined;
   const goal = { ...topic, endpoint: address.endpoint };

@@ -6,7 +6,7 @@
  */
 import type { z } from "zod";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
-import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import type { Mediator } from "./dependencies.ts";
 import { maxReplyBytes } from "./reply-limits.ts";
 import type { ArtifactsAnswer, ArtifactsArgs } from "../../../shared/endpoints/contract/registry.ts";
@@ -29,7 +29,7 @@ export async function artifacts(
   let bytes = 0;
   for (const [index, digest] of requested.entries()) {
     // `epc` is the stream of endpoint contracts.
-    const entry = await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest }));
+    const entry = await leaderLast(store, names.epc, dataSubject(space, { category: "epc", digest }));
     if (entry === undefined) {
       missing.push(digest);
       continue;

@@ -25,7 +25,7 @@ import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { SERVE_CAPABILITY, containsCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { EndpointEvent } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { parseEventTopic } from "../../../shared/endpoints/contract/wire/topics.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
@@ -145,9 +145,9 @@ async function readPage<T>(
 function eventReader({ store, names }: Mediator): (entry: StoredEntry) => Promise<WatchedEvent | undefined> {
   const epochs = new Map<string, number>();
   return async ({ subject, data, headers, seq, timeMs }) => {
-    const address = parsePlaneSubject(subject);
+    const address = parseDataSubject(subject);
     // Provenance headers mark a stored message that the broker was tricked into sending here, with a forged publisher.
-    if (address?.plane !== "epe" || data.length > MAX_RECORD_BYTES || hasProvenance(headers?.keys() ?? []))
+    if (address?.category !== "epe" || data.length > MAX_RECORD_BYTES || hasProvenance(headers?.keys() ?? []))
       return undefined;
     const topic = parseEventTopic(address.topic);
     const body = EndpointEvent.safeParse(parseJson(data)).data;

@@ -14,7 +14,7 @@ import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { VOID, earlierInputDigests } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { endpointToken, type EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
 import { batchReads } from "./batch-reads.ts";
@@ -51,7 +51,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
   const known = new LRUCache<string, Known & { commands: RegisteredCommand[] }>({ max: MAX_CACHED_ENDPOINTS });
   // `epc` is the stream of contract artifacts.
   const fetch: FetchArtifact = async (digest) =>
-    (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
+    (await leaderLast(store, names.epc, dataSubject(space, { category: "epc", digest })))?.data;
 
   const loadCommand = async (document: CommandDocument): Promise<RegisteredCommand> => {
     const hasSchema = document.class === "journal" && document.inputDigest !== VOID.digest;

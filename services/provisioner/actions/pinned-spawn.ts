@@ -9,7 +9,7 @@ import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../share
 import { encodeJson, isObject } from "../../../shared/core/contract/json.ts";
 import { ENVELOPE_VERSION, type EndpointReply, errorReply } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import type { EndpointRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import type { Journal } from "./context.ts";
 import { FALLBACK_CEILING, validate } from "./validate.ts";
@@ -45,7 +45,7 @@ async function submit(journal: Journal, address: InstanceSubject, bytes: Uint8Ar
       "omit on",
     );
   }
-  const subject = planeSubject(journal.space, { plane: "epj", endpoint, command, owner, actor, uid });
+  const subject = dataSubject(journal.space, { category: "epj", endpoint, command, owner, actor, uid });
   const data = encodeJson({ ...body, replyExpected: false, args: { ...body["args"], on: instanceId } });
   // The view cannot read a quarantine fact, so report such errors in the reply.
   const checked = validate({ subject, data, headerNames: [], seq: 0 }, await journal.contracts.refresh(endpoint));

@@ -27,7 +27,7 @@ import {
   ENVELOPE_VERSION,
   EndpointRequest,
 } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import { type PlaneAddress, parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { type DataAddress, parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { fingerprintOf } from "../../../shared/actions/contract/fingerprint.ts";
 import { parseStrictJson } from "../../../shared/actions/contract/strict-json.ts";
 import type { SubmissionRef } from "../../../shared/actions/contract/subjects.ts";
@@ -37,7 +37,7 @@ import type { RegisteredCommand } from "./contracts.ts";
 export type Submission = Pick<PulledMessage, "subject" | "data" | "headerNames" | "seq">;
 
 /** The parsed subject of a submission. `epj` is the subject family of journal submissions. */
-type Address = Extract<PlaneAddress, { plane: "epj" }>;
+type Address = Extract<DataAddress, { category: "epj" }>;
 type Parsed = { readonly ref: SubmissionRef; readonly fingerprint: string; readonly sourceSeq: number };
 
 export type Valid = Parsed & {
@@ -55,15 +55,15 @@ export type Malformed = { readonly kind: "malformed"; readonly address?: Address
 export const FALLBACK_CEILING = { maxBytes: 256 * 1024, maxDepth: MAX_DEPTH, maxItems: 100_000 };
 
 /** Caches parsed subjects, because a caller submits on the same subject each time. */
-const addresses = new LRUCache<string, { readonly address: PlaneAddress | undefined }>({
+const addresses = new LRUCache<string, { readonly address: DataAddress | undefined }>({
   max: 1024,
-  memoMethod: (subject) => ({ address: parsePlaneSubject(subject) }),
+  memoMethod: (subject) => ({ address: parseDataSubject(subject) }),
 });
 
 /** Never throws. `commands` can hold several registered versions of a command, latest first. */
 export function validate(submission: Submission, commands: readonly RegisteredCommand[]): Valid | Invalid | Malformed {
   const { address } = addresses.memo(submission.subject);
-  if (address?.plane !== "epj") return { kind: "malformed", error: badRequest("the subject is malformed") };
+  if (address?.category !== "epj") return { kind: "malformed", error: badRequest("the subject is malformed") };
   const { endpoint, owner, actor, uid } = address;
   const versions = commands.filter(({ document }) => document.name === address.command);
   let parsed: Parsed | undefined;

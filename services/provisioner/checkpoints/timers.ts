@@ -17,7 +17,7 @@ import { leaderGet, leaderLast } from "../../../shared/core/broker/storage/leade
 import type { CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";
 import { Header, hasProvenance } from "../../../shared/core/contract/headers.ts";
 import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
-import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { TimerMessage, timerSubject } from "../../../shared/checkpoints/rows.ts";
 import { type CheckpointStore, type StoredCheckpoint, findCheckpoint, settle } from "./store.ts";
 import type { CallingInstance } from "../../../shared/endpoints/contract/records.ts";
@@ -85,8 +85,8 @@ export async function handleFire(context: CheckpointStore, message: PulledMessag
 type Timer = CallingInstance & CheckpointRef & { readonly generation: number };
 
 function parseTimer({ subject, data, headerNames }: PulledMessage): Timer | undefined {
-  const address = parsePlaneSubject(subject);
-  if (address?.plane !== "ept" || headerNames === undefined || hasProvenance(headerNames)) return undefined;
+  const address = parseDataSubject(subject);
+  if (address?.category !== "ept" || headerNames === undefined || hasProvenance(headerNames)) return undefined;
   const body = TimerMessage.safeParse(parseJson(data)).data;
   return body?.timerId === address.timerId
     ? { ...address, token: body.timerId, generation: body.generation }

@@ -8,7 +8,7 @@ import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import type { FetchArtifact } from "../../../shared/endpoints/contract/schema/closure.ts";
-import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import type { SpaceContext } from "../context.ts";
 import type { ArtifactText } from "./builtin-artifacts.ts";
 
@@ -56,12 +56,12 @@ async function readStored(store: Store, digest: string): Promise<Uint8Array | un
   return (await leaderLast(store.store, store.names.epc, subjectOf(store, digest)))?.data;
 }
 
-const subjectOf = ({ space }: Store, digest: string): string => planeSubject(space, { plane: "epc", digest });
+const subjectOf = ({ space }: Store, digest: string): string => dataSubject(space, { category: "epc", digest });
 
 export function artifactFetcher({
   store,
   names,
   space,
 }: Pick<SpaceContext, "store" | "names" | "space">): FetchArtifact {
-  return async (digest) => (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
+  return async (digest) => (await leaderLast(store, names.epc, dataSubject(space, { category: "epc", digest })))?.data;
 }

@@ -15,7 +15,7 @@ import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../..
 import { dotForm } from "../../core/contract/principals.ts";
 import type { CommandDocument } from "../../endpoints/contract/schema/documents.ts";
 import { DeliveryClass, ENVELOPE_VERSION } from "../../endpoints/contract/wire/envelope.ts";
-import { planeSubject } from "../../endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { fingerprintOf } from "../contract/fingerprint.ts";
 import { MAX_GOAL_BYTES } from "../contract/goal.ts";
 import { DEFAULT_CEILING } from "../../endpoints/contract/schema/declare.ts";
@@ -61,7 +61,7 @@ export function encodeSubmission(
   const { block, body: target } = encodeTarget(command, options.target);
   // `epj` selects the subjects of the submissions stream.
   const address = {
-    plane: "epj",
+    category: "epj",
     endpoint,
     command: command.name,
     ...submitter,
@@ -90,7 +90,7 @@ export function encodeSubmission(
   assertWithin(bytes.length, Math.min(ceiling.maxBytes, MAX_GOAL_BYTES), "bytes");
   const sent = options.id === undefined ? undefined : (parseStrictJson(bytes, ceiling) as Record<string, unknown>);
   const fingerprint = sent && fingerprintOf(address, sent);
-  return { endpoint, command: command.name, id, subject: planeSubject(transport.space, address), bytes, fingerprint };
+  return { endpoint, command: command.name, id, subject: dataSubject(transport.space, address), bytes, fingerprint };
 }
 
 /** Resolves once the submission is accepted. `deadline` is a `performance.now()` time. */

@@ -1,6 +1,6 @@
 /**
  * Subjects and consumer names for submissions and goals. Streams store submissions (`epj`), facts (`epf`) and events
- * (`epe`); see `../../endpoints/contract/wire/planes.ts`. This file adds two kinds of subject that no stream captures:
+ * (`epe`); see `../../endpoints/contract/wire/data-subjects.ts`. This file adds two kinds of subject that no stream captures:
  * - `epn.<endpoint>.<caller>.<id>`: a notice, which tells a caller that its decision or result has been stored.
  * - `epx.<endpoint>.<instanceId>.<epoch>.…`: messages between the provisioner and an instance that executes goals.
  */
@@ -118,8 +118,8 @@ export const ownStatusFilter = (space: string, submitter: Submitter): string =>
   kvKey(spaceNames(space).bucket.records, `goal.*.${matchSubmitter({ submitter })}.*.status`);
 
 export function parseDecisionSubject(text: string): SubmissionRef | undefined {
-  const [root, , plane, endpoint = "", family, ...tokens] = splitSubject(text);
-  return root === ROOT && plane === "epf" && family === "dec" ? SUBMISSION.read([endpoint, ...tokens]) : undefined;
+  const [root, , category, endpoint = "", family, ...tokens] = splitSubject(text);
+  return root === ROOT && category === "epf" && family === "dec" ? SUBMISSION.read([endpoint, ...tokens]) : undefined;
 }
 
 export const progressTopic = (goal: GoalRef): string => ["goal", ...GOAL.write(goal), "progress"].join(".");
@@ -145,8 +145,8 @@ export function executorSubjects(space: string, executor?: Executor) {
 
 /** Returns the sender, or `undefined` if the subject is malformed or the reply subject is not the sender's own. */
 export function parseExecutorRequest(text: string, reply: string): Executor | undefined {
-  const [root, , plane, ...tokens] = splitSubject(text);
-  if (root !== ROOT || plane !== "epx" || tokens.pop() !== "request") return undefined;
+  const [root, , category, ...tokens] = splitSubject(text);
+  if (root !== ROOT || category !== "epx" || tokens.pop() !== "request") return undefined;
   return reply.startsWith(`${text.slice(0, -"request".length)}reply.`) ? EXECUTOR.read(tokens) : undefined;
 }
 

@@ -13,7 +13,7 @@ import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "..
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import { type BodyTarget, ENVELOPE_VERSION } from "../../endpoints/contract/wire/envelope.ts";
 import { writeToken } from "../../endpoints/contract/wire/forms.ts";
-import { planeSubject } from "../../endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { callerOf } from "../../endpoints/contract/wire/rails.ts";
 import { type Instruction, MAX_PROMPT_LENGTH, type Work } from "../contract/executor.ts";
 import type { AcceptanceFact } from "../contract/facts.ts";
@@ -199,7 +199,7 @@ export class Attempt {
       );
     }
     // `epe` selects the subjects of the events stream.
-    const subject = planeSubject(space, { plane: "epe", endpoint, instanceId, epoch, topic });
+    const subject = dataSubject(space, { category: "epe", endpoint, instanceId, epoch, topic });
     const stored = link.append(subject, bytes).finally(() => this.#events.delete(stored));
     this.#events.add(stored);
     return stored;

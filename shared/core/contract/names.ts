@@ -10,7 +10,7 @@ import { type Principal, dashForm, principal } from "./principals.ts";
 /**
  * The streams and buckets of one space. `task` stores role requests, `dlv` each member's copies of channel posts and
  * `wfj` workflow journals. The `ep…` streams store the endpoint subjects listed in
- * `../../endpoints/contract/wire/planes.ts`.
+ * `../../endpoints/contract/wire/data-subjects.ts`.
  */
 export function spaceNames(space: string) {
   if (!SPACE_TOKEN.test(space)) {

@@ -89,7 +89,7 @@ function groupToken(group: number): number {
 
 /**
  * Subject builders for one space. They throw `bad-request` on an invalid token. `live…` subjects carry liveness probes,
- * `dlv…` members' copies of posts, `ep…` endpoint traffic (listed in `../../endpoints/contract/wire/planes.ts`), `wfj…`
+ * `dlv…` members' copies of posts, `ep…` endpoint traffic (listed in `../../endpoints/contract/wire/data-subjects.ts`), `wfj…`
  * workflow journals and `srv…` Serving's commands and outcomes. `take…` subjects carry holders' claims on role
  * requests. A name that ends in `Serve` is the subscription of the service that answers.
  */

@@ -6,7 +6,7 @@ import { ROOT, spaceToken } from "../../core/contract/subjects.ts";
 import { type Values, joinSubject, writeToken } from "./wire/forms.ts";
 import { endpointToken } from "./wire/names.ts";
 import { type EventTopic, eventTopic } from "./wire/topics.ts";
-import { planeSubject } from "./wire/planes.ts";
+import { dataSubject } from "./wire/data-subjects.ts";
 
 export function declaredEventTopic(urn: string, event: string): string {
   return eventTopic({ family: "ev", cluster: urn.replaceAll(".", "_"), event });
@@ -28,7 +28,7 @@ export function encodeEvent(
 ): [subject: string, body: string] {
   const topic = eventTopic(about);
   return [
-    planeSubject(space, { plane: "epe", endpoint, instanceId, epoch, topic }),
+    dataSubject(space, { category: "epe", endpoint, instanceId, epoch, topic }),
     JSON.stringify({ v: 1, topic, ts: Date.now(), data }),
   ];
 }

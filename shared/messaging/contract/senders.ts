@@ -6,7 +6,7 @@ import { jsAck, jsApi, kvKeyOf } from "../../core/contract/broker-subjects.ts";
 import { spaceNames } from "../../core/contract/names.ts";
 import { type Principal, parseDashForm, parseDotForm } from "../../core/contract/principals.ts";
 import { parseSubject } from "../../core/contract/subjects.ts";
-import { parsePlaneSubject } from "../../endpoints/contract/wire/planes.ts";
+import { parseDataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 
 /** The consumer that a pull or an acknowledgement addresses in `stream`. */
 export function consumerOf(stream: string, subject: string): string | undefined {
@@ -25,9 +25,9 @@ export function senderOf(space: string, subject: string): Principal | undefined 
   const inbox = consumerOf(dm, subject) ?? consumerOf(dlv, subject);
   // An inbox consumer is named `dm_<owner>-<actor>-<uid>` or, for copies of posts, `dlv_<owner>-<actor>-<uid>`.
   if (inbox !== undefined) return parseDashForm(inbox.slice(inbox.indexOf("_") + 1, inbox.lastIndexOf("-")));
-  const address = parsePlaneSubject(subject);
+  const address = parseDataSubject(subject);
   // An `epj` subject carries a submission to an endpoint, and names the caller.
-  if (address?.plane === "epj") return { owner: address.owner, actor: address.actor };
+  if (address?.category === "epj") return { owner: address.owner, actor: address.actor };
   return parseDotForm(parseSubject(subject)?.sender ?? kvKeyOf(bucket.presence, subject) ?? "");
 }
 

@@ -10,7 +10,7 @@ import { encodeJson, parseJson } from "../../core/contract/json.ts";
 import { spaceNames } from "../../core/contract/names.ts";
 import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
 import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, type EndpointEvent } from "../../endpoints/contract/wire/envelope.ts";
-import { planeSubject } from "../../endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { declaredEventTopic } from "../../endpoints/contract/events.ts";
 import { assertStorable } from "../../endpoints/contract/storable.ts";
 import { declaringCluster, parseDeclared } from "./declared.ts";
@@ -38,7 +38,7 @@ export function createEmit({ space, instance, clusters, nc, stopping }: Publishe
     if (body.length > MAX_RECORD_BYTES) throw badRequest(`the event exceeds the limit of ${MAX_RECORD_BYTES} bytes`);
     assertStorable(parseJson(body));
     // `epe` is the subject family and stream of endpoint events.
-    const subject = planeSubject(space, { plane: "epe", ...instance, topic });
+    const subject = dataSubject(space, { category: "epe", ...instance, topic });
     // The message id makes a retry safe.
     const options = { msgId: randomUUID() };
     const append = () => createWriter({ nc: nc() }).append(spaceNames(space).epe, subject, body, options);

@@ -18,7 +18,7 @@ import { checkMeta, Presence, readPresence } from "../../../shared/messaging/con
 import { SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
 import * as endpoint from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { EndpointEvent, EndpointReply, EndpointRequest } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import * as shapes from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import * as rows from "../../../shared/identity/rows/ledger.ts";
 import { expectTotal, nearMiss, nearMissBytes, nearMissText } from "../../support/near-miss.ts";
@@ -58,7 +58,7 @@ const TEXT_PARSERS: Readonly<Record<string, (text: string) => unknown>> = {
   spaceSubjects: (text) => subjects.spaceSubjects("main").chatRead(text),
   parseRequestSubject: endpoint.parseRequestSubject,
   parseReplySubject: endpoint.parseReplySubject,
-  parsePlaneSubject,
+  parseDataSubject,
   endpointToken: endpoint.endpointToken,
   endpointName: endpoint.endpointName,
   parseAck: acks.parseAck,

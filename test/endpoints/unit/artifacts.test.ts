@@ -14,7 +14,7 @@ import { compileContract } from "../../../shared/endpoints/contract/schema/contr
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
 import { VOID, zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
-import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { named } from "../../support/named.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 
@@ -50,7 +50,7 @@ describe("digest vectors", () => {
   });
 
   test("PA.06: an artifact's subject uses its hex digest", () => {
-    expect(planeSubject("main", { plane: "epc", digest: artifactOf(text).digest })).toBe(
+    expect(dataSubject("main", { category: "epc", digest: artifactOf(text).digest })).toBe(
       `cotal.main.epc.${STRING.slice("sha256:".length)}`,
     );
   });

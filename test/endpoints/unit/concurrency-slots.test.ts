@@ -43,7 +43,7 @@ describe("concurrency slots", () => {
 function lanesOf(profile: BuiltProfile, endpoint: string, names: readonly string[], lane: (name: string) => string) {
   const subjects = profileRows(profile, EXAMPLE_HOLDERS[profile]).map(({ subject }) => subject.split("."));
   const open = names.filter((name) =>
-    subjects.some(([, , plane, , of, command]) => plane === "ep" && of === endpoint && command === name),
+    subjects.some(([, , category, , of, command]) => category === "ep" && of === endpoint && command === name),
   );
   return open.map(lane);
 }

@@ -310,7 +310,7 @@ describe("W133.01 W133.02 the order of the checks", () => {
   });
 });
 
-describe("W133.03 W133.02 checks on the submission plane", () => {
+describe("W133.03 W133.02 checks on submissions", () => {
   const action: CommandContract = { ...plain, class: "journal", action: true };
   const journal = (over: object = {}) => requestOf({ class: "journal", goalId: "g-1", ...over });
 

@@ -279,7 +279,7 @@ describe("W133.14 an event", () => {
   test("W133.14 takes its publisher from the subject", () => {
     expect(readEvent(subject, bytes(event))).toEqual({
       ok: true,
-      subject: { space: "main", plane: "epe", endpoint: "com.acme", instanceId: UID, epoch: 3, topic: event.topic },
+      subject: { space: "main", category: "epe", endpoint: "com.acme", instanceId: UID, epoch: 3, topic: event.topic },
       event,
     });
     expect(readEvent(subject, bytes({ ...event, data: null, correlation: undefined, later: 1 })).ok).toBe(true);

@@ -10,7 +10,7 @@ import {
   type TargetBlock,
   endpointSubjects,
 } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { planeGrants, planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { publisherGrants, dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { MODES, addresses, callers, nonces } from "../support/endpoint-subjects.ts";
 import { refusal } from "../../support/refusal.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -227,14 +227,14 @@ describe("PD.06 W132.07 a server's rows", () => {
 
   test("PD.06 W132.19 allow events, timer requests and record writes at its epoch, but not arming timers", () => {
     const at = { endpoint: "com.acme", instanceId: INSTANCE, epoch: 3 };
-    const rows = planeGrants("main", at);
+    const rows = publisherGrants("main", at);
     expect(rows).toEqual({
       event: `cotal.main.epe.com_acme.${INSTANCE}.3.>`,
       timer: `cotal.main.ept.com_acme.${INSTANCE}.3.*.schedule`,
       record: `cotal.main.epr.com_acme.${INSTANCE}.3.>`,
     });
     const timer = (stage: "schedule" | "armed" | "fire", epoch: number) =>
-      matches(rows.timer, planeSubject("main", { plane: "ept", ...at, epoch, timerId: "t1", timer: stage }));
+      matches(rows.timer, dataSubject("main", { category: "ept", ...at, epoch, timerId: "t1", timer: stage }));
     expect([timer("schedule", 3), timer("schedule", 2)]).toEqual([true, false]);
     expect([timer("armed", 3), timer("fire", 3)]).toEqual([false, false]);
   });

@@ -1,6 +1,6 @@
 /** Instance status reports: subject, filter and schema (§13.2). */
 import { describe, expect, test } from "vitest";
-import { parsePlaneSubject, planeGrants } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { parseDataSubject, publisherGrants } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
 import {
   MAX_STATUS_BYTES,
@@ -20,8 +20,8 @@ describe("the subject", () => {
   test("PD.09 PA.09 is on the instance's epoch-pinned record rail, is within its serve grant and round-trips", () => {
     expect(statusSubject("main", source)).toBe(SUBJECT);
     expect(parseStatusSubject("main", SUBJECT)).toEqual(source);
-    expect(parsePlaneSubject(SUBJECT)).toMatchObject({ plane: "epr", kind: "svc", qualifier: "status" });
-    const { record } = planeGrants("main", source);
+    expect(parseDataSubject(SUBJECT)).toMatchObject({ category: "epr", kind: "svc", qualifier: "status" });
+    const { record } = publisherGrants("main", source);
     expect(record).toBe(`cotal.main.epr.com_example_echo.${UID}.4.>`);
     expect(SUBJECT.startsWith(record.slice(0, -1))).toBe(true);
     expect(statusReportFilter("main")).toBe("cotal.main.epr.*.*.*.svc.status");

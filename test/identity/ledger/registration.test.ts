@@ -28,7 +28,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { type ClusterDeclaration, type CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { type Contract, compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
-import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import type { RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
@@ -186,7 +186,7 @@ async function moving(
   over: Partial<InstanceRegistration> = {},
 ): Promise<InstanceRegistration> {
   const published = async (digest: string) =>
-    (await leaderLast(connection.nc, names.epc, planeSubject("main", { plane: "epc", digest })))?.data;
+    (await leaderLast(connection.nc, names.epc, dataSubject("main", { category: "epc", digest })))?.data;
   return {
     opId: "op1",
     instanceId: "i".repeat(26),

@@ -245,7 +245,7 @@ export function untrustedMustNot(who: Who): Line[] {
         ...["CREATE", "DELETE", "MSG.NEXT"].map((verb) => `$JS.API.CONSUMER.${verb}.CHAT_${s}.chathist_${dash(one)}`),
       ),
     ),
-    // Every rail of the journal, fact, timer and work planes.
+    // Every rail of the journal, fact, timer and work subjects.
     ...pub(
       ...["epj", "epf", "epe", "epr", "epw", "epc", "wfj", "srv", "dlv", "dlvpos", "ctl", "trace"].map(
         (rail) => `cotal.${s}.${rail}.x`,

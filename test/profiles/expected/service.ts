@@ -24,7 +24,7 @@ export function service(who: Who): Expected[] {
         `cotal.${s}.${rail}.inst.${endpoint}.${instance}.${command}.>`,
       ),
     ]);
-  const planes = (endpoint: string, instance: string, at: number): string[] => [
+  const dataSubjects = (endpoint: string, instance: string, at: number): string[] => [
     `cotal.${s}.ep.reply.${endpoint}.${instance}.${at}.${caller(stranger)}.${NONCE}`,
     `cotal.${s}.epe.${endpoint}.${instance}.${at}.x`,
     `cotal.${s}.epr.${endpoint}.${instance}.${at}.svc.status`,
@@ -70,21 +70,23 @@ export function service(who: Who): Expected[] {
           `cotal.${s}.ep.reply.*.*.*.${caller(who)}.*`,
           `cotal.${s}.ep.reply.*.*.*.${caller(stranger)}.*`,
         ),
-        // Another incarnation, another instance, another endpoint: on no rail and no plane.
+        // Another incarnation, another instance, another endpoint: on no rail and no data subject.
         ...pub(
-          ...planes(E, iid, epoch - 1),
-          ...planes(E, iid, epoch + 1),
-          ...planes(E, other, epoch),
-          ...planes("com_example_job", iid, epoch),
-          ...planes("provisioner", iid, epoch),
-          ...planes("*", iid, epoch),
+          ...dataSubjects(E, iid, epoch - 1),
+          ...dataSubjects(E, iid, epoch + 1),
+          ...dataSubjects(E, other, epoch),
+          ...dataSubjects("com_example_job", iid, epoch),
+          ...dataSubjects("provisioner", iid, epoch),
+          ...dataSubjects("*", iid, epoch),
         ),
         ...pub(
           `cotal.${s}.ept.${E}.${iid}.${epoch}.t.armed`,
           `cotal.${s}.ept.${E}.${iid}.${epoch}.t.fire`,
           `cotal.${s}.ept.${E}.${iid}.${epoch}.t.x.schedule`,
           `cotal.${s}.eps.${E}.x.${epoch}.out`,
-          ...["epf", "epj", "epw", "epc", "wfj", "dlv", "ctl", "trace"].map((plane) => `cotal.${s}.${plane}.${E}.x`),
+          ...["epf", "epj", "epw", "epc", "wfj", "dlv", "ctl", "trace"].map(
+            (category) => `cotal.${s}.${category}.${E}.x`,
+          ),
         ),
         // It makes no calls and is not a member of the space.
         ...["provisioner.space", "provisioner.register", "auth.actor-list", `${E}.say`, `*.describe`].flatMap((at) =>

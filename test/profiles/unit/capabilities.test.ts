@@ -120,7 +120,7 @@ describe("PD.06 W132.07 a serve credential", () => {
   const e = "com_example_echo";
   const iid = scope.instanceId;
 
-  test("allows only its registered commands, replies and its own incarnation's planes", () => {
+  test("allows only its registered commands, replies and its own incarnation's data subjects", () => {
     const served = ["say", "stop", "describe"].flatMap((command) =>
       ["ep", "ep.v1"].flatMap((rail) => [
         `sub cotal.main.${rail}.one.${e}.${command}.> ${e}`,

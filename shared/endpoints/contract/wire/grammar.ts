@@ -1,5 +1,5 @@
 /**
- * Entry point for building and parsing endpoint request and reply subjects (§13.2). `planes.ts` covers all other
+ * Entry point for building and parsing endpoint request and reply subjects (§13.2). `data-subjects.ts` covers all other
  * endpoint subjects. There are two rails (subject prefixes): `ep`, and `ep.v1` for callers with a `generation`.
  * A request's route selects the instances that receive it. Its target, if any, is the actor that the command acts on.
  * A "grant" here is a subject pattern for a NATS permission, not an actor's grant.
@@ -8,7 +8,7 @@ import { Rail, tailOf } from "./rails.ts";
 import { type Incarnation, replySubjectBuilder } from "./reply-subject.ts";
 import { type CallAddress, Route, requestSubject } from "./request-subject.ts";
 import { callGrant, callerReplyFilter, commandRequestFilter, serveReply, serveSubscriptions } from "./rail-grants.ts";
-import { planeSubject } from "./planes.ts";
+import { dataSubject } from "./data-subjects.ts";
 import type { Caller } from "../../../core/contract/principals.ts";
 
 export {
@@ -50,7 +50,7 @@ export function endpointSubjects(space: string) {
       callGrant(space, from, { route: Route.Inst, endpoint, instanceId, command }),
     /** One direction of a two-way stream with an endpoint (§13.6). The caller publishes to `in` and reads `out`. */
     session: (endpoint: string, sessionId: string, epoch: number, side: "in" | "out") =>
-      planeSubject(space, { plane: "eps", endpoint, sessionId, epoch, side }),
+      dataSubject(space, { category: "eps", endpoint, sessionId, epoch, side }),
     /** Subscription for one call's replies from any instance, optionally limited to one endpoint. */
     replyTo: (from: Caller, nonce: string, endpoint?: string) => callerReplyFilter(space, from, nonce, endpoint),
     /** Subscribe grant for all of a caller's replies. The final `*` stands for the nonce and nothing after it. */

@@ -13,7 +13,7 @@ import { CotalError, ErrorCode, Outcome, badRequest } from "../../../core/contra
 import { withFastPath } from "../../../core/contract/hot-schema.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { ENVELOPE_VERSION, EndpointEvent, EndpointReply, EndpointRequest } from "./envelope.ts";
-import { parsePlaneSubject, type PlaneSubject } from "./planes.ts";
+import { parseDataSubject, type DataSubject } from "./data-subjects.ts";
 
 const RequestFrame = EndpointRequest.extend({ target: z.unknown().optional() });
 
@@ -51,7 +51,7 @@ export function readReply(bytes: Uint8Array): ReplyReading {
 }
 
 /** `epe` is the subject token of endpoint events. */
-export type EventSubject = Extract<PlaneSubject, { plane: "epe" }>;
+export type EventSubject = Extract<DataSubject, { category: "epe" }>;
 
 export type EventReading =
   | { readonly ok: true; readonly subject: EventSubject; readonly event: EndpointEvent }
@@ -59,8 +59,8 @@ export type EventReading =
 
 /** Parses an event. The publisher's identity comes from the subject. */
 export function readEvent(subject: string, bytes: Uint8Array): EventReading {
-  const from = parsePlaneSubject(subject);
-  if (from?.plane !== "epe") return { ok: false, error: badRequest("not an event subject") };
+  const from = parseDataSubject(subject);
+  if (from?.category !== "epe") return { ok: false, error: badRequest("not an event subject") };
   const result = readShape(bytes, EndpointEvent, "the event");
   if (!result.ok) return { ok: false, error: result.error };
   if (result.value.topic !== from.topic) {

@@ -12,7 +12,7 @@ import { parseJson } from "../../../core/contract/json.ts";
 import { ROOT, spaceToken } from "../../../core/contract/subjects.ts";
 import { RegistrationStatus } from "../../rows/instances.ts";
 import { joinSubject } from "./forms.ts";
-import { parsePlaneSubject, planeSubject } from "./planes.ts";
+import { parseDataSubject, dataSubject } from "./data-subjects.ts";
 
 /** A report is stored under the key `svc.<endpoint>.<instanceId>.status`. */
 const KIND = "svc";
@@ -32,7 +32,7 @@ export const StatusReport = z.looseObject({
 export type StatusReport = z.infer<typeof StatusReport>;
 
 export function statusSubject(space: string, { endpoint, instanceId, epoch }: StatusSource): string {
-  return planeSubject(space, { plane: "epr", endpoint, instanceId, epoch, kind: KIND, qualifier: QUALIFIER });
+  return dataSubject(space, { category: "epr", endpoint, instanceId, epoch, kind: KIND, qualifier: QUALIFIER });
 }
 
 /** The record writer's consumer filter, which matches all instances' reports. */
@@ -42,8 +42,13 @@ export function statusReportFilter(space: string): string {
 
 /** Returns the sender of a report, or `undefined` for any other subject. */
 export function parseStatusSubject(space: string, subject: string): StatusSource | undefined {
-  const address = parsePlaneSubject(subject);
-  if (address?.plane !== "epr" || address.space !== space || address.kind !== KIND || address.qualifier !== QUALIFIER)
+  const address = parseDataSubject(subject);
+  if (
+    address?.category !== "epr" ||
+    address.space !== space ||
+    address.kind !== KIND ||
+    address.qualifier !== QUALIFIER
+  )
     return undefined;
   const { endpoint, instanceId, epoch } = address;
   return { endpoint, instanceId, epoch };

@@ -1,7 +1,11 @@
-/** Plane subjects and reserved event and fact topics (§13.2). */
+/** Data subjects and reserved event and fact topics (§13.2). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type PlaneAddress, parsePlaneSubject, planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import {
+  type DataAddress,
+  parseDataSubject,
+  dataSubject,
+} from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import {
   type EventTopic,
   type FactTopic,
@@ -23,51 +27,51 @@ const triple = { owner: OWNER, actor: "alice", uid: UID };
 const at = { endpoint: "com.acme", instanceId: INSTANCE, epoch: 7 };
 const mine = `${OWNER}.alice.${UID}`;
 
-const PLANES: readonly [string, PlaneAddress][] = [
-  [`epe.com_acme.${INSTANCE}.7.ev.build.done`, { plane: "epe", ...at, topic: "ev.build.done" }],
-  [`epf.com_acme.dec.${mine}.r1`, { plane: "epf", endpoint: "com.acme", topic: `dec.${mine}.r1` }],
-  [`epj.com_acme.run.${mine}`, { plane: "epj", endpoint: "com.acme", command: "run", ...triple }],
+const SUBJECTS: readonly [string, DataAddress][] = [
+  [`epe.com_acme.${INSTANCE}.7.ev.build.done`, { category: "epe", ...at, topic: "ev.build.done" }],
+  [`epf.com_acme.dec.${mine}.r1`, { category: "epf", endpoint: "com.acme", topic: `dec.${mine}.r1` }],
+  [`epj.com_acme.run.${mine}`, { category: "epj", endpoint: "com.acme", command: "run", ...triple }],
   [
     `epj.com_acme.run.self.${mine}`,
-    { plane: "epj", endpoint: "com.acme", command: "run", target: { mode: "self" }, ...triple },
+    { category: "epj", endpoint: "com.acme", command: "run", target: { mode: "self" }, ...triple },
   ],
   [
     `epj.com_acme.run.exact.local.bob.${UID}.${mine}`,
     {
-      plane: "epj",
+      category: "epj",
       endpoint: "com.acme",
       command: "run",
       ...triple,
       target: { mode: "exact", owner: "local", actor: "bob", uid: UID },
     },
   ],
-  [`ept.com_acme.${INSTANCE}.7.t-1.schedule`, { plane: "ept", ...at, timerId: "t-1", timer: "schedule" }],
-  [`ept.com_acme.${INSTANCE}.7.t-1.armed`, { plane: "ept", ...at, timerId: "t-1", timer: "armed" }],
-  [`ept.com_acme.${INSTANCE}.7.t-1.fire`, { plane: "ept", ...at, timerId: "t-1", timer: "fire" }],
-  [`epr.com_acme.${INSTANCE}.7.goal.${mine}.g1`, { plane: "epr", ...at, kind: "goal", qualifier: `${mine}.g1` }],
-  [`epc.${HEX}`, { plane: "epc", digest: `sha256:${HEX}` }],
-  [`epw.com_acme.builds.${mine}.r1`, { plane: "epw", endpoint: "com.acme", pool: "builds", ...triple, id: "r1" }],
-  ["eps.com_acme.s_1.7.in", { plane: "eps", endpoint: "com.acme", sessionId: "s_1", epoch: 7, side: "in" }],
-  ["eps.com_acme.s_1.7.out", { plane: "eps", endpoint: "com.acme", sessionId: "s_1", epoch: 7, side: "out" }],
+  [`ept.com_acme.${INSTANCE}.7.t-1.schedule`, { category: "ept", ...at, timerId: "t-1", timer: "schedule" }],
+  [`ept.com_acme.${INSTANCE}.7.t-1.armed`, { category: "ept", ...at, timerId: "t-1", timer: "armed" }],
+  [`ept.com_acme.${INSTANCE}.7.t-1.fire`, { category: "ept", ...at, timerId: "t-1", timer: "fire" }],
+  [`epr.com_acme.${INSTANCE}.7.goal.${mine}.g1`, { category: "epr", ...at, kind: "goal", qualifier: `${mine}.g1` }],
+  [`epc.${HEX}`, { category: "epc", digest: `sha256:${HEX}` }],
+  [`epw.com_acme.builds.${mine}.r1`, { category: "epw", endpoint: "com.acme", pool: "builds", ...triple, id: "r1" }],
+  ["eps.com_acme.s_1.7.in", { category: "eps", endpoint: "com.acme", sessionId: "s_1", epoch: 7, side: "in" }],
+  ["eps.com_acme.s_1.7.out", { category: "eps", endpoint: "com.acme", sessionId: "s_1", epoch: 7, side: "out" }],
 ];
 
-describe("W132.17 planes", () => {
-  test.each(PLANES)("W132.17 %s", (tail, address) => {
-    expect(planeSubject("main", address)).toBe(`cotal.main.${tail}`);
-    expect(parsePlaneSubject(`cotal.main.${tail}`)).toEqual({ space: "main", ...address });
+describe("W132.17 data subjects", () => {
+  test.each(SUBJECTS)("W132.17 %s", (tail, address) => {
+    expect(dataSubject("main", address)).toBe(`cotal.main.${tail}`);
+    expect(parseDataSubject(`cotal.main.${tail}`)).toEqual({ space: "main", ...address });
   });
 
   test("W132.17 subjects round-trip", () => {
     const published = fc.record({ endpoint: endpoints, instanceId: lifecycleUids, epoch: epochs });
     const caller = fc.tuple(principals, lifecycleUids).map(([principal, uid]) => ({ ...principal, uid }));
     const topics = fc.array(ids, { minLength: 1, maxLength: 5 }).map((tokens) => tokens.join("."));
-    const addresses: fc.Arbitrary<PlaneAddress> = fc.oneof(
-      fc.tuple(published, topics).map(([from, topic]) => ({ plane: "epe" as const, ...from, topic })),
-      fc.tuple(endpoints, topics).map(([endpoint, topic]) => ({ plane: "epf" as const, endpoint, topic })),
+    const addresses: fc.Arbitrary<DataAddress> = fc.oneof(
+      fc.tuple(published, topics).map(([from, topic]) => ({ category: "epe" as const, ...from, topic })),
+      fc.tuple(endpoints, topics).map(([endpoint, topic]) => ({ category: "epf" as const, endpoint, topic })),
       fc
         .tuple(endpoints, commands, caller, fc.option(blocks, { nil: undefined }))
         .map(([endpoint, command, from, target]) => ({
-          plane: "epj" as const,
+          category: "epj" as const,
           endpoint,
           command,
           ...from,
@@ -75,26 +79,26 @@ describe("W132.17 planes", () => {
         })),
       fc
         .tuple(published, ids, fc.constantFrom("schedule" as const, "armed" as const, "fire" as const))
-        .map(([from, timerId, timer]) => ({ plane: "ept" as const, ...from, timerId, timer })),
+        .map(([from, timerId, timer]) => ({ category: "ept" as const, ...from, timerId, timer })),
       fc
         .tuple(published, ids, topics)
-        .map(([from, kind, qualifier]) => ({ plane: "epr" as const, ...from, kind, qualifier })),
+        .map(([from, kind, qualifier]) => ({ category: "epr" as const, ...from, kind, qualifier })),
       fc
         .tuple(endpoints, commands, caller, ids)
-        .map(([endpoint, pool, from, id]) => ({ plane: "epw" as const, endpoint, pool, ...from, id })),
+        .map(([endpoint, pool, from, id]) => ({ category: "epw" as const, endpoint, pool, ...from, id })),
       fc
         .tuple(endpoints, ids, epochs, fc.constantFrom("in" as const, "out" as const))
-        .map(([endpoint, sessionId, epoch, side]) => ({ plane: "eps" as const, endpoint, sessionId, epoch, side })),
+        .map(([endpoint, sessionId, epoch, side]) => ({ category: "eps" as const, endpoint, sessionId, epoch, side })),
     );
     fc.assert(
       fc.property(spaces, addresses, (space, address) => {
-        expect(parsePlaneSubject(planeSubject(space, address))).toEqual({ space, ...address });
+        expect(parseDataSubject(dataSubject(space, address))).toEqual({ space, ...address });
       }),
       { numRuns: 500 },
     );
   });
 
-  const broken = PLANES.flatMap(([tail]) => [
+  const broken = SUBJECTS.flatMap(([tail]) => [
     `cotal.main.${tail}.`,
     `cotal.main..${tail}`,
     `cotal.main.${tail.slice(0, tail.lastIndexOf("."))}`,
@@ -108,7 +112,7 @@ describe("W132.17 planes", () => {
 
   test("W132.17 rejects wrong token counts, wildcards, capitals, empty tokens and 1025 bytes", () => {
     // Dropping a token can be valid for variable-length topics and qualifiers.
-    const shorter = broken.filter((text) => parsePlaneSubject(text) !== undefined);
+    const shorter = broken.filter((text) => parseDataSubject(text) !== undefined);
     expect(shorter.map((text) => text.split(".")[2])).toEqual(["epe", "epf", "epr"]);
   });
 
@@ -116,24 +120,24 @@ describe("W132.17 planes", () => {
     const long = `cotal.main.epf.com_acme.${Array(20).fill("x".repeat(60)).join(".")}`;
     const short = ["epf.com_acme", `epe.com_acme.${INSTANCE}.7`, `epr.com_acme.${INSTANCE}.7.goal`];
     const texts = [long, ...short.map((tail) => `cotal.main.${tail}`)];
-    expect(texts.filter((text) => parsePlaneSubject(text) !== undefined)).toEqual([]);
-    expect(parsePlaneSubject(long.slice(0, 999))).toBeDefined();
+    expect(texts.filter((text) => parseDataSubject(text) !== undefined)).toEqual([]);
+    expect(parseDataSubject(long.slice(0, 999))).toBeDefined();
   });
 
-  test.each<[string, PlaneAddress]>([
-    ["an id that is missing", { plane: "ept", ...at, timerId: undefined as unknown as string, timer: "fire" }],
-    ["a topic without tokens", { plane: "epe", ...at, topic: "" }],
-    ["a topic that is a wildcard", { plane: "epf", endpoint: "a", topic: "dec.>" }],
-    ["a qualifier with an empty token", { plane: "epr", ...at, kind: "goal", qualifier: "a..b" }],
-    ["a topic past 1024 bytes", { plane: "epe", ...at, topic: Array(20).fill("x".repeat(64)).join(".") }],
-    ["an upper-case pool", { plane: "epw", endpoint: "a", pool: "Builds", ...triple, id: "r" }],
-    ["a pool of 33 characters", { plane: "epw", endpoint: "a", pool: "p".repeat(33), ...triple, id: "r" }],
-    ["an id of 65 characters", { plane: "epw", endpoint: "a", pool: "p", ...triple, id: "r".repeat(65) }],
-    ["an invalid timer stage", { plane: "ept", ...at, timerId: "t", timer: "fired" as "fire" }],
-    ["a digest with another algorithm", { plane: "epc", digest: `md5:${HEX}` }],
-    ["an invalid epoch", { plane: "eps", endpoint: "a", sessionId: "s", epoch: 1.5, side: "in" }],
+  test.each<[string, DataAddress]>([
+    ["an id that is missing", { category: "ept", ...at, timerId: undefined as unknown as string, timer: "fire" }],
+    ["a topic without tokens", { category: "epe", ...at, topic: "" }],
+    ["a topic that is a wildcard", { category: "epf", endpoint: "a", topic: "dec.>" }],
+    ["a qualifier with an empty token", { category: "epr", ...at, kind: "goal", qualifier: "a..b" }],
+    ["a topic past 1024 bytes", { category: "epe", ...at, topic: Array(20).fill("x".repeat(64)).join(".") }],
+    ["an upper-case pool", { category: "epw", endpoint: "a", pool: "Builds", ...triple, id: "r" }],
+    ["a pool of 33 characters", { category: "epw", endpoint: "a", pool: "p".repeat(33), ...triple, id: "r" }],
+    ["an id of 65 characters", { category: "epw", endpoint: "a", pool: "p", ...triple, id: "r".repeat(65) }],
+    ["an invalid timer stage", { category: "ept", ...at, timerId: "t", timer: "fired" as "fire" }],
+    ["a digest with another algorithm", { category: "epc", digest: `md5:${HEX}` }],
+    ["an invalid epoch", { category: "eps", endpoint: "a", sessionId: "s", epoch: 1.5, side: "in" }],
   ])("W132.17 %s is refused", (_what, address) => {
-    expect(refusal(() => planeSubject("main", address)).code).toBe("bad-request");
+    expect(refusal(() => dataSubject("main", address)).code).toBe("bad-request");
   });
 });
 
@@ -196,12 +200,12 @@ describe("W132.18 reserved topics", () => {
   });
 
   test("W132.17 W132.18 mutated subjects parse faithfully or not at all", () => {
-    const texts = [...PLANES.map(([tail]) => `cotal.main.${tail}`), ...[...EVENTS, ...FACTS].map(([text]) => text)];
+    const texts = [...SUBJECTS.map(([tail]) => `cotal.main.${tail}`), ...[...EVENTS, ...FACTS].map(([text]) => text)];
     fc.assert(
       fc.property(nearMissText(texts), (text) => {
-        expectTotal(() => [parsePlaneSubject(text), parseEventTopic(text), parseFactTopic(text)]);
-        const plane = parsePlaneSubject(text);
-        expect(plane === undefined ? text : planeSubject(plane.space, plane)).toBe(text);
+        expectTotal(() => [parseDataSubject(text), parseEventTopic(text), parseFactTopic(text)]);
+        const parsed = parseDataSubject(text);
+        expect(parsed === undefined ? text : dataSubject(parsed.space, parsed)).toBe(text);
         const event = parseEventTopic(text);
         expect(event === undefined ? text : eventTopic(event)).toBe(text);
         const fact = parseFactTopic(text);
