@@ -105,7 +105,7 @@ const ROWS: readonly SchemaRow[] = [
     schema: LivenessAnswer,
     draft: "draft-2020-12",
     title: "LivenessAnswer",
-    description: "The reply to a plane liveness probe (§6.1).",
+    description: "The reply to a liveness probe (§6.1).",
   },
   {
     file: "take-request.json",

@@ -10,7 +10,7 @@
 import { randomBytes } from "node:crypto";
 import { readPools } from "../../shared/pools/client.ts";
 import { callOn } from "../../shared/endpoints/client/caller.ts";
-import { Plane } from "../../shared/core/contract/subjects.ts";
+import { ProbedService } from "../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
 import { summarise } from "../../shared/daemon/join.ts";
@@ -87,7 +87,7 @@ export async function openSpace(
   const liveness = createLiveness({
     nc: instance.front.nc,
     space: scope.space,
-    plane: Plane.Manager,
+    service: ProbedService.Manager,
     random: randomBytes,
     // In a reply to a liveness probe, `bound` means that the service is working, and `unbound` that it is not.
     verdict: () => Promise.resolve(instance.store.isUp() ? "bound" : "unbound"),

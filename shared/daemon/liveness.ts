@@ -11,7 +11,7 @@
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import pLimit from "p-limit";
 import { type RandomBytes, generateNonce } from "../core/contract/principals.ts";
-import { LIVE_QUEUE, type Plane, isReplyUnder, spaceSubjects } from "../core/contract/subjects.ts";
+import { LIVE_QUEUE, type ProbedService, isReplyUnder, spaceSubjects } from "../core/contract/subjects.ts";
 import type { LivenessAnswer, ResponderState } from "../messaging/contract/liveness.ts";
 import { reasonToDropRequest } from "./forged-requests.ts";
 
@@ -21,7 +21,7 @@ const PROBE_NONCE = /^[\w-]{1,64}$/;
 export type LivenessOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
-  readonly plane: Plane;
+  readonly service: ProbedService;
   /** Reads this process's state. */
   readonly verdict: () => Promise<ResponderState>;
   readonly onDropped: (reason: string) => void;
@@ -36,7 +36,7 @@ export type Liveness = {
   readonly disconnected: () => void;
 };
 
-export function createLiveness({ nc, space, plane, verdict, onDropped, random }: LivenessOptions): Liveness {
+export function createLiveness({ nc, space, service, verdict, onDropped, random }: LivenessOptions): Liveness {
   const subjects = spaceSubjects(space);
   let bound: { readonly subscription: Subscription; readonly instance: string } | undefined;
   const read = coalesce(async () => {
@@ -48,7 +48,7 @@ export function createLiveness({ nc, space, plane, verdict, onDropped, random }:
   });
 
   const respond = async (reply: string, instance: string): Promise<void> => {
-    const response: LivenessAnswer = { plane, responder: await read(), instance };
+    const response: LivenessAnswer = { plane: service, responder: await read(), instance };
     try {
       nc.publish(reply, JSON.stringify(response));
     } catch {
@@ -77,8 +77,8 @@ export function createLiveness({ nc, space, plane, verdict, onDropped, random }:
     unbind();
     if (nc.isClosed()) return;
     const instance = generateNonce(random);
-    const subscription = nc.subscribe(subjects.liveServe(plane), {
-      queue: LIVE_QUEUE(plane),
+    const subscription = nc.subscribe(subjects.liveServe(service), {
+      queue: LIVE_QUEUE(service),
       callback: receive(instance),
     });
     bound = { subscription, instance };

@@ -11,7 +11,7 @@
  *    to the `self` and `owner` modes (§13.2).
  */
 import { AuthzMode, DESCRIBE, Route, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
-import { Plane, spaceSubjects } from "../core/contract/subjects.ts";
+import { ProbedService, spaceSubjects } from "../core/contract/subjects.ts";
 import { jsAck, jsApi, kvAll, kvKey } from "../core/contract/broker-subjects.ts";
 import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../core/contract/names.ts";
 import { dotForm } from "../core/contract/principals.ts";
@@ -57,9 +57,9 @@ function bindRows(stream: string, durable: string, why: string): Row[] {
 /** Allows sending liveness probes, but not answering them (§6.1). */
 function livenessRows({ space, holder: { principal: me } }: HolderScope): Row[] {
   const subjects = spaceSubjects(space);
-  return [Plane.Manager, Plane.Delivery].flatMap((plane) => [
-    sub(front, subjects.liveReplies(plane, me), "§6.1 liveness replies"),
-    pub(front, subjects.live(plane, me), "§6.1 liveness requests"),
+  return [ProbedService.Manager, ProbedService.Delivery].flatMap((service) => [
+    sub(front, subjects.liveReplies(service, me), "§6.1 liveness replies"),
+    pub(front, subjects.live(service, me), "§6.1 liveness requests"),
   ]);
 }
 

@@ -78,7 +78,7 @@ export type {
 export type { Expected, InstanceAnswer, Scattered } from "../endpoints/client/scatter.ts";
 export type { ReconnectPolicy } from "../core/broker/connection/connect.ts";
 export { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
-export { Plane } from "../core/contract/subjects.ts";
+export { Plane, ProbedService } from "../core/contract/subjects.ts";
 export { parseJoinLink, formatJoinLink, type JoinLink } from "../identity/contract/join-link.ts";
 export { type Part, text, verifyArtifact } from "../messaging/contract/parts.ts";
 export type { RosterEntry } from "../messaging/contract/presence.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../shared/agents/client/index.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
-import { CotalError, Plane, type Session } from "../../shared/sdk/index.ts";
+import { CotalError, ProbedService, type Session } from "../../shared/sdk/index.ts";
 import { matching } from "../support/cli.ts";
 import { type ManagedSpace, collect, personaText, startManagedSpace, untilAgent } from "../support/managed-space.ts";
 import { expectOnlyListedRunners } from "./support/manager-scenarios.ts";
@@ -56,7 +56,7 @@ describe("a running agent", () => {
       { kind: "agent", name: "team_lead", role: "lead", pid: lead.pid, restarts: 0 },
     ]);
     expect((await space.run("logs", "team_lead")).out).toMatch(/prompt .*good morning/s);
-    expect(await space.session.liveness(Plane.Manager)).toMatchObject({ responder: "bound" });
+    expect(await space.session.liveness(ProbedService.Manager)).toMatchObject({ responder: "bound" });
   });
 
   test("keeps messages while it is paused", async () => {
@@ -395,7 +395,7 @@ test("PB.04 a launch is settled once its spawn has a result", async () => {
 }, 90_000);
 
 test("W61.05 W61.06 W61.08 W61.11 a manager answers probes only while connected, as a new instance each time", async () => {
-  const probe = async () => (await space.session.liveness(Plane.Manager)).instance;
+  const probe = async () => (await space.session.liveness(ProbedService.Manager)).instance;
   const seen = new Set<string>();
   const untilInstances = (count: number) =>
     until(

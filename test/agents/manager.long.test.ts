@@ -3,7 +3,7 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { launcherPaths } from "../../launcher/state-folder.ts";
-import { Plane } from "../../shared/sdk/index.ts";
+import { ProbedService } from "../../shared/sdk/index.ts";
 import { cli, including, processesUsing } from "../support/cli.ts";
 import { personaText, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
 import {
@@ -68,11 +68,11 @@ test("W61.06 agents outlast a broker outage, and down stops them even without th
   expect(agent.pid).not.toBe(spawned.pid);
   sigkill(space.pid("broker"));
   await untilAgent(agents, "helper", { state: "idle", pid: agent.pid, uid: spawned.uid });
-  await expect.poll(() => session.liveness(Plane.Manager), POLL).toMatchObject({ responder: "bound" });
+  await expect.poll(() => session.liveness(ProbedService.Manager), POLL).toMatchObject({ responder: "bound" });
   const launcher = space.pid("launcher");
   process.kill(launcher, "SIGSTOP");
   sigkill(space.pid("manager"));
-  await expect.poll(() => session.liveness(Plane.Manager), POLL).toMatchObject({ responder: "unbound" });
+  await expect.poll(() => session.liveness(ProbedService.Manager), POLL).toMatchObject({ responder: "unbound" });
   sigkill(launcher);
   await space.json("down");
   await expect.poll(() => processesUsing(space.state), POLL).toEqual([]);

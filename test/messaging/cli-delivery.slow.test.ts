@@ -86,7 +86,7 @@ describe("cotal up", () => {
     try {
       const { out } = await open.run("status");
       expect(out).toMatch(/delivery +ok/);
-      // An open space stores no copies, so that plane is not reported.
+      // An open space stores no copies, so delivery is not reported.
       expect(out).not.toMatch(/Message delivery/);
       expect((await open.json("channels"))[0]).toMatchObject({ kind: "channel-defaults" });
       // A service registers in the background, and `call` needs its description.

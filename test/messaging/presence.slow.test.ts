@@ -160,7 +160,7 @@ describe("in an authenticated space", () => {
     expect(Buffer.from((message as { data: string }).data, "base64").toString()).toContain(bob.me.id);
   });
 
-  test("W61.10 W61.09 W61.01: an agent can query liveness but not answer, and an unserved plane is unbound", async () => {
+  test("W61.10 W61.09 W61.01: an agent can query liveness but not answer, and an unserved service is unbound", async () => {
     const bob = await sessions.minted({ actor: "requester" });
     await space.delivery.kill();
     await until("nobody is there", async () => (await bob.liveness("delivery")).responder === "unbound");

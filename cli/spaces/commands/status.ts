@@ -3,11 +3,11 @@ import type { Command } from "commander";
 import { type ChildStatus, type StackStatus, stackStatus } from "../../../launcher/control.ts";
 import { projectOf, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
-import { Plane } from "../../../shared/core/contract/subjects.ts";
+import { ProbedService } from "../../../shared/core/contract/subjects.ts";
 import type { LivenessGrade, ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 import { Exit } from "../../core/exit.ts";
 import type { Item, Output } from "../../core/output/output.ts";
-import { planeLiveness } from "../doctor/plane-liveness.ts";
+import { serviceLiveness } from "../doctor/service-liveness.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { listProjects, projectTable } from "../../core/connection/project-notices.ts";
 import { stateOf } from "../../core/connection/target.ts";
@@ -57,7 +57,7 @@ async function probeDelivery(state: string, launcher: StackStatus): Promise<Live
   if (launcher.kind !== "running" || launcher.record.auth === "open" || launcher.record.phase !== "ready")
     return undefined;
   const { space, server } = launcher.record;
-  return planeLiveness({ state, space, server }, Plane.Delivery);
+  return serviceLiveness({ state, space, server }, ProbedService.Delivery);
 }
 
 function toJson(state: string, launcher: StackStatus, delivery: LivenessGrade | undefined): Item {
@@ -68,8 +68,8 @@ function toJson(state: string, launcher: StackStatus, delivery: LivenessGrade | 
     const orphans = launcher.left.map(({ name, process }) => ({ name, pid: process.pid }));
     return { kind: "status", running: false, crashed: true, ...details, left: orphans };
   }
-  const planes = delivery === undefined ? {} : { planes: { delivery } };
-  return { kind: "status", running: true, phase, ...details, parts: launcher.children, standby, ...planes };
+  const liveness = delivery === undefined ? {} : { planes: { delivery } };
+  return { kind: "status", running: true, phase, ...details, parts: launcher.children, standby, ...liveness };
 }
 
 function toLines(out: Output, state: string, launcher: StackStatus, delivery: LivenessGrade | undefined): string[] {
@@ -100,8 +100,8 @@ function toLines(out: Output, state: string, launcher: StackStatus, delivery: Li
     restarts === 0 ? "" : `restarts ${restarts}`,
   ]);
   for (const name of launcher.record.standby ?? []) processes.push([name, "standby", "starts when it is first used"]);
-  const planes = delivery === undefined ? [] : ["", `Message delivery: ${DELIVERY_TEXT[delivery.responder]}`];
-  return [...summary, "", ...table(processes), ...launcher.children.flatMap(failingCheckLines), ...planes];
+  const liveness = delivery === undefined ? [] : ["", `Message delivery: ${DELIVERY_TEXT[delivery.responder]}`];
+  return [...summary, "", ...table(processes), ...launcher.children.flatMap(failingCheckLines), ...liveness];
 }
 
 function failingCheckLines({ name, failing: checks }: ChildStatus): string[] {

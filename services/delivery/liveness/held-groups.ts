@@ -8,7 +8,7 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type LeaseHolder, groupLease, inspectLease, type LeaseRow } from "../../../shared/core/broker/leases/lease.ts";
-import { Plane } from "../../../shared/core/contract/subjects.ts";
+import { ProbedService } from "../../../shared/core/contract/subjects.ts";
 import { createLiveness } from "../../../shared/daemon/liveness.ts";
 import type { ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
@@ -34,7 +34,7 @@ export function holderOf({ uid, epoch, instanceId, principal }: Run): LeaseHolde
   };
 }
 
-export type PlaneOptions = {
+export type TrackerOptions = {
   readonly space: string;
   /** Reads the number of member groups. */
   readonly groups: () => Promise<number>;
@@ -57,14 +57,14 @@ export type LivenessTracker = {
 /** How long the process stays subscribed to probes after it loses its last group (invariant 2). */
 const UNBIND_DELAY_MS = 1000;
 
-export function createLivenessTracker(options: PlaneOptions): LivenessTracker {
+export function createLivenessTracker(options: TrackerOptions): LivenessTracker {
   const { space, front, store, holder, onDropped, unbindDelayMs = UNBIND_DELAY_MS } = options;
   const held = new Set<number>();
   let unbindTimer: NodeJS.Timeout | undefined;
   const liveness = createLiveness({
     nc: front,
     space,
-    plane: Plane.Delivery,
+    service: ProbedService.Delivery,
     random: randomBytes,
     verdict: async () => {
       const leases = Array.from({ length: await options.groups() }, (_, n) => groupLease(space, n));

@@ -1,7 +1,7 @@
 /** NATS permissions of the manager. It cannot read or send messages, and gets identities only from the auth service. */
 import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../core/contract/names.ts";
-import { LIVE_QUEUE, Plane, spaceSubjects } from "../../core/contract/subjects.ts";
+import { LIVE_QUEUE, ProbedService, spaceSubjects } from "../../core/contract/subjects.ts";
 import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { recordFilter } from "../../endpoints/rows/record-kinds.ts";
 import { executorRows } from "../../actions/permissions.ts";
@@ -18,8 +18,13 @@ export function supervisorRows(scope: ServeScope): Row[] {
     ...callerRows(scope),
     ...executorRows({ ...scope, endpoint: EndpointName.Manager }),
     sub(front, kvAll(bucket.presence), "§13.6 see that an SDK program has started"),
-    queueSub(front, subjects.liveServe(Plane.Manager), LIVE_QUEUE(Plane.Manager), "§6.1 liveness, serve filter"),
-    pub(front, subjects.liveServeReply(Plane.Manager), "§6.1 liveness, answers"),
+    queueSub(
+      front,
+      subjects.liveServe(ProbedService.Manager),
+      LIVE_QUEUE(ProbedService.Manager),
+      "§6.1 liveness, serve filter",
+    ),
+    pub(front, subjects.liveServeReply(ProbedService.Manager), "§6.1 liveness, answers"),
     inbox(store, scope),
     pub(store, jsApi.streamList, "§8 find buckets with abandoned transfers"),
     pub(store, jsApi.messageGet(bucketStream(bucket.records)), "leader read of a record"),

@@ -26,11 +26,15 @@ export const DeliveryKind = { Chat: "chat", Inst: "inst", Svc: "svc" } as const;
 export type DeliveryKind = (typeof DeliveryKind)[keyof typeof DeliveryKind];
 
 /** The services whose liveness can be probed (§6.1). */
-export const Plane = { Manager: "manager", Delivery: "delivery" } as const;
-export type Plane = (typeof Plane)[keyof typeof Plane];
+export const ProbedService = { Manager: "manager", Delivery: "delivery" } as const;
+export type ProbedService = (typeof ProbedService)[keyof typeof ProbedService];
 
-export function isPlane(value: unknown): value is Plane {
-  return value === Plane.Manager || value === Plane.Delivery;
+/** The earlier name of `ProbedService`. */
+export const Plane = ProbedService;
+export type Plane = ProbedService;
+
+export function isProbedService(value: unknown): value is ProbedService {
+  return value === ProbedService.Manager || value === ProbedService.Delivery;
 }
 
 /** Prefixes that applications never publish under (§3). */
@@ -71,10 +75,10 @@ function nonceToken(token: string): string {
   return token;
 }
 
-/** Checked at run time so that an untyped caller cannot probe an unknown plane (§6.1). */
-function planeToken(plane: Plane): Plane {
-  if (!isPlane(plane)) throw badRequest("there is no such plane", "use manager or delivery");
-  return plane;
+/** Checked at run time so that an untyped caller cannot probe an unknown service (§6.1). */
+function probedServiceToken(service: ProbedService): ProbedService {
+  if (!isProbedService(service)) throw badRequest("there is no such service", "use manager or delivery");
+  return service;
 }
 
 function uidToken(uid: string): string {
@@ -124,13 +128,14 @@ export function spaceSubjects(space: string) {
       `${prefix}.take.${role(roleName)}.${principalTokens(holder)}.reply.*`,
     takeServe: `${prefix}.take.*.*.*`,
     takeServeReply: `${prefix}.take.*.*.*.reply.*`,
-    live: (plane: Plane, caller: Principal) => `${prefix}.live.${planeToken(plane)}.${principalTokens(caller)}`,
-    liveReply: (plane: Plane, caller: Principal, nonce: string) =>
-      `${prefix}.live.${planeToken(plane)}.${principalTokens(caller)}.reply.${nonceToken(nonce)}`,
-    liveReplies: (plane: Plane, caller: Principal) =>
-      `${prefix}.live.${planeToken(plane)}.${principalTokens(caller)}.>`,
-    liveServe: (plane: Plane) => `${prefix}.live.${planeToken(plane)}.*.*`,
-    liveServeReply: (plane: Plane) => `${prefix}.live.${planeToken(plane)}.*.*.reply.>`,
+    live: (service: ProbedService, caller: Principal) =>
+      `${prefix}.live.${probedServiceToken(service)}.${principalTokens(caller)}`,
+    liveReply: (service: ProbedService, caller: Principal, nonce: string) =>
+      `${prefix}.live.${probedServiceToken(service)}.${principalTokens(caller)}.reply.${nonceToken(nonce)}`,
+    liveReplies: (service: ProbedService, caller: Principal) =>
+      `${prefix}.live.${probedServiceToken(service)}.${principalTokens(caller)}.>`,
+    liveServe: (service: ProbedService) => `${prefix}.live.${probedServiceToken(service)}.*.*`,
+    liveServeReply: (service: ProbedService) => `${prefix}.live.${probedServiceToken(service)}.*.*.reply.>`,
     dlv: (p: Principal, uid: string) => `${prefix}.dlv.${principalTokens(p)}.${uidToken(uid)}`,
     dlvAll: `${prefix}.dlv.>`,
     /** Stores how far fan-out has got for one member group. */
@@ -163,7 +168,7 @@ export function spaceSubjects(space: string) {
 export type SpaceSubjects = ReturnType<typeof spaceSubjects>;
 
 /** Queue groups of the liveness responders (§6.1) and the take handlers. */
-export const LIVE_QUEUE = (plane: Plane) => `live.${plane}`;
+export const LIVE_QUEUE = (service: ProbedService) => `live.${service}`;
 export const TAKE_QUEUE = "take";
 
 /**

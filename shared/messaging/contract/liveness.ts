@@ -1,7 +1,7 @@
 /** Liveness probes ask whether a service (a "plane") is running (§6.1). */
 import { z } from "zod";
 import { parseJson } from "../../core/contract/json.ts";
-import { Plane } from "../../core/contract/subjects.ts";
+import { ProbedService } from "../../core/contract/subjects.ts";
 
 /**
  * `bound`: the service is serving. `unbound`: it is not. `stale`: the instance that answered has lost its lease to
@@ -11,7 +11,7 @@ export const ResponderState = z.enum(["bound", "unbound", "stale", "unknown"]);
 export type ResponderState = z.infer<typeof ResponderState>;
 
 export const LivenessAnswer = z.looseObject({
-  plane: z.enum([Plane.Manager, Plane.Delivery]),
+  plane: z.enum([ProbedService.Manager, ProbedService.Delivery]),
   responder: ResponderState,
   instance: z.string().min(1).optional(),
 });
@@ -26,11 +26,11 @@ export type ProbeOutcome =
   | { readonly kind: "no-responders" }
   | { readonly kind: "failed" };
 
-export function gradeLiveness(plane: Plane, outcome: ProbeOutcome): LivenessGrade {
+export function gradeLiveness(service: ProbedService, outcome: ProbeOutcome): LivenessGrade {
   if (outcome.kind === "no-responders") return { responder: "unbound" };
   if (outcome.kind === "failed") return { responder: "unknown" };
   const answer = LivenessAnswer.safeParse(parseJson(outcome.payload));
-  if (!answer.success || answer.data.plane !== plane) return { responder: "unknown" };
+  if (!answer.success || answer.data.plane !== service) return { responder: "unknown" };
   const { responder, instance } = answer.data;
   return instance === undefined ? { responder } : { responder, instance };
 }

@@ -1,7 +1,7 @@
 /** NATS permissions of the delivery service. The stream `task` holds role requests, and `dlv` members' copies of posts. */
 import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.ts";
-import { LIVE_QUEUE, Plane, TAKE_QUEUE, spaceSubjects } from "../../core/contract/subjects.ts";
+import { LIVE_QUEUE, ProbedService, TAKE_QUEUE, spaceSubjects } from "../../core/contract/subjects.ts";
 import { Account, type Row, pub, queueSub, sub, inbox } from "../../core/contract/permission-row.ts";
 import { type ServeScope, callerRows } from "../../endpoints/permissions.ts";
 
@@ -53,12 +53,17 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
   ];
 }
 
-/** Allows answering liveness probes for the delivery plane (§6.1). */
+/** Allows answering liveness probes for the delivery service (§6.1). */
 function livenessRows({ space }: ServeScope): Row[] {
   const subjects = spaceSubjects(space);
   return [
-    queueSub(front, subjects.liveServe(Plane.Delivery), LIVE_QUEUE(Plane.Delivery), "§6.1 liveness, serve filter"),
-    pub(front, subjects.liveServeReply(Plane.Delivery), "§6.1 liveness, answers"),
+    queueSub(
+      front,
+      subjects.liveServe(ProbedService.Delivery),
+      LIVE_QUEUE(ProbedService.Delivery),
+      "§6.1 liveness, serve filter",
+    ),
+    pub(front, subjects.liveServeReply(ProbedService.Delivery), "§6.1 liveness, answers"),
   ];
 }
 

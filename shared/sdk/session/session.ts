@@ -11,7 +11,7 @@ import { type Connection, type ConnectionStatus, openConnection } from "../../co
 import type { CotalError } from "../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../core/contract/principals.ts";
 import { DEFAULT_LIMITS as SPACE_LIMITS } from "../../core/contract/space-settings.ts";
-import { Plane, spaceSubjects, isHandledSubject } from "../../core/contract/subjects.ts";
+import { ProbedService, spaceSubjects, isHandledSubject } from "../../core/contract/subjects.ts";
 import type { LivenessGrade } from "../../messaging/contract/liveness.ts";
 import type { RosterEntry } from "../../messaging/contract/presence.ts";
 import { createSentRequests } from "../../messaging/client/tasks/sent-requests.ts";
@@ -30,7 +30,7 @@ import { createMemberships } from "../../messaging/client/channels/memberships.t
 import { createMailbox } from "../../messaging/client/inbox/mailbox.ts";
 import { type SessionOptions, resolveTarget } from "./options.ts";
 import { createPresence } from "../../messaging/client/presence/presence.ts";
-import { probePlane } from "../../messaging/client/presence/liveness-probe.ts";
+import { probeService } from "../../messaging/client/presence/liveness-probe.ts";
 import { createDeliveryStatus } from "../../messaging/client/publish/delivery-status.ts";
 import { createAudienceCache } from "../../messaging/client/publish/audience.ts";
 import { resolveName } from "../../messaging/client/publish/recipient.ts";
@@ -201,9 +201,9 @@ function buildSession(deps: SessionDeps): {
     daemons,
     now: clock,
   });
-  const liveness = (plane: Plane): Promise<LivenessGrade> =>
-    probePlane({ nc, space, me: principal, denials, random, timeoutMs: limits.probeTimeoutMs }, plane);
-  const isDeliveryDown = createDeliveryOutageCheck(() => liveness(Plane.Delivery), clock);
+  const liveness = (service: ProbedService): Promise<LivenessGrade> =>
+    probeService({ nc, space, me: principal, denials, random, timeoutMs: limits.probeTimeoutMs }, service);
+  const isDeliveryDown = createDeliveryOutageCheck(() => liveness(ProbedService.Delivery), clock);
   const audiences = createAudienceCache(call, clock);
   const watches = new Set<OwnedWatch>();
 

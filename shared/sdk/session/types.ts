@@ -1,6 +1,6 @@
 /** The public session API. */
 import type { Principal } from "../../core/contract/principals.ts";
-import type { Plane } from "../../core/contract/subjects.ts";
+import type { ProbedService } from "../../core/contract/subjects.ts";
 import type { CotalError } from "../../core/contract/errors.ts";
 import type { AnycastStatus } from "../../messaging/contract/anycast.ts";
 import type { LivenessGrade } from "../../messaging/contract/liveness.ts";
@@ -168,8 +168,8 @@ export type Session = {
   readonly watchRoster: (onChange: (change: RosterChange) => void) => RosterWatch;
   /** Updates this session's entry in the roster (§6). */
   readonly setPresence: (change: PresenceChange) => void;
-  /** Checks whether a service, such as `Plane.Delivery`, is running (§6.1). */
-  readonly liveness: (plane: Plane) => Promise<LivenessGrade>;
+  /** Checks whether a service, such as `ProbedService.Delivery`, is running (§6.1). */
+  readonly liveness: (service: ProbedService) => Promise<LivenessGrade>;
   /** Calls a command of a built-in service (§13). Use `endpoints` for all others. */
   readonly call: Call;
   /** Lists, describes and calls endpoints, validating each call against the published contract (§13.5). */

@@ -7,7 +7,7 @@ import { isChannel } from "../../../shared/core/contract/channels.ts";
 import { type Principal } from "../../../shared/core/contract/principals.ts";
 import {
   LIVE_QUEUE,
-  Plane,
+  ProbedService,
   type DeliverySubject,
   isReplyUnder,
   isReservedSubject,
@@ -58,7 +58,7 @@ test("W3.01 the delivery builders match the table in §3", () => {
   );
   expect(main.svc("reviewer", alice)).toBe("cotal.main.svc.reviewer.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice");
   expect(main.take("reviewer", alice)).toBe("cotal.main.take.reviewer.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice");
-  expect(main.live(Plane.Delivery, alice)).toBe("cotal.main.live.delivery.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice");
+  expect(main.live(ProbedService.Delivery, alice)).toBe("cotal.main.live.delivery.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice");
 });
 
 test("W3.01 grants and filters use wildcards only for the other party's tokens", () => {
@@ -72,10 +72,10 @@ test("W3.01 grants and filters use wildcards only for the other party's tokens",
   expect(main.takeReplies("reviewer", alice)).toBe(`cotal.main.take.reviewer.${me}.reply.*`);
   expect(main.takeServe).toBe("cotal.main.take.*.*.*");
   expect(main.takeServeReply).toBe("cotal.main.take.*.*.*.reply.*");
-  expect(main.liveReplies(Plane.Manager, alice)).toBe(`cotal.main.live.manager.${me}.>`);
-  expect(main.liveServe(Plane.Manager)).toBe("cotal.main.live.manager.*.*");
-  expect(main.liveServeReply(Plane.Manager)).toBe("cotal.main.live.manager.*.*.reply.>");
-  expect(LIVE_QUEUE(Plane.Manager)).toBe("live.manager");
+  expect(main.liveReplies(ProbedService.Manager, alice)).toBe(`cotal.main.live.manager.${me}.>`);
+  expect(main.liveServe(ProbedService.Manager)).toBe("cotal.main.live.manager.*.*");
+  expect(main.liveServeReply(ProbedService.Manager)).toBe("cotal.main.live.manager.*.*.reply.>");
+  expect(LIVE_QUEUE(ProbedService.Manager)).toBe("live.manager");
   expect(main.dlv(alice, UID)).toBe(`cotal.main.dlv.${me}.${UID}`);
   expect(main.dlvMarker(3)).toBe("cotal.main.dlvpos.3");
 });
@@ -145,8 +145,8 @@ describe("W3.09 take and live are rails of their own", () => {
   });
 
   test("a probe is neither a take nor a delivery", () => {
-    for (const plane of Object.values(Plane)) {
-      const subject = main.live(plane, alice);
+    for (const service of Object.values(ProbedService)) {
+      const subject = main.live(service, alice);
       expect(parseTake(subject)).toBeUndefined();
       expect(parseSubject(subject)).toBeUndefined();
     }
@@ -172,7 +172,9 @@ describe("W3.09 take and live are rails of their own", () => {
   test("a reply subject extends its request subject", () => {
     const request = main.take("reviewer", alice);
     expect(isReplyUnder(request, main.takeReply("reviewer", alice, NONCE))).toBe(true);
-    expect(isReplyUnder(main.live(Plane.Manager, alice), main.liveReply(Plane.Manager, alice, NONCE))).toBe(true);
+    expect(
+      isReplyUnder(main.live(ProbedService.Manager, alice), main.liveReply(ProbedService.Manager, alice, NONCE)),
+    ).toBe(true);
     const strangers = [
       undefined,
       "",
@@ -213,9 +215,9 @@ describe("W3.01 builders reject tokens that would change the subject", () => {
     ["a role that is a wildcard", () => main.svcTo("*")],
     ["a take of a wildcard", () => main.take("*", alice)],
     ["a nonce with a dot", () => main.takeReply("reviewer", alice, "0123456789012345678901.x")],
-    ["a nonce that is a wildcard", () => main.liveReply(Plane.Manager, alice, "*")],
-    ["another plane", () => main.live("auth" as Plane, alice)],
-    ["another plane to serve", () => main.liveServe("*" as Plane)],
+    ["a nonce that is a wildcard", () => main.liveReply(ProbedService.Manager, alice, "*")],
+    ["another service", () => main.live("auth" as ProbedService, alice)],
+    ["another service to serve", () => main.liveServe("*" as ProbedService)],
     ["an invalid lifecycle UID", () => main.dlv(alice, uidLess)],
     ["an invalid member group", () => main.dlvMarker(Number.NaN)],
     ["an empty space", () => spaceToken("")],

@@ -1,7 +1,7 @@
-/** Plane liveness as a caller grades it (§6.1), and the shapes of anycast takes (§8.1). */
+/** Service liveness as a caller grades it (§6.1), and the shapes of anycast takes (§8.1). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { Plane } from "../../../shared/core/contract/subjects.ts";
+import { ProbedService } from "../../../shared/core/contract/subjects.ts";
 import {
   AnycastNotice,
   AnycastStatus,
@@ -23,7 +23,7 @@ const reply = (value: unknown): ProbeOutcome => ({
   kind: "reply",
   payload: new TextEncoder().encode(typeof value === "string" ? value : JSON.stringify(value)),
 });
-const grade = (outcome: ProbeOutcome) => gradeLiveness(Plane.Delivery, outcome);
+const grade = (outcome: ProbeOutcome) => gradeLiveness(ProbedService.Delivery, outcome);
 
 describe("W61.09 caller grading", () => {
   test.each<[string, ProbeOutcome, LivenessGrade]>([
@@ -33,8 +33,8 @@ describe("W61.09 caller grading", () => {
     ["bound, without an instance", reply({ plane: "delivery", responder: "bound" }), { responder: "bound" }],
     ["stale", reply({ plane: "delivery", responder: "stale", x: 1 }), { responder: "stale" }],
     ["self-reported unbound", reply({ plane: "delivery", responder: "unbound" }), { responder: "unbound" }],
-    ["the other plane", reply({ plane: "manager", responder: "bound" }), { responder: "unknown" }],
-    ["an invalid plane", reply({ plane: "auth", responder: "bound" }), { responder: "unknown" }],
+    ["the other service", reply({ plane: "manager", responder: "bound" }), { responder: "unknown" }],
+    ["an invalid service", reply({ plane: "auth", responder: "bound" }), { responder: "unknown" }],
     ["an empty instance", reply({ plane: "delivery", responder: "bound", instance: "" }), { responder: "unknown" }],
     ["an invalid state", reply({ plane: "delivery", responder: "fine" }), { responder: "unknown" }],
     ["invalid JSON", reply("bound"), { responder: "unknown" }],

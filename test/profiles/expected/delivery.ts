@@ -151,7 +151,7 @@ export function delivery(who: Who): Expected[] {
         ...served("auth", "evict-principals"),
         ...served("provisioner", "mint"),
         ...sub(`cotal.${s}.ep.inst.delivery.${stranger.uid}.evict-principals.>`),
-        // Only through queues, for this plane, and never as a caller.
+        // Only through queues, for this service, and never as a caller.
         ...sub(`cotal.${s}.take.*.*.*`, `cotal.${s}.live.delivery.*.*`, `cotal.${s}.inst.>`, `cotal.${s}.svc.>`),
         ...sub(`cotal.${s}.take.>`, `cotal.${s}.live.>`, `cotal.${s}.live.delivery.*.*.reply.>`),
         { op: "sub", subject: `cotal.${s}.live.manager.*.*`, queue: "live.manager" },

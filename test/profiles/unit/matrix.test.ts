@@ -287,16 +287,16 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
     expect(live.map(({ name, row }) => `${name} ${row.op} ${row.subject}`).toSorted()).toEqual(
       askers
         .flatMap(({ name, me }) =>
-          ["manager", "delivery"].flatMap((plane) => [
-            `${name} pub cotal.main.live.${plane}.${me}`,
-            `${name} sub cotal.main.live.${plane}.${me}.>`,
+          ["manager", "delivery"].flatMap((service) => [
+            `${name} pub cotal.main.live.${service}.${me}`,
+            `${name} sub cotal.main.live.${service}.${me}.>`,
           ]),
         )
         .toSorted(),
     );
   });
 
-  test("W61.10 a manager can only receive and answer probes of its own plane", () => {
+  test("W61.10 a manager can only receive and answer probes of its own service", () => {
     const live = profileRows("supervisor", EXAMPLE_HOLDERS.supervisor).filter(({ subject }) =>
       subject.includes(".live."),
     );
@@ -392,9 +392,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.one.delivery.pending.<me>.*",
         "pub cotal.main.ep.one.delivery.groups-show.<me>.*",
         "pub cotal.main.ep.one.*.describe.<me>.*",
-        ...["manager", "delivery"].flatMap((plane) => [
-          `sub cotal.main.live.${plane}.${OPERATOR}.>`,
-          `pub cotal.main.live.${plane}.${OPERATOR}`,
+        ...["manager", "delivery"].flatMap((service) => [
+          `sub cotal.main.live.${service}.${OPERATOR}.>`,
+          `pub cotal.main.live.${service}.${OPERATOR}`,
         ]),
         ...[
           "actor-grant",

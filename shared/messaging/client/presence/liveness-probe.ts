@@ -1,5 +1,5 @@
 /**
- * Probes whether a plane (the delivery service or a manager) is responding in a space (§6.1).
+ * Probes whether the delivery service or a manager is responding in a space (§6.1).
  *
  * The reply subject extends the request subject with a fresh nonce. The broker's no-responders reply means `unbound`
  * (not running); any other failure means `unknown`.
@@ -8,7 +8,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { receiveReplies } from "../../../core/broker/connection/inbox.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import { type Principal, type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
-import { type Plane, isPlane, spaceSubjects } from "../../../core/contract/subjects.ts";
+import { type ProbedService, isProbedService, spaceSubjects } from "../../../core/contract/subjects.ts";
 import { type LivenessGrade, type ProbeOutcome, gradeLiveness } from "../../contract/liveness.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
 import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
@@ -22,19 +22,19 @@ export type ProbeOptions = {
   readonly timeoutMs: number;
 };
 
-export async function probePlane(options: ProbeOptions, plane: Plane): Promise<LivenessGrade> {
-  if (!isPlane(plane)) throw badRequest("unknown plane", "use manager or delivery");
-  return gradeLiveness(plane, await sendProbe(options, plane));
+export async function probeService(options: ProbeOptions, service: ProbedService): Promise<LivenessGrade> {
+  if (!isProbedService(service)) throw badRequest("unknown service", "use manager or delivery");
+  return gradeLiveness(service, await sendProbe(options, service));
 }
 
 async function sendProbe(
   { nc, space, me, denials, random, timeoutMs }: ProbeOptions,
-  plane: Plane,
+  service: ProbedService,
 ): Promise<ProbeOutcome> {
   const subjects = spaceSubjects(space);
-  const reply = subjects.liveReply(plane, me, generateNonce(random));
+  const reply = subjects.liveReply(service, me, generateNonce(random));
   let outcome: ProbeOutcome = { kind: "failed" };
-  await receiveReplies(nc, { subject: subjects.live(plane, me), reply, timeoutMs, denials }, (message) => {
+  await receiveReplies(nc, { subject: subjects.live(service, me), reply, timeoutMs, denials }, (message) => {
     outcome =
       statusOf(message) === BrokerStatus.NoResponders
         ? { kind: "no-responders" }

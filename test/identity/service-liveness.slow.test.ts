@@ -1,4 +1,4 @@
-/** Delivery plane liveness: the daemon's replies and how clients interpret them (§6.1). */
+/** Delivery service liveness: the daemon's replies and how clients interpret them (§6.1). */
 import { randomUUID } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -44,7 +44,7 @@ const row = (change: object) =>
   JSON.stringify({ v: 1, holder: "other", principal: "p", epoch: 1, ready: true, at: 1, ...change });
 
 describe("W61.02 W61.03 W61.04 query and reply", () => {
-  test("W61.02 W61.04 replies under the request subject with only plane, verdict and instance", async () => {
+  test("W61.02 W61.04 replies under the request subject with only service, verdict and instance", async () => {
     const root = await frontRoot(space, "main");
     const me = requester.me.id;
     const seen: string[] = [];
@@ -167,7 +167,7 @@ describe("W61.09 W61.01 the client's verdict", () => {
     await delivery.ready();
   }, 90_000);
 
-  test("W61.01 W61.09 another plane is refused before anything is published; an answer of the wrong plane is unknown", async () => {
+  test("W61.01 W61.09 another service is refused before anything is published; an answer of the wrong service is unknown", async () => {
     const root = await frontRoot(space, "main");
     const published: string[] = [];
     const live = root.subscribe("cotal.main.live.manager.>", {

@@ -4,9 +4,9 @@ import { existsSync } from "node:fs";
 import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
 import { identityConnectOptions } from "../../../shared/identity/client/identity.ts";
-import { probePlane } from "../../../shared/messaging/client/presence/liveness-probe.ts";
+import { probeService } from "../../../shared/messaging/client/presence/liveness-probe.ts";
 import { openIdentity } from "../../../shared/identity/client/user-identity.ts";
-import type { Plane } from "../../../shared/core/contract/subjects.ts";
+import type { ProbedService } from "../../../shared/core/contract/subjects.ts";
 import type { LivenessGrade } from "../../../shared/messaging/contract/liveness.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 
@@ -16,9 +16,9 @@ const TIMEOUT_MS = 1500;
 const CONNECT_TIMEOUT_MS = 2000;
 
 /** Returns `undefined` if there is no operator credential. Never throws: a failed probe is `unknown`. */
-export async function planeLiveness(
+export async function serviceLiveness(
   { state, space, server }: LivenessTarget,
-  plane: Plane,
+  service: ProbedService,
 ): Promise<LivenessGrade | undefined> {
   const file = trustPaths(state).operatorCreds(space);
   if (!existsSync(file)) return undefined;
@@ -35,7 +35,7 @@ export async function planeLiveness(
       const { nc } = connection;
       const denials = watchDenials(nc);
       const me = identity.principal;
-      return await probePlane({ nc, space, me, denials, random: randomBytes, timeoutMs: TIMEOUT_MS }, plane);
+      return await probeService({ nc, space, me, denials, random: randomBytes, timeoutMs: TIMEOUT_MS }, service);
     } finally {
       await connection.close();
     }
