@@ -305,11 +305,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
-              summary: "The authority plane of main has 0 holders instead of 1"
+              summary: "The space main has 0 primary auth processes instead of 1"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
           - exp_labels: { severity: critical, space: two }
             exp_annotations:
-              summary: "The authority plane of two has 2 holders instead of 1"
+              summary: "The space two has 2 primary auth processes instead of 1"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalNoWriter

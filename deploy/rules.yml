@@ -134,7 +134,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The authority plane of {{ $labels.space }} has {{ $value }} holders instead of 1"
+          summary: "The space {{ $labels.space }} has {{ $value }} primary auth processes instead of 1"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalNoWriter
         expr: sum by (space, group) (cotal_delivery_group_held) == 0

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { readIfThere } from "../../shared/core/files.ts";
 import { launcherPaths } from "../../launcher/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
-import { type ActorPermissions, excessDelegation } from "../../services/auth/plane/envelope.ts";
+import { type ActorPermissions, excessDelegation } from "../../services/auth/authority/envelope.ts";
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../services/manager/personas/defined.ts";
 import { NOT_FOUND, fallbackProblem } from "../../services/manager/personas/fallback.ts";
 import { type LaunchFinding, groupFindings } from "../../services/manager/personas/launch-check.ts";

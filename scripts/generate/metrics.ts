@@ -16,7 +16,7 @@ const INTRO = `# Metrics
 Each daemon serves these at \`/metrics\`, with the standard \`process_*\` and \`nodejs_*\` metrics. Labels never contain a
 principal, channel or secret. After 100 distinct values of a label, further ones become \`other\`.
 [Monitoring](../operations/monitoring.md) says which to watch, and the [glossary](glossary.md) defines
-the terms, such as authority plane, ledger and member group.
+the terms, such as primary auth process, ledger and member group.
 
 The label \`code\` is an [error code](errors.md#error-codes), \`group\` is a member group, and \`face\` is a listener of the
 token exchange: \`loopback\` or \`public\`.`;

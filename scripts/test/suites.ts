@@ -31,7 +31,7 @@ const RELEASE = "test/{package,agent-programs,compat}";
 const CONTAINER = "test/container";
 const NOT_LOCAL = [`${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`];
 /** Slow files whose subject includes leases, evictions or what a user sees, and which keep production timings. */
-const TIMED = `test/{**/*{crash,cluster,kills,plane,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench,docs,daemon,**/unit}/*}.slow.test.ts`;
+const TIMED = `test/{**/*{crash,cluster,kills,primary,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench,docs,daemon,**/unit}/*}.slow.test.ts`;
 
 const shortTimings = { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV };
 

@@ -9,8 +9,8 @@ import type { ActorGrantArgs, ActorNarrowArgs, PublicActor } from "../../shared/
 import type { ActorRow } from "../../shared/identity/rows/actors.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../shared/endpoints/server/serve.ts";
 import { ownerToken } from "../../shared/identity/keys/owner.ts";
-import type { ActorAdministration, UpdatedActor } from "./plane/authority-type.ts";
-import type { ForwardingHandlers } from "./plane/forwarding.ts";
+import type { ActorAdministration, UpdatedActor } from "./authority/authority-type.ts";
+import type { ForwardingHandlers } from "./authority/forwarding.ts";
 import type { ManagedHandlers } from "./managed/commands.ts";
 
 type AuthHandlers = Handlers<typeof AUTH_CLUSTER>;

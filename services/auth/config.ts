@@ -24,9 +24,9 @@ const DEFAULT_LIMITS = { concurrency: 64, perCaller: 16 };
 export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
   roles: setting({
     env: "COTAL_AUTH_ROLES",
-    schema: oneOf(["both", "edge", "plane"]),
+    schema: oneOf(["both", "edge", "primary", "plane"]).transform((role) => (role === "plane" ? "primary" : role)),
     default: "both",
-    doc: "`edge` authenticates clients, `plane` maintains the identity ledger, and `both` does both.",
+    doc: "`edge` authenticates clients, `primary` maintains the identity ledger if it is elected, and `both` does both. `plane` is the earlier name of `primary`.",
     example: "edge",
   }),
   policy: setting({

@@ -16,8 +16,8 @@ export function idpSettings(values: AuthValues): FaceSettings["idp"] {
   if (issuer === undefined || audience === undefined) {
     if (issuer !== undefined) throw badRequest("COTAL_IDP_ISSUER is set, but COTAL_IDP_AUDIENCE is not", SET_BOTH);
     if (audience !== undefined) throw badRequest("COTAL_IDP_AUDIENCE is set, but COTAL_IDP_ISSUER is not", SET_BOTH);
-    // A process that runs only the authority plane serves no token exchange, so it needs no provider.
-    if (values.devIssuer || values.roles === "plane") return undefined;
+    // A process that runs only the primary serves no token exchange, so it needs no provider.
+    if (values.devIssuer || values.roles === "primary") return undefined;
     throw badRequest(
       "cannot authenticate users: there is no identity provider",
       `${SET_BOTH}; for local development, set COTAL_AUTH_DEV_ISSUER=true`,

@@ -1,4 +1,4 @@
-/** The auth service. Its edge authenticates users and agents; its authority plane maintains the identity ledger. */
+/** The auth service. Its edge authenticates users and agents; its primary maintains the identity ledger. */
 import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
 import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { authConfig } from "./config.ts";
@@ -27,8 +27,8 @@ void runSpaceDaemon("auth", authConfig, (context) => {
     const { space } = scope;
     const { onChat, onSweep } = chat(space);
     return openSpace(scope, {
-      roles: { edge: values.roles !== "plane", plane: values.roles !== "edge" },
-      plane: {
+      roles: { edge: values.roles !== "primary", primary: values.roles !== "edge" },
+      authority: {
         policy: values.policy,
         defaults: { allowSubscribe: values.defaultSubscribe, allowPublish: values.defaultPublish, capabilities: [] },
         actorsPerOwner: values.actorsPerOwner,
@@ -38,7 +38,7 @@ void runSpaceDaemon("auth", authConfig, (context) => {
       maxHandleDays: values.maxHandleDays,
       evidence: evidence(space),
       edge: { ...edge(space), onChat },
-      onPlane: claim(space),
+      onElection: claim(space),
       onResume: resume(space),
       onAuthorities: authorities(space),
     });

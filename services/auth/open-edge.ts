@@ -8,7 +8,7 @@ import { type LimitSizes, createConnectLimits } from "./edge/connect-limits.ts";
 import { instanceLogin } from "./edge/instance-admission.ts";
 import type { AuthKeys } from "./keys.ts";
 import { type FaceSettings, type FaceSource, type OpenFaces, openFaces } from "./open-faces.ts";
-import type { Chat } from "./plane/chat/chat.ts";
+import type { Chat } from "./authority/chat/chat.ts";
 import { delegatedLogin } from "./delegation/admission.ts";
 import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
 import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
@@ -22,7 +22,7 @@ export type EdgeSettings = FaceSettings & {
 };
 
 export type EdgeSource = EdgeSettings &
-  Pick<FaceSource, "plane"> & {
+  Pick<FaceSource, "primary"> & {
     readonly space: string;
     readonly keys: AuthKeys;
     readonly authority: FaceSource["authority"];

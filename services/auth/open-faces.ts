@@ -36,8 +36,8 @@ import { createProbingBudget } from "./edge/probing-budget.ts";
 import { type WindowSize, createSelectionWindows } from "./edge/selection-windows.ts";
 import { type SignInSource, signInRoute } from "./edge/sign-in.ts";
 import type { AuthKeys } from "./keys.ts";
-import type { ActorAdministration, Authority } from "./plane/authority-type.ts";
-import type { Chat } from "./plane/chat/chat.ts";
+import type { ActorAdministration, Authority } from "./authority/authority-type.ts";
+import type { Chat } from "./authority/chat/chat.ts";
 import { type OperatorFace, readCapabilityFile } from "./operator-face.ts";
 import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
 import { publishedKeys } from "../../shared/identity/keys/bearer.ts";
@@ -84,7 +84,7 @@ export type FaceSource = FaceSettings & {
   readonly authority: Authority & Pick<ActorAdministration, "retireRevoked">;
   readonly chat: Chat;
   /** Without it, managers cannot register. */
-  readonly plane?: Pick<RegistrationRouteOptions, "call" | "ledger">;
+  readonly primary?: Pick<RegistrationRouteOptions, "call" | "ledger">;
   readonly limits: ConnectLimits;
   readonly fullStore?: FullStore;
   /** The `iss` and `aud` of this space's bearer tokens. */
@@ -176,7 +176,7 @@ const clock = (): number => performance.now();
 function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly FaceRoute[] {
   // Shared by all routes of a face, so that switching routes gains no extra attempts.
   const budget = createProbingBudget(source.probes, clock);
-  const { space, keys, authority, limits, scope, sentinel, clientServers, exchanges, dmReader, plane } = source;
+  const { space, keys, authority, limits, scope, sentinel, clientServers, exchanges, dmReader, primary } = source;
   const { ownerSecret } = keys;
   const exchange = createExchange({
     space,
@@ -216,9 +216,9 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
       now: Date.now,
       onEvent: source.onChat,
     }),
-    ...(plane === undefined
+    ...(primary === undefined
       ? []
-      : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...plane }, face)),
+      : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...primary }, face)),
     signInRoute(source.idp, face === Face.Loopback),
   ];
 }

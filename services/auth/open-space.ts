@@ -1,6 +1,6 @@
 /**
- * Starts the authority plane, the edge, or both, for one space. Unlike other daemons, the auth service takes no
- * instance lease: its processes elect one of themselves as the authority plane (`hold-plane.ts`).
+ * Starts the primary, the edge, or both, for one space. Unlike other daemons, the auth service takes no
+ * instance lease: its processes elect one of themselves as the primary (`run-election.ts`).
  *
  * Invariants
  * 1. The provisioner creates the KV buckets. This service waits for them and verifies their configuration before use.
@@ -21,22 +21,22 @@ import { applyUpgrades } from "../../shared/daemon/upgrade.ts";
 import { bearerAudience } from "../../shared/identity/keys/auth-folder.ts";
 import { authHandlers } from "./commands.ts";
 import { developerPrincipal } from "./dev-issuer.ts";
-import { type HoldOptions, heldScanners, holdPlane } from "./hold-plane.ts";
+import { type ElectionOptions, heldScanners, runElection } from "./run-election.ts";
 import { readAuthKeys } from "./keys.ts";
 import { managedCommands } from "./managed/commands.ts";
 import { type EdgeSettings, type OpenEdge, openEdge } from "./open-edge.ts";
 import {
-  type PlaneSettings,
-  type PlaneSource,
+  type AuthoritySettings,
+  type AuthoritySource,
   createChatDeps,
-  createPlaneDeps,
+  createAuthorityDeps,
   createRunDeps,
-} from "./plane-dependencies.ts";
-import type { ActorAdministration, Authority } from "./plane/authority-type.ts";
-import { createAuthority } from "./plane/authority.ts";
-import { createChat } from "./plane/chat/chat.ts";
-import type { Claim } from "./plane/claim.ts";
-import { createForwardingHandlers } from "./plane/forwarding.ts";
+} from "./authority-dependencies.ts";
+import type { ActorAdministration, Authority } from "./authority/authority-type.ts";
+import { createAuthority } from "./authority/authority.ts";
+import { createChat } from "./authority/chat/chat.ts";
+import type { Claim } from "./authority/claim.ts";
+import { createForwardingHandlers } from "./authority/forwarding.ts";
 import { assertClocksAgree, loadConnectionLimits, waitForStores } from "./preconditions.ts";
 import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/delegation/contract/handles.ts";
 import { startDelegation } from "./delegation/commands.ts";
@@ -47,9 +47,9 @@ import { serviceAuthorityHandlers } from "./managed/services.ts";
 import { readWorkLimits } from "../../shared/daemon/retention.ts";
 import { startPruning } from "./managed/prune.ts";
 
-export type OpenSpaceOptions = HoldOptions & {
-  readonly roles: { readonly edge: boolean; readonly plane: boolean };
-  readonly plane: PlaneSettings;
+export type OpenSpaceOptions = ElectionOptions & {
+  readonly roles: { readonly edge: boolean; readonly primary: boolean };
+  readonly authority: AuthoritySettings;
   readonly chat: { readonly slotsPerOwner: number };
   readonly edge: EdgeSettings;
   readonly maxHandleDays?: number;
@@ -58,7 +58,7 @@ export type OpenSpaceOptions = HoldOptions & {
 
 export type AuthSpace = OpenedSpace & {
   readonly authority: Authority & ActorAdministration;
-  readonly holdsPlane: () => boolean;
+  readonly isPrimary: () => boolean;
 };
 
 export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): Promise<AuthSpace> {
@@ -72,7 +72,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const store = await connect("store", await credential("auth-ledger", identity.store, {}));
   combineWrites(store.nc);
   const writer = createWriter({ nc: store.nc });
-  // Empty until this process wins the plane in `holdPlane` below. Until then `current()`, and so every scan, throws.
+  // Empty until this process wins the election in `runElection` below. Until then `current()`, and so every scan, throws.
   const scanners = heldScanners();
   const ledger = brokerLedgerStore(store.nc, writer, space, async (query, pick) =>
     scanners.current().scan(query, pick),
@@ -89,16 +89,16 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const authAccount = { account: Account.Auth, accountKey: keys.file.auth, signer: keys.authSigner };
   const calloutLogin = await credential("auth-callout", { ...authAccount, user: keys.calloutUser, holder: me }, {});
   const incarnation = { instanceId: me.uid, epoch: await identity.begin(daemonLedger) };
-  const frontProfile = roles.plane ? "auth-server" : "auth-edge";
+  const frontProfile = roles.primary ? "auth-server" : "auth-edge";
   const front = await connect("front", await credential(frontProfile, identity.front, incarnation));
   scope.onRenew(() => assertClocksAgree(store.nc, space, Date.now));
   scope.onRenew(limits.refresh);
 
   let claim: Claim | undefined;
-  const holdsPlane = (): boolean => claim?.held() === true;
+  const isPrimary = (): boolean => claim?.held() === true;
   const call = daemonCalls(front, space, me);
-  const source: PlaneSource = {
-    ...options.plane,
+  const source: AuthoritySource = {
+    ...options.authority,
     developer: options.edge.devIssuer ? developerPrincipal(keys, space) : undefined,
     space,
     store,
@@ -107,37 +107,37 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     keys,
     cleaner: (target) => connectForTask("cleaner", "deprovisioner", { target }),
     limits: limits.agent,
-    holdsPlane,
+    isPrimary,
     verifyClaim: async () => scanners.current().verifyClaim(),
-    // Identifies this process as the holder of the plane, by its two scanners.
+    // Identifies this process as the primary, by its two scanners.
     executor: () => ({ ledger: scanners.current().ledger, records: scanners.current().records }),
     front: () => front.nc,
     calls: () => call,
   };
-  const planeDeps = createPlaneDeps(source);
+  const authorityDeps = createAuthorityDeps(source);
   // A leader read costs the broker much less on a connection with a small JWT.
   const reader = roles.edge ? await connect("logins", await credential("ledger-reader", identity.store, {})) : store;
-  const authority = createAuthority(planeDeps, brokerLedgerStore(reader.nc, writer, space).read);
-  const chatDeps = createChatDeps(source, planeDeps, options.chat.slotsPerOwner);
-  if (roles.plane) {
+  const authority = createAuthority(authorityDeps, brokerLedgerStore(reader.nc, writer, space).read);
+  const chatDeps = createChatDeps(source, authorityDeps, options.chat.slotsPerOwner);
+  if (roles.primary) {
     const managed = managedCommands(
-      planeDeps,
-      createRunDeps(source, planeDeps, keys),
+      authorityDeps,
+      createRunDeps(source, authorityDeps, keys),
       options.onResume,
       async () => (await readWorkLimits(store.nc, space)).agentsPerOwner,
     );
     scope.onStop(managed.stop);
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
-      ...startAuthorities(scope, { ...planeDeps, authority }, keys, options.onAuthorities),
+      ...startAuthorities(scope, { ...authorityDeps, authority }, keys, options.onAuthorities),
       ...startPruning(
-        { ...planeDeps, store: store.nc },
+        { ...authorityDeps, store: store.nc },
         (cause) => options.onResume({ kind: "failed", cause }),
         stopSignal(scope),
       ),
-      ...serviceAuthorityHandlers(planeDeps, keys),
+      ...serviceAuthorityHandlers(authorityDeps, keys),
       ...startDelegation(scope, {
-        ...planeDeps,
+        ...authorityDeps,
         maxHandleSeconds: (options.maxHandleDays ?? DEFAULT_MAX_STURDY_DAYS) * 86_400,
         sentinel: sentinelSigner(keys),
         writeSession: sessionWriter(space, () => connectForTask("sessions", "session-writer", {})),
@@ -145,9 +145,9 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     };
     const recordIssued = issuedRecorder(scope, ledger);
     const deps = { scope, identity, store, ledger, daemonLedger, writer, scanners, chatDeps, handlers, recordIssued };
-    claim = await holdPlane(options, deps);
+    claim = await runElection(options, deps);
     scope.onClose(claim.stop);
-    scope.onRenew(() => (holdsPlane() ? recordIssued() : undefined));
+    scope.onRenew(() => (isPrimary() ? recordIssued() : undefined));
   }
   let edge: OpenEdge | undefined;
   if (roles.edge) {
@@ -158,7 +158,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       keys,
       authority,
       ledger,
-      plane: { call, ledger },
+      primary: { call, ledger },
       chat: createChat(chatDeps, { authority, bearer }),
       callout: await connect("callout", calloutLogin),
       connection: limits.agent,
@@ -167,5 +167,5 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     scope.onStop(edge.stopIntake);
     scope.reopenOn(edge.ended);
   }
-  return { summary: { ...summarise({ me, incarnation, front }), exchange: edge?.faces }, authority, holdsPlane };
+  return { summary: { ...summarise({ me, incarnation, front }), exchange: edge?.faces }, authority, isPrimary };
 }

@@ -2,7 +2,7 @@
  * The health check that says whether a daemon has registered its endpoint in a space, and so answers `describe`.
  *
  * It always passes, and only its detail changes. A daemon must be able to become ready while the provisioner is down,
- * and an auth process that does not hold the authority plane never registers.
+ * and an auth process that is not the primary never registers.
  */
 import type { CheckReport, Health } from "./process/health.ts";
 

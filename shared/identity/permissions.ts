@@ -100,7 +100,7 @@ export function authLedgerRows(scope: HolderScope): Row[] {
       pub(store, jsApi.messageGet(stream), "§13.9 leader reads"),
     ]),
     pub(store, jsApi.messageGet(bucketStream(bucket.channels)), "read space settings"),
-    pub(store, kvKey(bucket.auth, actorKey.plane), "claim the authority plane"),
+    pub(store, kvKey(bucket.auth, actorKey.primary), "become the primary"),
     pub(store, sys.ownConnections, "check whether the claim holder is connected"),
     pub(store, sys.ping("STATSZ"), "check that every server answered"),
     ...AUTH_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "§10 and §13.1 ledger rows")),

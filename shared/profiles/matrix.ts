@@ -233,7 +233,7 @@ export const PROFILES = {
     rows: ledgerReaderRows,
   }),
   "ledger-scanner": built<ScannerScope>({
-    summary: "enumerates one store of the ledger for the authority plane, through one consumer",
+    summary: "enumerates one store of the ledger for the primary auth process, through one consumer",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
@@ -248,7 +248,7 @@ export const PROFILES = {
   }),
   // An activation creates an actor's lifecycle (§13.1).
   "auth-edge": built<HolderScope>({
-    summary: "an auth service instance that requests activations from the authority plane",
+    summary: "an auth service instance that requests activations from the primary auth process",
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,

@@ -142,7 +142,7 @@ async function signIn(service: AuthService, bodies: readonly object[]): Promise<
     if (answer.status === 200) answers.push(ExchangeAnswer.parse(answer.body));
     return answer.status;
   };
-  // The service starts before it holds the authority plane, which is needed to create actors.
+  // The service starts before it is the primary, which is needed to create actors.
   const [first, ...others] = bodies;
   if (first === undefined) return answers;
   await eventually(

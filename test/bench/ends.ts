@@ -18,7 +18,7 @@ import { takeOver } from "../../shared/identity/server/lifecycle/takeover.ts";
 import { type ScannedStore, scannedStream, scannerConsumer } from "../../shared/core/contract/names.ts";
 import { dotForm, generateLifecycleUid } from "../../shared/core/contract/principals.ts";
 import { type CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { OWNER } from "../support/plane-dependencies.ts";
+import { OWNER } from "../support/authority-dependencies.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { connectsByLedgerSize } from "./ledger-size.ts";
 import { type Report, benchLine } from "./line.ts";

@@ -12,7 +12,7 @@ import { type CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger
 import { rootCredentialId } from "../../shared/identity/server/credentials/root.ts";
 import { startAuthService } from "../support/auth-service.ts";
 import { LAUNCHER_ENV } from "../support/retained-memory.ts";
-import { OWNER } from "../support/plane-dependencies.ts";
+import { OWNER } from "../support/authority-dependencies.ts";
 import type { TestSpace } from "../support/space.ts";
 import { type Report, benchLine, percentile } from "./line.ts";
 

@@ -275,7 +275,7 @@ test("A.05 no container restarted unexpectedly or logged an error", async () => 
   expect(await project.errors()).toEqual([]);
 });
 
-test("A.03 killing all writers and plane holders loses no copy", async () => {
+test("A.03 killing all writers and primaries loses no copy", async () => {
   const away = await agents.as("away");
   await expectDurable(away, "general");
   await away.close();

@@ -1,8 +1,8 @@
-/** Pruning of native-key evidence, and the effect of invalid rows on startup and on a running plane. */
+/** Pruning of native-key evidence, and the effect of invalid rows on startup and on a running primary. */
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { MARKER_SECONDS, createEvidenceStore } from "../../services/auth/plane/evidence.ts";
+import { MARKER_SECONDS, createEvidenceStore } from "../../services/auth/authority/evidence.ts";
 import {
   BATCH_ROWS,
   CHECK_ROWS,
@@ -12,7 +12,7 @@ import {
   TOLERANCE_SECONDS,
   checkEvidence,
   startEvidencePruning,
-} from "../../services/auth/plane/prune-natkeys.ts";
+} from "../../services/auth/authority/prune-natkeys.ts";
 import { leaderLast, rowPage } from "../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
@@ -26,8 +26,8 @@ import { type NatkeyRow, actorKey } from "../../shared/identity/rows/actors.ts";
 import { GateRow } from "../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
-import { beginPlane, openPlane } from "./support/open-plane.ts";
-import { OWNER } from "../support/plane-dependencies.ts";
+import { beginPrimary, openPrimary } from "./support/open-primary.ts";
+import { OWNER } from "../support/authority-dependencies.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { LONG_TIMEOUT } from "../support/request-timeout.ts";
@@ -104,7 +104,7 @@ describe("over the store of one space", () => {
     const pruning = startEvidencePruning({
       space: "main",
       evidence: evidence(),
-      holdsPlane: () => true,
+      isPrimary: () => true,
       onBadRow: (cause) => bad.push(cause),
       onEvent: (event) => events.push(event),
       now: () => NOW * 1000,
@@ -235,7 +235,7 @@ describe("over the store of one space", () => {
 
   test("W131L.12 pruning requires the claim, checked at each batch", async () => {
     const userKey = await put(row({ exp: 1 }));
-    const quiet = prune({ holdsPlane: () => false, everyMs: 20 });
+    const quiet = prune({ isPrimary: () => false, everyMs: 20 });
     await new Promise((resolve) => setTimeout(resolve, 200));
     expect(quiet.events).toEqual([]);
     expect(await keysThere()).toEqual(keysOf([userKey]));
@@ -243,7 +243,7 @@ describe("over the store of one space", () => {
     let holds = true;
     const real = evidence();
     const { events, sum } = prune({
-      holdsPlane: () => holds,
+      isPrimary: () => holds,
       evidence: {
         ...real,
         page: async (cursor, limit) => {
@@ -386,7 +386,7 @@ describe("the service", () => {
     await write(over, row({ exp: Math.floor(Date.now() / 1000) - 3600 }));
     await write(current, row({ exp: Math.floor(Date.now() / 1000) + 3600 }));
     const events: PruneEvent[] = [];
-    const opened = await openPlane(space, {
+    const opened = await openPrimary(space, {
       evidence: { onPrune: (event) => events.push(event), onFence: () => undefined },
     });
     try {
@@ -402,7 +402,7 @@ describe("the service", () => {
 
   test("W131L.12 a malformed row fails startup and leaves nothing open", async () => {
     await write(newUserKey(), "no evidence");
-    const error = await failure(beginPlane(space));
+    const error = await failure(beginPrimary(space));
     expect(error).toMatchObject({ code: "failed-precondition" });
     expect(error.message).toContain("natkey.");
     await expect.poll(() => connectionsOfService(), { timeout: 5000 }).toEqual([]);
@@ -414,7 +414,7 @@ describe("the service", () => {
     return data.connections.map(({ name }) => name).filter((name) => name.startsWith("auth "));
   }
 
-  test("W131L.12 a running plane that finds one releases its claim, logs why and still admits enrolled actors", async () => {
+  test("W131L.12 a running primary that finds one releases its claim, logs why and still admits enrolled actors", async () => {
     service = await startAuthService(space);
     const comesIn = (actor: string) =>
       eventually(
@@ -433,16 +433,16 @@ describe("the service", () => {
     const badKey = newUserKey();
     await write(badKey, "no evidence");
     await service.restart();
-    await expect.poll(() => service?.log(), { timeout: 20_000 }).toContain("The authority plane is fenced");
+    await expect.poll(() => service?.log(), { timeout: 20_000 }).toContain("The primary auth process is fenced");
     expect(service.log()).toContain(actorKey.natkey(badKey));
-    const plane = async () =>
+    const primary = async () =>
       JSON.parse(new TextDecoder().decode((await leaderLast(nc, stream, kvKey(auth, "plane")))?.data)) as unknown;
-    await expect.poll(plane, { timeout: 10_000 }).toMatchObject({ state: "released" });
+    await expect.poll(primary, { timeout: 10_000 }).toMatchObject({ state: "released" });
     expect(await comesIn("alice")).toMatchObject({ actor: "alice" });
     const newcomer: unknown = await service.signIn("newcomer").catch((thrown: unknown) => thrown);
     expect(newcomer).toMatchObject({ status: 503, body: { code: "unavailable" } });
     // It does not claim again by itself.
     await new Promise((resolve) => setTimeout(resolve, 3000));
-    expect(await plane()).toMatchObject({ state: "released" });
+    expect(await primary()).toMatchObject({ state: "released" });
   }, 60_000);
 });

@@ -2,11 +2,11 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { createChatDeps, createPlaneDeps } from "../../services/auth/plane-dependencies.ts";
-import { createAuthority } from "../../services/auth/plane/authority.ts";
-import { openChat } from "../../services/auth/plane/chat/open.ts";
-import type { ChatDeps } from "../../services/auth/plane/chat/dependencies.ts";
-import { CHAT_OPEN_TIMEOUT_MS, COMPACT_AFTER_MS, createChatSweep } from "../../services/auth/plane/chat/sweep.ts";
+import { createChatDeps, createAuthorityDeps } from "../../services/auth/authority-dependencies.ts";
+import { createAuthority } from "../../services/auth/authority/authority.ts";
+import { openChat } from "../../services/auth/authority/chat/open.ts";
+import type { ChatDeps } from "../../services/auth/authority/chat/dependencies.ts";
+import { CHAT_OPEN_TIMEOUT_MS, COMPACT_AFTER_MS, createChatSweep } from "../../services/auth/authority/chat/sweep.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { leaderLast, rowPage } from "../../shared/core/broker/storage/reads.ts";
 import { type WriteCrashPoint, SimulatedCrash } from "../../shared/core/broker/storage/write.ts";
@@ -21,10 +21,10 @@ import { ChatHolderRow, ChatOwnerRow, ChatSessionRow, chatKey } from "../../shar
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { hashOf } from "../support/chat-dependencies.ts";
 import { eventually } from "../support/cli.ts";
-import { OWNER, SIGN_IN } from "../support/plane-dependencies.ts";
+import { OWNER, SIGN_IN } from "../support/authority-dependencies.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
-import { storeSource } from "./support/store-plane.ts";
+import { storeSource } from "./support/store-authority.ts";
 
 const names = spaceNames("main");
 
@@ -206,10 +206,10 @@ describe("the rows on a real broker", () => {
   }, 60_000);
   afterAll(() => space.stop());
 
-  /** An authority plane that crashes at the given write. */
+  /** A primary that crashes at the given write. */
   function parts(crashAt?: WriteCrashPoint): ChatDeps {
     const source = storeSource(space, store, crashAt);
-    const own = createChatDeps(source, createPlaneDeps(source), 64);
+    const own = createChatDeps(source, createAuthorityDeps(source), 64);
     return {
       ...own,
       evictAndVerify: () => Promise.resolve({ kind: "none" }),

@@ -219,7 +219,7 @@ describe("the service is killed after every durable write", () => {
   }, 300_000);
 });
 
-/** Sends the provisioner's instance request to the plane, with its keys. */
+/** Sends the provisioner's instance request to the primary, with its keys. */
 async function registrar({ space }: KilledAuth): Promise<RegistrationLedger> {
   const keys = readKeys(join(space.state, "spaces", "{space}", "provisioner"), "main");
   const { ledger } = await openScope(scopeOptions("provisioner", space), (scope) =>

@@ -82,9 +82,9 @@ async function expectShut({ answer }: Lifecycle): Promise<void> {
   await expect(space.auth.signIn(answer.actor)).rejects.toThrow(/exchange: [45]\d\d/);
 }
 
-/** Another process holds the plane from here on. */
-async function anotherPlane(): Promise<void> {
-  const held = () => space.auth.log().split("Acquired the authority plane").length;
+/** Another process is the primary from here on. */
+async function anotherPrimary(): Promise<void> {
+  const held = () => space.auth.log().split("Became the primary auth process").length;
   const before = held();
   await space.auth.kill();
   await space.auth.restart();
@@ -118,7 +118,7 @@ describe("one server of three can't be reached", () => {
       });
       // A retirement cannot take the gate while the takeover's process is alive.
       expect(await failure(retire(of))).toMatchObject({ code: "conflict" });
-      await anotherPlane();
+      await anotherPrimary();
       await refusedForTheMissing(() => rotate(of));
       await expectShut(of);
       expect(await gateOf(uid)).toEqual(shut);
@@ -153,12 +153,12 @@ describe("one server of three can't be reached", () => {
     expect(shut.gate).toMatchObject({ state: "frozen", op: { kind: "retirement", opId: `retire-${uid}` } });
     expect(await headOf(p)).toMatchObject({ state: "retiring", lifecycleUid: uid });
     await expectShut(of);
-    // A takeover, a regrant and a new plane that resumes the retirement all leave the gate frozen.
+    // A takeover, a regrant and a new primary that resumes the retirement all leave the gate frozen.
     expect(await failure(rotate(of))).toMatchObject({ code: "failed-precondition" });
     expect(await failure(space.callAuth("actor-grant", { ...p, allowSubscribe: [">"] }))).toMatchObject({
       code: "unavailable",
     });
-    await anotherPlane();
+    await anotherPrimary();
     await refusedForTheMissing(() => retire(of));
     expect(await gateOf(uid)).toEqual(shut);
     await far.restart();

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { createAuthority } from "../../services/auth/plane/authority.ts";
+import { createAuthority } from "../../services/auth/authority/authority.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
@@ -19,12 +19,12 @@ import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
-import { storePlaneDeps } from "./support/store-plane.ts";
+import { storeAuthorityDeps } from "./support/store-authority.ts";
 import { expectWholeLedger } from "./support/ledger-audit.ts";
 
 /** An operation's writes: ledger rows, read lists and durables. */
 const DURABLE = String.raw`^\$KV\.cotal_(auth|records|acl)_|^\$JS\.API\.CONSUMER\.(CREATE|DELETE)\.(DM|DLV)_`;
-const HELD = "Acquired the authority plane";
+const HELD = "Became the primary auth process";
 const WAIT = { timeout: 60_000 } as const;
 
 let folder: string;
@@ -61,7 +61,7 @@ const say = (command: string, args: unknown) =>
 const times = (words: string): number => auth.log().split(words).length - 1;
 
 let starts = 0;
-/** Waits until the latest process holds the plane. */
+/** Waits until the latest process is the primary. */
 async function holds(): Promise<void> {
   starts += 1;
   await eventually(
@@ -160,7 +160,7 @@ describe("the service is killed after every durable write", () => {
     const writes = await atEveryWrite(retire, async (of, gate) => {
       const { p, uid } = of;
       uids.add(uid);
-      // The next plane resumes it if the gate is frozen. Otherwise it has not started.
+      // The next primary resumes it if the gate is frozen. Otherwise it has not started.
       if (gate.state === "open") await retire(of);
       await expect.poll(async () => (await headOf(p)).state, WAIT).toBe("retired");
       expect(await gateOf(uid)).toMatchObject({ state: "retired", op: { opId: `retire-${uid}`, kind: "retirement" } });
@@ -194,14 +194,14 @@ describe("the service is killed after every durable write", () => {
 });
 
 describe("the service pauses with a frozen gate", () => {
-  test("W131L.06 another plane can replace its takeover with a retirement only once it is verified gone", async () => {
+  test("W131L.06 another primary can replace its takeover with a retirement only once it is verified gone", async () => {
     const { p, uid } = await lifecycle();
     // After the stage and the gate.
     await arm("stop:2");
     const asked = say("takeover-lifecycle", { ...p, lifecycleUid: uid, epoch: 1 }).catch(() => undefined);
     await expect.poll(async () => (await gateOf(uid)).state, WAIT).toBe("frozen");
     const other = createAuthority(
-      storePlaneDeps(space, await space.openStore(), undefined, {
+      storeAuthorityDeps(space, await space.openStore(), undefined, {
         evictAndVerify: () => Promise.resolve({ kind: "none" }),
         waitForCopySweep: () => Promise.resolve(true),
         endConnections: () => Promise.resolve(true),

@@ -214,7 +214,7 @@ describe("a crash at any write", () => {
     const { result, deaths } = await crashUntilComplete((death) =>
       withContext(death, (context) => mint(context, "test", request)),
     );
-    // Retries skip an existing gate and head. `./plane.slow.test.ts` crashes at every write.
+    // Retries skip an existing gate and head. `./primary.slow.test.ts` crashes at every write.
     expect(deaths).toBeGreaterThanOrEqual(16);
     const view = readUserJwt(result.jwt);
     const uids = (await rowsOf(names.bucket.records, "uid.*")).filter((one) => UidRow.parse(one).actor === "crashed");

@@ -15,7 +15,7 @@ import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts"
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
-import { OWNER } from "../support/plane-dependencies.ts";
+import { OWNER } from "../support/authority-dependencies.ts";
 import { daemonCredential, freshHolder } from "../support/holders.ts";
 import { freePort, startBroker } from "../support/nats-server.ts";
 import { failure } from "../support/refusal.ts";

@@ -7,7 +7,7 @@ import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { ActorAnswer, ActorListAnswer, ActorRevokeAnswer } from "../../shared/identity/contract/shapes.ts";
 import { DevToken, type ExchangeAnswer, ExchangePath } from "../../shared/identity/contract/exchange.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { NatkeyRow, PlaneRow } from "../../shared/identity/rows/actors.ts";
+import { NatkeyRow, PrimaryRow } from "../../shared/identity/rows/actors.ts";
 import { CredentialRow } from "../../shared/identity/rows/ledger.ts";
 import { connect as connectAs, openChatSession } from "../../shared/sdk/index.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
@@ -130,9 +130,9 @@ describe("one process, both roles", () => {
     expect(await rowOf(store, bucket.auth, `actor.${owner}.big`)).toBeUndefined();
   });
 
-  test("W131.02 reacquires the plane after kill -9", async () => {
+  test("W131.02 becomes the primary again after kill -9", async () => {
     const before = await auth.signIn("alice");
-    const { generation } = PlaneRow.parse(await rowOf(store, bucket.auth, "plane"));
+    const { generation } = PrimaryRow.parse(await rowOf(store, bucket.auth, "plane"));
     await auth.kill();
     await auth.restart();
     const known = await comesIn(auth, "alice");
@@ -141,9 +141,9 @@ describe("one process, both roles", () => {
     const old = await auth.connect(before, "d".repeat(26));
     await old.close();
     await comesIn(auth, "after_the_kill");
-    const plane = PlaneRow.parse(await rowOf(store, bucket.auth, "plane"));
-    expect(plane).toMatchObject({ state: "held" });
-    expect(plane.generation).toBeGreaterThan(generation);
+    const primary = PrimaryRow.parse(await rowOf(store, bucket.auth, "plane"));
+    expect(primary).toMatchObject({ state: "held" });
+    expect(primary.generation).toBeGreaterThan(generation);
   }, 60_000);
 
   test("kill -9 during sign-ins leaves one incarnation per actor", async () => {
@@ -162,12 +162,12 @@ describe("one process, both roles", () => {
     }
   }, 60_000);
 
-  test("reacquires the plane after a broker restart", async () => {
+  test("becomes the primary again after a broker restart", async () => {
     await space.broker.kill();
     await space.broker.restart();
     await comesIn(auth, "after_the_broker");
-    const plane = PlaneRow.parse(await rowOf(await space.store(), bucket.auth, "plane"));
-    expect(plane.state).toBe("held");
+    const primary = PrimaryRow.parse(await rowOf(await space.store(), bucket.auth, "plane"));
+    expect(primary.state).toBe("held");
   }, 60_000);
 
   test("the output contains no token, capability or seed", async () => {
@@ -197,18 +197,18 @@ describe("two processes for one space", () => {
   test("the standby serves enrolled actors and forwards new enrolments", async () => {
     expect(await comesIn(second, "alice")).toMatchObject({ actor: "alice" });
     await expect
-      .poll(() => second.log().match(/Another process holds the authority plane/g), { timeout: 10_000 })
+      .poll(() => second.log().match(/Another auth process is the primary/g), { timeout: 10_000 })
       .toHaveLength(1);
     const came = await second.signIn("newcomer");
     expect(came).toMatchObject({ actor: "newcomer" });
     expect(await first.signIn("newcomer")).toMatchObject({ lifecycleUid: came.lifecycleUid });
   }, 30_000);
 
-  test("when the first is killed the second proves it gone and takes the plane over", async () => {
+  test("when the first is killed the second proves it gone and becomes the primary", async () => {
     await first.kill();
     expect(await comesIn(second, "another")).toMatchObject({ actor: "another" });
     // Enrolment is available slightly before operator commands.
-    await expect.poll(() => second.log(), { timeout: 20_000 }).toContain("Acquired the authority plane");
+    await expect.poll(() => second.log(), { timeout: 20_000 }).toContain("Became the primary auth process");
     const list = ActorListAnswer.parse(await say(space, "actor-list", {}));
     expect(list.actors.map(({ actor }) => actor)).toContain("another");
   }, 30_000);
@@ -216,12 +216,12 @@ describe("two processes for one space", () => {
 
 describe("separate edge processes", () => {
   let space: TestSpace;
-  let plane: AuthService;
+  let primary: AuthService;
   let edges: readonly AuthService[];
   beforeAll(async () => {
     space = await startSpace({ auth: "user" });
-    plane = await startAuthService(space, { name: "plane", waitMs: 60_000 });
-    await comesIn(plane, "alice");
+    primary = await startAuthService(space, { name: "primary", waitMs: 60_000 });
+    await comesIn(primary, "alice");
     edges = await Promise.all(
       ["one", "two"].map((name) =>
         startAuthService(space, { name, waitMs: 60_000, env: { COTAL_AUTH_ROLES: "edge" } }),
@@ -239,7 +239,7 @@ describe("separate edge processes", () => {
     }
     const [answer] = all;
     if (answer === undefined) throw new Error("nobody came in");
-    const connection = await plane.connect(answer);
+    const connection = await primary.connect(answer);
     await connection.close();
   }, 30_000);
 
@@ -265,14 +265,14 @@ describe("separate edge processes", () => {
     await chat.retire();
   }, 30_000);
 
-  test("without a plane, enrolled actors connect and new ones must retry", async () => {
-    await plane.kill();
+  test("without a primary, enrolled actors connect and new ones must retry", async () => {
+    await primary.kill();
     for (const edge of edges) {
       expect(await edge.signIn("alice")).toMatchObject({ actor: "alice" });
       const { status, body } = await refused(edge, "late");
       expect([status, body["code"]]).toEqual([503, "unavailable"]);
     }
-    await plane.restart();
+    await primary.restart();
     for (const edge of edges) await comesIn(edge, "late");
   }, 60_000);
 });

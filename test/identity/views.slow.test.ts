@@ -583,7 +583,7 @@ describe("dm-reader", () => {
     await sender.dm(id, "after the restart");
     const { value } = await next;
     expect(value?.text).toBe("after the restart");
-    // The plane is reacquired automatically.
+    // A primary is elected again automatically.
     await expect.poll(() => grant("after", {}).catch(() => undefined), { timeout: 20_000 }).toBe(owner);
   });
 

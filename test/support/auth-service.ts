@@ -76,7 +76,7 @@ export async function startAuthService(space: AuthTarget, options: AuthServiceOp
       options.waitMs ?? 20_000,
     );
     if (isUp() && child.isRunning()) {
-      // The plane writes the provisioner's rows, so with only an edge the provisioner keeps waiting.
+      // The primary writes the provisioner's rows, so with only an edge the provisioner keeps waiting.
       if (options.env?.["COTAL_AUTH_ROLES"] !== "edge") await space.provisioner.ready();
       return;
     }

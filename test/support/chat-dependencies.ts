@@ -1,14 +1,14 @@
 /** Chat session dependencies on an in-memory ledger. Pages are in write order, as on the broker. */
 import { createHash } from "node:crypto";
-import type { ChatDeps } from "../../services/auth/plane/chat/dependencies.ts";
+import type { ChatDeps } from "../../services/auth/authority/chat/dependencies.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { chatKey } from "../../shared/identity/rows/chat-sessions.ts";
-import { NOW_MS, type TestPlaneDeps, memoryPlaneDeps } from "./plane-dependencies.ts";
+import { NOW_MS, type TestAuthorityDeps, memoryAuthorityDeps } from "./authority-dependencies.ts";
 
-export type TestChatDeps = ChatDeps & Pick<TestPlaneDeps, "made" | "removed">;
+export type TestChatDeps = ChatDeps & Pick<TestAuthorityDeps, "made" | "removed">;
 
 export function memoryChatDeps(ledger: LedgerStore, over: Partial<ChatDeps> = {}): TestChatDeps {
-  return { ...memoryPlaneDeps(ledger, over), slotsPerOwner: 8, holderPage: memoryHolderPage(ledger), ...over };
+  return { ...memoryAuthorityDeps(ledger, over), slotsPerOwner: 8, holderPage: memoryHolderPage(ledger), ...over };
 }
 
 export function memoryHolderPage(ledger: Pick<LedgerStore, "keys" | "read">): ChatDeps["holderPage"] {

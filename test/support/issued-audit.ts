@@ -23,7 +23,7 @@ import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import { MAX_BEARER_SECONDS } from "../../shared/identity/keys/bearer.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { inboxHash } from "../../services/auth/plane/inbox-claim.ts";
+import { inboxHash } from "../../services/auth/authority/inbox-claim.ts";
 import { type DataRecorder, recordData } from "./printed.ts";
 import { connectStoreObserver } from "./store-observer.ts";
 import { runActor, runGrantKey } from "../../shared/identity/rows/runs.ts";

@@ -13,11 +13,11 @@ import { type ExchangeEvent, type ExchangeOptions, createExchange } from "../../
 import type { IdentityProvider } from "../../services/auth/edge/idp.ts";
 import { DEFAULT_PROBES, createProbingBudget } from "../../services/auth/edge/probing-budget.ts";
 import { DEFAULT_WINDOW, createSelectionWindows } from "../../services/auth/edge/selection-windows.ts";
-import type { ActorAdministration, Authority } from "../../services/auth/plane/authority-type.ts";
-import { createAuthority } from "../../services/auth/plane/authority.ts";
-import { type Chat, createChat } from "../../services/auth/plane/chat/chat.ts";
-import { LIVE } from "../../services/auth/plane/liveness.ts";
-import type { EnrolPolicy, PlaneDeps } from "../../services/auth/plane/dependencies.ts";
+import type { ActorAdministration, Authority } from "../../services/auth/authority/authority-type.ts";
+import { createAuthority } from "../../services/auth/authority/authority.ts";
+import { type Chat, createChat } from "../../services/auth/authority/chat/chat.ts";
+import { LIVE } from "../../services/auth/authority/liveness.ts";
+import type { EnrolPolicy, AuthorityDeps } from "../../services/auth/authority/dependencies.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
@@ -30,8 +30,8 @@ import { newKey } from "../../shared/core/keys/keys.ts";
 import { ownerToken } from "../../shared/identity/keys/owner.ts";
 import { memoryHolderPage } from "./chat-dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
-import { EXECUTOR } from "./plane-dependencies.ts";
-import type { ActorPermissions } from "../../services/auth/plane/envelope.ts";
+import { EXECUTOR } from "./authority-dependencies.ts";
+import type { ActorPermissions } from "../../services/auth/authority/envelope.ts";
 
 export type MemoryAuth = {
   readonly space: string;
@@ -61,7 +61,7 @@ export type MemoryAuthOptions = {
   /** The grant that an actor gets at first sign-in. */
   readonly defaults?: Partial<ActorPermissions>;
   /** Overrides the default space rules. */
-  readonly plane?: Partial<PlaneDeps>;
+  readonly authority?: Partial<AuthorityDeps>;
   /** Wraps the ledger to inject faults, add delays or observe it. */
   readonly around?: (store: LedgerStore) => LedgerStore;
 };
@@ -97,14 +97,14 @@ export function memoryAuth(options: MemoryAuthOptions = {}): MemoryAuth {
   const audience = bearerAudience(space);
   const events: ExchangeEvent[] = [];
   const store = around(ledger.store());
-  const parts: PlaneDeps = {
+  const parts: AuthorityDeps = {
     space,
     ledger: store,
-    holdsPlane: () => true,
+    isPrimary: () => true,
     verifyClaim: () => Promise.resolve(true),
     executor: () => EXECUTOR,
     connectionLiveness: () => Promise.resolve(LIVE),
-    plane: () => undefined,
+    primary: () => undefined,
     makeDurables: () => Promise.resolve(),
     makeQueue: () => Promise.resolve(),
     waitForCopySweep: () => Promise.resolve(true),
@@ -144,7 +144,7 @@ export function memoryAuth(options: MemoryAuthOptions = {}): MemoryAuth {
     managerInstance: "i".repeat(26),
     now: () => clock.now,
     random: randomBytes,
-    ...options.plane,
+    ...options.authority,
   };
   const authority = createAuthority(parts);
   const chat = createChat(

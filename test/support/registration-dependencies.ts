@@ -9,7 +9,7 @@ import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../shared/identity/rows/endpoints.ts";
 import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
-import { NOW_MS, OWNER, SYSTEM, seededBytes } from "./plane-dependencies.ts";
+import { NOW_MS, OWNER, SYSTEM, seededBytes } from "./authority-dependencies.ts";
 
 export const ENDPOINT = "com.acme.deploy";
 export const OPERATOR = principal(SYSTEM, "operator");

@@ -17,7 +17,7 @@ export type OptionalDaemon = "manager" | "workflow" | "serving";
 export const isLaunched = ({ state, server }: Target): boolean => runningStack(state)?.server === server;
 
 function silentError(target: Target, daemon: DaemonName): CotalError {
-  const [title, service] = daemon === "auth" ? ["authority plane", "auth-plane"] : [DAEMONS[daemon].title, daemon];
+  const [title, service] = daemon === "auth" ? ["primary auth process", "auth-plane"] : [DAEMONS[daemon].title, daemon];
   const next = isLaunched(target)
     ? `read ${target.state}/logs/${daemon}.log`
     : (containerAdvice(service, target.state) ?? `start the service ${service} where the space runs, and read its log`);

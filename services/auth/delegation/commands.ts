@@ -1,6 +1,6 @@
 /**
  * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. The commands
- * and the sweep work only while this process is the authority plane.
+ * and the sweep work only while this process is the primary.
  */
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
@@ -13,7 +13,7 @@ import { MAX_SESSION_SECONDS } from "../../../shared/delegation/contract/session
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import { restrictTo } from "../managed/commands.ts";
-import { assertHoldsPlane } from "../plane/dependencies.ts";
+import { assertPrimary } from "../authority/dependencies.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { issue, list, redeem, revoke } from "./handles.ts";
 import { closeSession, openSession, sweepSessions } from "./sessions.ts";
@@ -49,7 +49,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
       return forManager(caller, caller.uid, () => openSession(deps, caller, args));
     },
     "session-close": async ({ sessionId, servedBy }, { caller }) => {
-      await assertHoldsPlane(deps);
+      await assertPrimary(deps);
       await closeSession(deps, caller, sessionId, servedBy);
       return {};
     },
@@ -87,14 +87,14 @@ function rateLimiter(deps: DelegationDeps): (caller: Pick<Caller, "uid">, action
         "try again shortly",
       );
     buckets.take(key);
-    return assertHoldsPlane(deps);
+    return assertPrimary(deps);
   };
 }
 
 async function sweepUntilStopped(deps: DelegationDeps, log: Log, stopping: AbortSignal): Promise<void> {
   const onError = (err: unknown): void => log.warn("Could not close ended sessions; retrying later", { err });
   await repeat({ delay: SWEEP_MS, signal: stopping, onError }, async () => {
-    const errors = deps.holdsPlane() ? await sweepSessions(deps) : [];
+    const errors = deps.isPrimary() ? await sweepSessions(deps) : [];
     if (errors.length > 0) throw errors[0];
   });
 }

@@ -4,14 +4,14 @@ import type { Connection } from "../../../shared/core/broker/connection/connect.
 import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import type { AuthKeys } from "../keys.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 /** Marks a sentinel as that of a session or a redeemed handle. */
 export const DELEGATED_PROFILE = "delegated";
 
-export type DelegationDeps = PlaneDeps & {
+export type DelegationDeps = AuthorityDeps & {
   readonly maxHandleSeconds: number;
   /** Creates the row, or with `revision` updates it. Returns its new revision, or throws `conflict`. */
   readonly writeSession: (row: SessionRow, revision?: number) => Promise<number>;

@@ -43,9 +43,9 @@ import {
 import { artifactRefused } from "../../../shared/delegation/contract/refusals.ts";
 import { keyIdOf, signArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { denied } from "../managed/delegator.ts";
-import { readActor } from "../plane/actor-reads.ts";
-import { retryLedgerConflicts } from "../plane/dependencies.ts";
-import { disconnectHolders } from "../plane/disconnect.ts";
+import { readActor } from "../authority/actor-reads.ts";
+import { retryLedgerConflicts } from "../authority/dependencies.ts";
+import { disconnectHolders } from "../authority/disconnect.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { authorizeChain } from "./parties.ts";
 import type { HandleKeys } from "./signers.ts";

@@ -10,8 +10,8 @@ import { dotForm, type Caller } from "../../../shared/core/contract/principals.t
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type Chain, sourceOf } from "../../../shared/delegation/contract/handles.ts";
 import { denied } from "../managed/delegator.ts";
-import { delegationViolation, readActor } from "../plane/actor-reads.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
+import { delegationViolation, readActor } from "../authority/actor-reads.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
 
 async function assertMayAct(ledger: LedgerStore, { principal, uid }: Caller): Promise<void> {
   const [row] = await Promise.all([readActor(ledger, principal), requireOpenGate(ledger, principal, uid)]);
@@ -22,7 +22,7 @@ async function assertMayAct(ledger: LedgerStore, { principal, uid }: Caller): Pr
 
 /** Verifies a handle and those it derives from. Adds to `verifyChain` the checks that need the auth bucket. */
 export async function authorizeChain(
-  deps: Pick<PlaneDeps, "space" | "ledger" | "now">,
+  deps: Pick<AuthorityDeps, "space" | "ledger" | "now">,
   chain: Chain,
   holder: Caller,
 ): Promise<VerifiedChain> {

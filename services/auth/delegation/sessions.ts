@@ -31,9 +31,9 @@ import { artifactRefused } from "../../../shared/delegation/contract/refusals.ts
 import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
 import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { denied } from "../managed/delegator.ts";
-import { retryLedgerConflicts } from "../plane/dependencies.ts";
-import { disconnectHolders } from "../plane/disconnect.ts";
-import { mayServeSessions } from "../plane/managers.ts";
+import { retryLedgerConflicts } from "../authority/dependencies.ts";
+import { disconnectHolders } from "../authority/disconnect.ts";
+import { mayServeSessions } from "../authority/managers.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { requireCredential } from "./parties.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";

@@ -28,9 +28,9 @@ import {
 } from "../../../shared/identity/keys/bearer.ts";
 import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
-import { InboxInUse, inboxHash } from "../plane/inbox-claim.ts";
+import { InboxInUse, inboxHash } from "../authority/inbox-claim.ts";
 import type { SigningKey } from "../../../shared/core/keys/keys.ts";
-import type { Authority, BearerCheck } from "../plane/authority-type.ts";
+import type { Authority, BearerCheck } from "../authority/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type Denial, denials } from "./denials.ts";
 import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";

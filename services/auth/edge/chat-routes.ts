@@ -25,7 +25,7 @@ import {
 import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
-import type { Chat } from "../plane/chat/chat.ts";
+import type { Chat } from "../authority/chat/chat.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { invalidRequest } from "./exchange-request.ts";
 import type { FaceRoute } from "./http.ts";

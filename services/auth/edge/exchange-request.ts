@@ -18,7 +18,7 @@ import {
   isView,
 } from "../../../shared/endpoints/contract/wire/views.ts";
 import { PresentedGrant } from "../../../shared/delegation/rows.ts";
-import type { ViewRequest } from "../plane/authority-type.ts";
+import type { ViewRequest } from "../authority/authority-type.ts";
 import { type FaceResponse, refuse } from "./refusals.ts";
 
 export type PresentedCredential =

@@ -29,7 +29,7 @@ import {
 } from "../../../shared/identity/keys/bearer.ts";
 import { base64url } from "../../../shared/core/keys/nats-jwt.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
-import type { Authority, SignIn } from "../plane/authority-type.ts";
+import type { Authority, SignIn } from "../authority/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type ParsedExchange, type RequestedView, parseExchange } from "./exchange-request.ts";
 import type { Peer } from "./http.ts";

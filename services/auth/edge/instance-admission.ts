@@ -20,7 +20,7 @@ import {
 } from "../../../shared/identity/rows/endpoints.ts";
 import type { InstanceLoginRow } from "../../../shared/identity/rows/logins.ts";
 import { instancePermissions } from "../../../shared/profiles/instance-jwt.ts";
-import type { Authority } from "../plane/authority-type.ts";
+import type { Authority } from "../authority/authority-type.ts";
 import type { ClaimedIdentity, KeyAdmissionOptions, KeyLogin } from "./key-admission.ts";
 
 type Deps = Pick<KeyAdmissionOptions, "ledger" | "now"> & { readonly authority: Pick<Authority, "check"> };

@@ -8,7 +8,7 @@ import { z } from "zod";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
-import type { Authority } from "../plane/authority-type.ts";
+import type { Authority } from "../authority/authority-type.ts";
 import type { FaceRoute } from "./http.ts";
 import { type InFlight, createInFlight } from "./in-flight.ts";
 import type { IdentityProvider } from "./idp.ts";

@@ -5,7 +5,7 @@
  */
 import { type CotalError, ErrorCode, type Outcome } from "../../../shared/core/contract/errors.ts";
 import { RATE_LIMITED } from "../../../shared/identity/contract/exchange.ts";
-import type { SelectionRefusal } from "../plane/managers.ts";
+import type { SelectionRefusal } from "../authority/managers.ts";
 import type { ExceededLimit } from "./connect-limits.ts";
 import { ProofFault } from "./idp.ts";
 import { isStoreFull } from "../../../shared/core/broker/errors.ts";

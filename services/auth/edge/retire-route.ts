@@ -12,7 +12,7 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { principal } from "../../../shared/core/contract/principals.ts";
 import { RetireLifecycleArgs } from "../../../shared/identity/contract/shapes.ts";
 import { ExchangePath } from "../../../shared/identity/contract/exchange.ts";
-import type { ActorAdministration } from "../plane/authority-type.ts";
+import type { ActorAdministration } from "../authority/authority-type.ts";
 import type { FaceRoute } from "./http.ts";
 import { createInFlight } from "./in-flight.ts";
 import { type FaceResponse, refusalOf, refuse } from "./refusals.ts";

@@ -18,12 +18,12 @@ import { CapabilityName, grantedCapabilities } from "../../../shared/endpoints/c
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
 import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
-import { readActor } from "../plane/actor-reads.ts";
-import { grantOnce, revokeIfCurrent } from "../plane/actors.ts";
-import { type PlaneDeps, retryLedgerConflicts } from "../plane/dependencies.ts";
-import { enrolForwarded } from "../plane/enrol.ts";
-import { type ActorPermissions, excessDelegation, excessPermission } from "../plane/envelope.ts";
-import { finishTakeover, takeOverActor } from "../plane/takeover.ts";
+import { readActor } from "../authority/actor-reads.ts";
+import { grantOnce, revokeIfCurrent } from "../authority/actors.ts";
+import { type AuthorityDeps, retryLedgerConflicts } from "../authority/dependencies.ts";
+import { enrolForwarded } from "../authority/enrol.ts";
+import { type ActorPermissions, excessDelegation, excessPermission } from "../authority/envelope.ts";
+import { finishTakeover, takeOverActor } from "../authority/takeover.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
 import { requireRun } from "./runs.ts";
@@ -38,7 +38,7 @@ type Spawner = { readonly parent: ActorRow; readonly limit: ActorPermissions };
 /** Calls `grant`, unless the owner already has as many agents as it may. */
 type AgentQuota = (owner: string, grant: () => Promise<unknown>) => Promise<unknown>;
 
-export function createAgentQuota(deps: PlaneDeps, readLimit: () => Promise<number | null>): AgentQuota {
+export function createAgentQuota(deps: AuthorityDeps, readLimit: () => Promise<number | null>): AgentQuota {
   const count = async (owner: string): Promise<number> => {
     const names = new Set<string>();
     for await (const page of eachPage(({ cursor }) => deps.ledgerPage("auth", actorKey.actorsOf(owner), cursor))) {
@@ -59,7 +59,7 @@ export function createAgentQuota(deps: PlaneDeps, readLimit: () => Promise<numbe
 }
 
 export async function enrolAgent(
-  deps: PlaneDeps,
+  deps: AuthorityDeps,
   args: AgentEnrolArgs,
   withinQuota: AgentQuota,
 ): Promise<EnrolledAgent> {
@@ -95,7 +95,7 @@ export async function enrolAgent(
 }
 
 /** Activates the lifecycle if necessary, so that the agent's inbox exists before its process starts. */
-export async function resumeAgent(deps: PlaneDeps, agent: AgentRef): Promise<EnrolledAgent> {
+export async function resumeAgent(deps: AuthorityDeps, agent: AgentRef): Promise<EnrolledAgent> {
   const { value: row, revision } = await requireEnrolment(deps, agent);
   if (row.secretDigest === undefined) {
     await deps.ledger.cas("auth", actorKey.actor(row), { ...row, secretDigest: agent.secretDigest }, revision);
@@ -108,12 +108,12 @@ export async function resumeAgent(deps: PlaneDeps, agent: AgentRef): Promise<Enr
   return { ...who, uid: row.lifecycleUid, parent: { ...parent, uid: parentUid } };
 }
 
-export async function takeOverAgent(deps: PlaneDeps, agent: AgentRef): Promise<{ epoch: number }> {
+export async function takeOverAgent(deps: AuthorityDeps, agent: AgentRef): Promise<{ epoch: number }> {
   const { owner, actor, lifecycleUid } = (await requireEnrolment(deps, agent)).value;
   return { epoch: await takeOverActor(deps, { owner, actor }, lifecycleUid, undefined) };
 }
 
-export async function retireAgent(deps: PlaneDeps, retire: Retirer, agent: AgentRef): Promise<void> {
+export async function retireAgent(deps: AuthorityDeps, retire: Retirer, agent: AgentRef): Promise<void> {
   const found = await readActor(deps.ledger, agent);
   if (!isEnrolment(found, agent)) return;
   const { owner, actor, lifecycleUid: uid } = found.value;
@@ -121,7 +121,7 @@ export async function retireAgent(deps: PlaneDeps, retire: Retirer, agent: Agent
   await retire({ owner, actor, uid });
 }
 
-async function resolveSpawner({ ledger }: PlaneDeps, spawner: AgentEnrolArgs["spawner"]): Promise<Spawner> {
+async function resolveSpawner({ ledger }: AuthorityDeps, spawner: AgentEnrolArgs["spawner"]): Promise<Spawner> {
   if ("actor" in spawner && !isRunActor(spawner.actor)) {
     const { value: parent } = await requireDelegator(ledger, spawner, Spawn);
     return { parent, limit: parent };
@@ -159,7 +159,7 @@ function isEnrolment(row: Row<ActorRow> | undefined, { secretDigest }: AgentRef)
   return row.value.secretDigest === undefined || row.value.secretDigest === secretDigest;
 }
 
-async function requireEnrolment({ ledger }: PlaneDeps, agent: AgentRef): Promise<Row<AgentRow>> {
+async function requireEnrolment({ ledger }: AuthorityDeps, agent: AgentRef): Promise<Row<AgentRow>> {
   const found = await readActor(ledger, agent);
   if (isEnrolment(found, agent) && found.value.state === "active" && (await hasParent(ledger, found.value)))
     return found;
@@ -167,7 +167,7 @@ async function requireEnrolment({ ledger }: PlaneDeps, agent: AgentRef): Promise
 }
 
 /** An agent whose parent has ended can never sign in again, so its manager must remove it. */
-async function hasParent(ledger: PlaneDeps["ledger"], { parent }: AgentRow): Promise<boolean> {
+async function hasParent(ledger: AuthorityDeps["ledger"], { parent }: AgentRow): Promise<boolean> {
   const row = (await readActor(ledger, parent))?.value;
   return row?.state === "active" && row.lifecycleUid === parent.lifecycleUid;
 }

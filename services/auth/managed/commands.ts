@@ -15,8 +15,8 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts
 import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
 import { issueDaemonCredential } from "../../../shared/daemon/issue-credential.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
-import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
-import type { ResumeEvent } from "../plane/operations.ts";
+import { type AuthorityDeps, assertPrimary } from "../authority/dependencies.ts";
+import type { ResumeEvent } from "../authority/operations.ts";
 import { createAgentQuota, enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
 import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
@@ -43,7 +43,7 @@ export const authLane = (command: string): string => (OWN_LANES.has(command) ? c
 
 /** `readAgentLimit` returns how many agents an owner may have, or `null` for any number. */
 export function managedCommands(
-  deps: PlaneDeps,
+  deps: AuthorityDeps,
   runDeps: RunDeps,
   onEvent: (event: ResumeEvent) => void,
   readAgentLimit: () => Promise<number | null> = () => Promise.resolve(null),
@@ -58,7 +58,7 @@ export function managedCommands(
   const withinQuota = createAgentQuota(deps, readAgentLimit);
   const handlers = {
     "daemon-credential": async (args, { caller }) => {
-      await assertHoldsPlane(deps);
+      await assertPrimary(deps);
       return deps.lifecycleQueue(caller.uid, () => issueDaemonCredential(runDeps, caller, args));
     },
     "instance-login": async (login, { caller }) => {
@@ -86,12 +86,12 @@ export function managedCommands(
 export type ManagedHandlers = ReturnType<typeof managedCommands>["handlers"];
 
 /** Returns a function that runs a daemon's requests, one at a time per key, and rejects any other caller. */
-export function restrictTo(deps: PlaneDeps, daemon: EndpointName) {
+export function restrictTo(deps: AuthorityDeps, daemon: EndpointName) {
   const enqueue = createKeyedTaskQueue();
   return async <T>({ principal: who }: Caller, key: string, run: () => Promise<T>): Promise<T> => {
     if (!deps.isReservedOwner(who.owner) || who.actor !== daemon) {
       throw denied(`${dotForm(who)} is not this space's ${daemon} daemon`, "send your request to that daemon");
     }
-    return enqueue(key, () => assertHoldsPlane(deps).then(run));
+    return enqueue(key, () => assertPrimary(deps).then(run));
   };
 }

@@ -5,7 +5,7 @@ import { type Principal, dotForm } from "../../../shared/core/contract/principal
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
-import { delegationViolation, readActor } from "../plane/actor-reads.ts";
+import { delegationViolation, readActor } from "../authority/actor-reads.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 /** Capabilities that are never delegated to an agent or a run. */

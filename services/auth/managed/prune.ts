@@ -21,7 +21,7 @@ import {
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { ActivationStage, CredentialRow, GateRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type LifecycleRef, RunGrantRow, runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
 import { takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
@@ -30,12 +30,12 @@ import { restrictTo } from "./commands.ts";
 
 const CONCURRENCY = 16;
 
-type PruneDeps = PlaneDeps & { readonly store: NatsConnection };
+type PruneDeps = AuthorityDeps & { readonly store: NatsConnection };
 
-/** Sweeps while this process holds the authority plane. Returns the handler with which the workflow host prunes. */
+/** Sweeps while this process is the primary. Returns the handler with which the workflow host prunes. */
 export function startPruning(deps: PruneDeps, onFault: (error: unknown) => void, stopping: AbortSignal): HandlerTable {
   const retentionSeconds = async () =>
-    deps.holdsPlane() ? (await readWorkLimits(deps.store, deps.space)).retentionSeconds : null;
+    deps.isPrimary() ? (await readWorkLimits(deps.store, deps.space)).retentionSeconds : null;
   const sweep = (retentionMs: number) => sweepLifecycles(deps, deps.now() - retentionMs, stopping);
   void sweepUntilStopped({ retentionSeconds, sweep, onFault }, stopping);
   const forRun = restrictTo(deps, EndpointName.Workflow);

@@ -1,17 +1,17 @@
 /**
  * Retires lifecycles in the background, because verifying that their connections are closed takes seconds.
  *
- * Invariant: the gate is frozen before the caller gets its reply. If this process stops, the next authority plane finds
- * that gate and finishes the retirement (`../plane/operations.ts`).
+ * Invariant: the gate is frozen before the caller gets its reply. If this process stops, the next primary finds
+ * that gate and finishes the retirement (`../authority/operations.ts`).
  */
 import pLimit from "p-limit";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import { operationStore } from "../../../shared/identity/server/operation-store.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
-import type { ResumeEvent, UnfinishedOperation } from "../plane/operations.ts";
-import { finishStartedRetirement, startActorRetirement } from "../plane/retire.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
+import type { ResumeEvent, UnfinishedOperation } from "../authority/operations.ts";
+import { finishStartedRetirement, startActorRetirement } from "../authority/retire.ts";
 
 const BACKOFF = { baseMs: 1_000, capMs: 60_000, jitter: 0.5 };
 /** A retirement spends almost all of its time waiting. */
@@ -20,14 +20,18 @@ const CONCURRENCY = 512;
 /** Call it after the lifecycle's grant is revoked. Resolves when the gate is frozen, before the retirement ends. */
 export type Retirer = (lifecycle: LifecycleRef) => Promise<void>;
 
-export function createRetirer(deps: PlaneDeps, onEvent: (event: ResumeEvent) => void, stopping: AbortSignal): Retirer {
+export function createRetirer(
+  deps: AuthorityDeps,
+  onEvent: (event: ResumeEvent) => void,
+  stopping: AbortSignal,
+): Retirer {
   const limit = pLimit(CONCURRENCY);
   const inProgress = new Set<string>();
   const finish = async (gate: UnfinishedOperation): Promise<void> => {
     const { owner, actor, lifecycleUid, opId } = gate;
     const onError = (error: unknown): void => onEvent({ kind: "waiting", gate, why: toCotalError(error).message });
     await repeat({ delay: BACKOFF, signal: stopping, onError }, async () => {
-      if (deps.holdsPlane()) await limit(() => finishStartedRetirement(deps, { owner, actor }, lifecycleUid, opId));
+      if (deps.isPrimary()) await limit(() => finishStartedRetirement(deps, { owner, actor }, lifecycleUid, opId));
       return "done";
     });
   };

@@ -31,20 +31,20 @@ import { type RunCeiling, RunGrantRow, runActor, runGrantKey } from "../../../sh
 import { signerFor } from "../../../shared/daemon/keys.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import type { AuthKeys } from "../keys.ts";
-import { activationRequestFor } from "../plane/activation.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
-import { intersectChannelLists, normalisePermissions } from "../plane/envelope.ts";
-import { finishActorRetirement } from "../plane/retire.ts";
+import { activationRequestFor } from "../authority/activation.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
+import { intersectChannelLists, normalisePermissions } from "../authority/envelope.ts";
+import { finishActorRetirement } from "../authority/retire.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
 import { limitLifetime, CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
-export type RunDeps = PlaneDeps & { readonly keys: AuthKeys; readonly limits: () => ConnectionLimits };
+export type RunDeps = AuthorityDeps & { readonly keys: AuthKeys; readonly limits: () => ConnectionLimits };
 
 const readRun = (ledger: LedgerStore, actor: string) => readRow(ledger, "auth", runGrantKey(actor), RunGrantRow);
 const runEnded = () => denied("the run has ended or was never admitted", "start or resume a run");
 
-export async function admitRun(deps: PlaneDeps, args: RunAdmitArgs): Promise<AdmittedRun> {
+export async function admitRun(deps: AuthorityDeps, args: RunAdmitArgs): Promise<AdmittedRun> {
   const run = await ensureGrant(deps, args);
   const who = principal(run.owner, run.actor);
   const { opId } = activationRequestFor(deps, "enrol", who, run.uid);
@@ -52,7 +52,7 @@ export async function admitRun(deps: PlaneDeps, args: RunAdmitArgs): Promise<Adm
   return AdmittedRun.parse(run);
 }
 
-async function ensureGrant(deps: PlaneDeps, args: RunAdmitArgs): Promise<RunGrantRow> {
+async function ensureGrant(deps: AuthorityDeps, args: RunAdmitArgs): Promise<RunGrantRow> {
   const { ledger } = deps;
   const who = principal(args.starter.owner, runActor(args.runId));
   const [found, { value: starter, revision }] = await Promise.all([
@@ -145,7 +145,7 @@ async function prepareFrontLogin(
 
 /** Other daemons check mediated reads and capabilities against this row. */
 async function syncAcl(
-  { ledger, now }: PlaneDeps,
+  { ledger, now }: AuthorityDeps,
   { holder }: HolderScope,
   lists: RunCeiling,
   startedByAgent: boolean,
@@ -163,7 +163,7 @@ async function syncAcl(
   }
 }
 
-export async function retireRun({ ledger }: PlaneDeps, retire: Retirer, runId: string): Promise<void> {
+export async function retireRun({ ledger }: AuthorityDeps, retire: Retirer, runId: string): Promise<void> {
   const found = await readRun(ledger, runActor(runId));
   if (found === undefined) return;
   const { value: run, revision } = found;

@@ -14,23 +14,27 @@ import { SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import type { AuthKeys } from "../keys.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
-import { registrationDeps } from "../plane/instances.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
+import { registrationDeps } from "../authority/instances.ts";
 import { restrictTo } from "./commands.ts";
 import { denied } from "./delegator.ts";
 
 export type StepDeps = RegistrationLedgerDeps & { readonly sentinel: (login: InstanceLogin) => string };
 
-export function serviceAuthorityHandlers(plane: PlaneDeps, { file, authSigner: signer }: AuthKeys): HandlerTable {
-  const forProvisioner = restrictTo(plane, EndpointName.Provisioner);
+export function serviceAuthorityHandlers(
+  authorityDeps: AuthorityDeps,
+  { file, authSigner: signer }: AuthKeys,
+): HandlerTable {
+  const forProvisioner = restrictTo(authorityDeps, EndpointName.Provisioner);
   const deps: StepDeps = {
-    ...registrationDeps(plane),
-    sentinel: (login) => instanceSentinel(plane.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }),
+    ...registrationDeps(authorityDeps),
+    sentinel: (login) =>
+      instanceSentinel(authorityDeps.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }),
   };
   return handlersOf(SERVICE_AUTHORITY_CLUSTER, {
     "service-authority": (args, { caller }) =>
       forProvisioner(caller, args.instanceId, () =>
-        plane.lifecycleQueue(args.instanceId, () => runServiceStep(deps, args)),
+        authorityDeps.lifecycleQueue(args.instanceId, () => runServiceStep(deps, args)),
       ),
   });
 }

@@ -20,28 +20,28 @@ import { requireInstance } from "../edge/instance-admission.ts";
 import type { AuthKeys } from "../keys.ts";
 import { restrictTo } from "../managed/commands.ts";
 import { denied } from "../managed/delegator.ts";
-import type { Authority } from "../plane/authority-type.ts";
-import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
-import { registrationDeps } from "../plane/instances.ts";
+import type { Authority } from "../authority/authority-type.ts";
+import { type AuthorityDeps, assertPrimary } from "../authority/dependencies.ts";
+import { registrationDeps } from "../authority/instances.ts";
 import type { AuthoritySample } from "../telemetry/authorities.ts";
 import { admitEnvironment, bindAgent } from "./environments.ts";
 import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
-type CheckDeps = PlaneDeps & { readonly authority: Pick<Authority, "check"> };
+type CheckDeps = AuthorityDeps & { readonly authority: Pick<Authority, "check"> };
 
 const SWEEP_MS = pollInterval(15_000);
 
 export function startAuthorities(
   scope: SpaceScope,
-  plane: CheckDeps,
+  authorityDeps: CheckDeps,
   keys: AuthKeys,
   onSample: AuthoritySample,
 ): HandlerTable {
   const { space, log } = scope;
   const deps: RegistrationDeps = {
-    ...plane,
-    platformOwner: platformOwner(keys.ownerSecret, space, plane.frontAccount),
+    ...authorityDeps,
+    platformOwner: platformOwner(keys.ownerSecret, space, authorityDeps.frontAccount),
     sentinel: (login) =>
       instanceSentinel(space, login, { account: keys.file.auth, signer: keys.authSigner, nowSeconds: nowSeconds() }),
   };
@@ -49,7 +49,7 @@ export function startAuthorities(
   const [forEdge, forManager] = [restrictTo(deps, EndpointName.Auth), restrictTo(deps, EndpointName.Manager)];
   const forOperator = async <T>({ principal }: Caller, run: () => Promise<T>): Promise<T> => {
     if (!deps.isReservedOwner(principal.owner)) throw denied("only the operator may do this", "ask the operator");
-    return assertHoldsPlane(deps).then(run);
+    return assertPrimary(deps).then(run);
   };
   void sweepUntilStopped(scope, deps, onSample);
   return handlersOf(AUTHORITY_CLUSTER, {
@@ -60,7 +60,8 @@ export function startAuthorities(
       if (args.request.kind === "activate") log.info("A remote manager has registered", { instanceId, owner, epoch });
       return registration;
     },
-    "manager-check": (args, { caller }) => forManager(caller, args.instanceId, () => checkRemoteManager(plane, args)),
+    "manager-check": (args, { caller }) =>
+      forManager(caller, args.instanceId, () => checkRemoteManager(authorityDeps, args)),
     "environment-admit": (args, { caller }) =>
       forOperator(caller, async () => ({ instanceId: (await admitEnvironment(deps, args)).instanceId })),
     "platform-assign": ({ predecessor }, { caller }) => forOperator(caller, () => assignPlatform(deps, predecessor)),
@@ -73,7 +74,7 @@ export function startAuthorities(
   });
 }
 
-export const revokeInstanceAuthority = (deps: PlaneDeps, instanceId: string): Promise<void> =>
+export const revokeInstanceAuthority = (deps: AuthorityDeps, instanceId: string): Promise<void> =>
   deps.lifecycleQueue(instanceId, () => revokeAuthority(registrationDeps(deps), instanceId));
 
 /**
@@ -93,7 +94,7 @@ export async function checkRemoteManager(
 }
 
 /** Returns a function that revokes expired and half-revoked authorities. Each call reads only the changed rows. */
-export function authoritySweep(deps: PlaneDeps, onSample?: AuthoritySample): () => Promise<void> {
+export function authoritySweep(deps: AuthorityDeps, onSample?: AuthoritySample): () => Promise<void> {
   const unrevoked = new Map<string, AuthorityRow>();
   let next: number | undefined;
   return async () => {
@@ -113,9 +114,9 @@ export function authoritySweep(deps: PlaneDeps, onSample?: AuthoritySample): () 
   };
 }
 
-async function sweepUntilStopped(scope: SpaceScope, deps: PlaneDeps, onSample: AuthoritySample): Promise<void> {
+async function sweepUntilStopped(scope: SpaceScope, deps: AuthorityDeps, onSample: AuthoritySample): Promise<void> {
   const [stopping, sweep] = [stopSignal(scope), authoritySweep(deps, onSample)];
   const onError = (err: unknown): void =>
     scope.log.warn("Could not finish revoking an instance authority; retrying later", { err });
-  await repeat({ delay: SWEEP_MS, signal: stopping, onError }, () => (deps.holdsPlane() ? sweep() : onSample([])));
+  await repeat({ delay: SWEEP_MS, signal: stopping, onError }, () => (deps.isPrimary() ? sweep() : onSample([])));
 }

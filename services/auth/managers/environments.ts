@@ -20,8 +20,8 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 import type { AdmitArgs, CheckArgs, RegisterArgs } from "../../../shared/identity/contract/authorities.ts";
 import { denied } from "../managed/delegator.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
-import { excessPermission, normalisePermissions } from "../plane/envelope.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
+import { excessPermission, normalisePermissions } from "../authority/envelope.ts";
 
 const family = "environment-manager";
 const BOOTSTRAP_SECONDS = 300;
@@ -34,7 +34,7 @@ const refOf = (owner: string, environmentId: string): AuthorityRef => ({
 });
 
 async function update(
-  { ledger }: PlaneDeps,
+  { ledger }: AuthorityDeps,
   { value, revision }: Row<AuthorityRow>,
   change: Partial<AuthorityRow>,
 ): Promise<void> {
@@ -42,7 +42,7 @@ async function update(
 }
 
 /** Creates the instance authority. Called again with `bootstrapDigest` once the environment is running. */
-export async function admitEnvironment(deps: PlaneDeps, args: AdmitArgs): Promise<AuthorityRef> {
+export async function admitEnvironment(deps: AuthorityDeps, args: AdmitArgs): Promise<AuthorityRef> {
   const { owner, environmentId: name, expires, bootstrapDigest: digest } = args;
   const now = Math.floor(deps.now() / 1000);
   if (deps.isReservedOwner(owner))
@@ -68,7 +68,7 @@ export async function requireBootstrap(ledger: LedgerStore, proof: EnvironmentSe
 }
 
 /** Authenticates an environment's manager. The first to present the bootstrap secret registers its own secret. */
-export async function authenticateEnvironment(deps: PlaneDeps, proof: EnvironmentSecrets): Promise<AuthorityRef> {
+export async function authenticateEnvironment(deps: AuthorityDeps, proof: EnvironmentSecrets): Promise<AuthorityRef> {
   const { managerDigest } = proof;
   const ref = await requireBootstrap(deps.ledger, proof);
   const found = await requireAuthority(deps, ref);
@@ -85,7 +85,7 @@ export async function authenticateEnvironment(deps: PlaneDeps, proof: Environmen
  * its secret. Does nothing for an instance authority that is not an environment's.
  */
 export async function bindAgent(
-  deps: PlaneDeps,
+  deps: AuthorityDeps,
   found: Row<AuthorityRow>,
   enrols: NonNullable<CheckArgs["enrols"]>,
 ): Promise<void> {

@@ -29,11 +29,11 @@ import type {
   RegistrationStep,
 } from "../../../shared/identity/contract/authorities.ts";
 import { denied, requireDelegator } from "../managed/delegator.ts";
-import type { PlaneDeps } from "../plane/dependencies.ts";
-import { registrationDeps } from "../plane/instances.ts";
+import type { AuthorityDeps } from "../authority/dependencies.ts";
+import { registrationDeps } from "../authority/instances.ts";
 import { authenticateEnvironment } from "./environments.ts";
 
-export type RegistrationDeps = PlaneDeps & {
+export type RegistrationDeps = AuthorityDeps & {
   readonly platformOwner: string;
   readonly sentinel: (login: InstanceLogin) => string;
 };

@@ -1,5 +1,5 @@
 /**
- * The HTTP routes at which managers register (§13.6). They authenticate the caller and forward to the authority plane.
+ * The HTTP routes at which managers register (§13.6). They authenticate the caller and forward to the primary.
  *
  * Invariants
  * 1. A person's manager registers only on the loopback listener, as the specification requires.
@@ -33,7 +33,7 @@ import type { IdentityProvider } from "../edge/idp.ts";
 import { createInFlight } from "../edge/in-flight.ts";
 import type { ProbingBudget } from "../edge/probing-budget.ts";
 import { type FaceResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "../edge/refusals.ts";
-import type { Authority } from "../plane/authority-type.ts";
+import type { Authority } from "../authority/authority-type.ts";
 import { requireBootstrap } from "./environments.ts";
 
 export type RegistrationRouteOptions = {
@@ -47,12 +47,12 @@ export type RegistrationRouteOptions = {
   readonly call: Call;
 };
 
-/** Returns the request for the plane, or the response that refuses it. */
+/** Returns the request for the primary, or the response that refuses it. */
 type Authenticate = (options: RegistrationRouteOptions, body: unknown) => Promise<RegisterArgs | FaceResponse>;
 
 /** Concurrent requests per listener. */
 const MAX_REQUESTS = 128;
-/** Concurrent requests to the plane, one per owner at most. Two listeners together stay within its limit per caller. */
+/** Concurrent requests to the primary, one per owner at most. Two listeners together stay within its limit per caller. */
 const MAX_FORWARDED = 8;
 
 export function registrationRoutes(options: RegistrationRouteOptions, face: Face): FaceRoute[] {

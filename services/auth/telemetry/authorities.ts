@@ -9,7 +9,7 @@ export type AuthoritySample = (unrevoked: readonly AuthorityRow[]) => void;
 export function authorityTelemetry({ metrics }: Pick<Context<unknown>, "metrics">): (space: string) => AuthoritySample {
   const authorities = metrics.gauge({
     name: `${metrics.prefix}instance_authorities`,
-    help: "Remote managers, environments and user-owned services, by state: `active`, or `revoking` if revoked but not yet confirmed disconnected. Always 0 unless this process holds the authority plane.",
+    help: "Remote managers, environments and user-owned services, by state: `active`, or `revoking` if revoked but not yet confirmed disconnected. Always 0 unless this process is the primary.",
     labels: ["space", "family", "state"],
   });
   return (space) => (unrevoked) => {

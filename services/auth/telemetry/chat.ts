@@ -1,7 +1,7 @@
 /** Metrics and logs for chat sessions. Their events contain no secrets. */
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { ChatEvent } from "../edge/chat-routes.ts";
-import type { SweepEvent } from "../plane/chat/sweep.ts";
+import type { SweepEvent } from "../authority/chat/sweep.ts";
 import type { LogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
 
 export type ChatTelemetry = {

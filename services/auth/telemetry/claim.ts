@@ -1,17 +1,17 @@
-/** Metrics, logs and the health check for the election of a space's authority plane (`../plane/claim.ts`). */
+/** Metrics, logs and the health check for the election of a space's primary (`../authority/claim.ts`). */
 import type { Check } from "../../../shared/daemon/process/health.ts";
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import type { ClaimState } from "../plane/claim.ts";
+import type { ClaimState } from "../authority/claim.ts";
 
 const MESSAGES: Readonly<Record<ClaimState["kind"], readonly ["info" | "warn", string]>> = {
-  held: ["info", "Acquired the authority plane"],
-  "live-peer": ["info", "Another process holds the authority plane; standing by"],
-  inconclusive: ["warn", "Cannot determine whether the authority plane's holder is alive; standing by"],
-  outrun: ["info", "Another process acquired the authority plane first; standing by"],
-  lost: ["warn", "Ledger scanner failed; rejecting requests until the authority plane is reacquired"],
-  "let-go": ["info", "Briefly releasing the authority plane to renew the scanners' credentials"],
-  failed: ["warn", "Cannot acquire the authority plane; retrying"],
+  held: ["info", "Became the primary auth process"],
+  "live-peer": ["info", "Another auth process is the primary; standing by"],
+  inconclusive: ["warn", "Cannot determine whether the primary auth process is alive; standing by"],
+  outrun: ["info", "Another auth process became the primary first; standing by"],
+  lost: ["warn", "Ledger scanner failed; rejecting requests until a primary is elected"],
+  "let-go": ["info", "Briefly stepping down as the primary to renew the scanners' credentials"],
+  failed: ["warn", "Cannot become the primary auth process; retrying"],
 };
 
 /** Call the returned function each time a space is opened. It clears that space's failed health check. */
@@ -20,11 +20,19 @@ export function claimTelemetry({
   metrics,
   health,
 }: Context<unknown>): (space: string) => (state: ClaimState) => void {
-  const held = metrics.gauge({
-    name: `${metrics.prefix}plane_held`,
-    help: "1 if this process holds the space's authority plane, otherwise 0. The sum over all processes should be 1.",
+  const primary = metrics.gauge({
+    name: `${metrics.prefix}is_primary`,
+    help: "1 if this is the space's primary auth process, otherwise 0. The sum over all processes should be 1.",
     labels: ["space"],
   });
+  const alias = metrics.gauge({
+    name: `${metrics.prefix}plane_held`,
+    help: "The earlier name of `cotal_auth_is_primary`, with the same value.",
+    labels: ["space"],
+  });
+  const setPrimary = (space: string, isPrimary: boolean): void => {
+    for (const gauge of [primary, alias]) gauge.set({ space }, isPrimary ? 1 : 0);
+  };
   const checks = new Map<string, Check>();
   return (space) => {
     const clearFailure = (): void => {
@@ -32,17 +40,17 @@ export function claimTelemetry({
       checks.delete(space);
     };
     clearFailure();
-    held.set({ space }, 0);
+    setPrimary(space, false);
     return (state) => {
       const { kind, ...rest } = state;
-      held.set({ space }, kind === "held" ? 1 : 0);
+      setPrimary(space, kind === "held");
       const [level, text] = MESSAGES[kind];
       log[level](text, { space, plane: kind, ...("cause" in rest ? { err: rest.cause } : rest) });
       if (state.kind !== "failed") return clearFailure();
       const { message, next = "read this process's log; it retries automatically" } = toCotalError(state.cause);
       const check = checks.get(space) ?? health.check(`claim:${space}`);
       checks.set(space, check);
-      check.fail(`cannot acquire the authority plane: ${message}`, next);
+      check.fail(`cannot become the primary auth process: ${message}`, next);
     };
   };
 }

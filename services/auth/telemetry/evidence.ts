@@ -2,11 +2,11 @@
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { Check } from "../../../shared/daemon/process/health.ts";
 import type { CotalError } from "../../../shared/core/contract/errors.ts";
-import type { PruneEvent } from "../plane/prune-natkeys.ts";
+import type { PruneEvent } from "../authority/prune-natkeys.ts";
 
 export type EvidenceTelemetry = {
   readonly onPrune: (event: PruneEvent) => void;
-  /** Pruning found a corrupt row, so this process stops ("fences") the space's authority plane. */
+  /** Pruning found a corrupt row, so this process stops ("fences") the space's primary. */
   readonly onFence: (cause: CotalError) => void;
 };
 
@@ -60,10 +60,10 @@ export function evidenceTelemetry({
         }
       },
       onFence: (cause) => {
-        log.error("The authority plane is fenced because its evidence is corrupt", { space, err: cause });
+        log.error("The primary auth process is fenced because its evidence is corrupt", { space, err: cause });
         const check = health.check(`plane:${space}`);
         failedChecks.set(space, check);
-        check.fail(`the authority plane is fenced: ${cause.message}`, cause.next ?? "");
+        check.fail(`the primary auth process is fenced: ${cause.message}`, cause.next ?? "");
       },
     };
   };

@@ -2,7 +2,7 @@
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { LogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import type { ResumeEvent } from "../plane/operations.ts";
+import type { ResumeEvent } from "../authority/operations.ts";
 
 export function resumeTelemetry(
   { metrics, log }: Pick<Context<unknown>, "metrics" | "log">,

@@ -26,7 +26,7 @@ export const INBOX_EXPORTS = ["*.*", "*.*.*"] as const;
 
 /**
  * Server statistics, which contain no account data. Every server replies, so the auth service can list the cluster's
- * servers when it claims the authority plane, without needing a system credential that could expire.
+ * servers when it becomes the primary, without needing a system credential that could expire.
  */
 export const SYSTEM_EXPORT = { name: "servers", subject: sys.ping("STATSZ") } as const;
 

@@ -113,10 +113,10 @@ export function recordWriterDurable(space: string, kind: "svc"): string {
   return `recw_${space}-${kind}`;
 }
 
-/** The buckets that the authority plane scans. `ledger` means the auth bucket. */
+/** The buckets that the primary auth process scans. `ledger` means the auth bucket. */
 export type ScannedStore = "ledger" | "records";
 
-/** `scan_<space>-<store>`: the consumer that the authority plane scans a store with. */
+/** `scan_<space>-<store>`: the consumer that the primary auth process scans a store with. */
 export function scannerConsumer(space: string, store: ScannedStore): string {
   if (!SPACE_TOKEN.test(space)) throw badRequest("not a space name", "use 1 to 32 letters, digits, _ or -");
   return `scan_${space}-${store}`;

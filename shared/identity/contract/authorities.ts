@@ -82,7 +82,7 @@ export const BootstrapFile = z.strictObject({
 });
 export type BootstrapFile = z.infer<typeof BootstrapFile>;
 
-/** An HTTP request as the authority plane gets it, without tokens or secrets. */
+/** An HTTP request as the primary auth process gets it, without tokens or secrets. */
 export const RegisterArgs = z.discriminatedUnion("family", [
   z.strictObject({ family: z.literal("manager-service"), owner, ...user }),
   z.strictObject({

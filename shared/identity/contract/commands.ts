@@ -22,7 +22,7 @@ export const AUTH_CLUSTER = defineBuiltinCluster({
     // Ledger writes for endpoint names and instances.
     write("serving", shape.RegistrationStepArgs, shape.RegistrationStepAnswer, { callers: ["registrar"] }),
     write("instance-login", InstanceLogin, identity.InstanceLoginAnswer, { callers: ["registrar"] }),
-    // An edge requests these two from the instance that holds the authority plane.
+    // An edge requests these two from the primary.
     write("enrol", shape.EnrolArgs, shape.EnrolAnswer, { callers: ["auth-edge", "auth-server"] }),
     write("chat-open", shape.ChatOpenArgs, shape.ChatOpenAnswer, { callers: ["auth-edge", "auth-server"] }),
     write("daemon-credential", identity.DaemonCredentialArgs, identity.DaemonCredentialAnswer, {

@@ -138,7 +138,7 @@ export type DaemonEnterArgs = z.infer<typeof DaemonEnterArgs>;
 export const DaemonEnterAnswer = z.looseObject({ epoch: z.int().positive().optional() });
 
 /**
- * An auth edge asks the authority plane to activate a lifecycle. The edge has authenticated the caller; the plane
+ * An auth edge asks the primary to activate a lifecycle. The edge has authenticated the caller; the primary
  * checks again that activation is allowed.
  */
 export const EnrolArgs = z.discriminatedUnion("by", [
@@ -148,7 +148,7 @@ export const EnrolArgs = z.discriminatedUnion("by", [
 export type EnrolArgs = z.infer<typeof EnrolArgs>;
 export const EnrolAnswer = z.looseObject({});
 
-/** An auth edge asks the authority plane to open a chat session (§10). Omitted fields are inherited from the parent. */
+/** An auth edge asks the primary to open a chat session (§10). Omitted fields are inherited from the parent. */
 export const ChatOpenArgs = z.strictObject({
   owner: z.string().regex(DERIVED_OWNER_TOKEN),
   holderHash: z.string().regex(HOLDER_HASH),

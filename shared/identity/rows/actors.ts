@@ -113,8 +113,8 @@ export const ConnectionTuple = z.strictObject({
 });
 export type ConnectionTuple = z.infer<typeof ConnectionTuple>;
 
-/** Records which auth process is the authority plane. `ledger` and `records` identify its two scanner connections. */
-export const PlaneRow = z.strictObject({
+/** Records which auth process is the primary. `ledger` and `records` identify its two scanner connections. */
+export const PrimaryRow = z.strictObject({
   v: z.literal(1),
   generation: count,
   claimId: z.string().regex(LIFECYCLE_UID),
@@ -123,7 +123,7 @@ export const PlaneRow = z.strictObject({
   records: ConnectionTuple,
   openedAt: count,
 });
-export type PlaneRow = z.infer<typeof PlaneRow>;
+export type PrimaryRow = z.infer<typeof PrimaryRow>;
 
 /** Keys in the auth bucket. */
 export const actorKey = {
@@ -132,7 +132,7 @@ export const actorKey = {
   allActors: "actor.>",
   natkey: (userKey: string) => `natkey.${userKey}`,
   allNatkeys: "natkey.>",
-  plane: "plane",
+  primary: "plane",
 } as const;
 
 /** Extracts the user nkey from a `natkey.` key, or returns `undefined` for any other key. */

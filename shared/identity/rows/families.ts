@@ -25,7 +25,7 @@ export const AUTH_FAMILIES = {
   stage: "permanent", // An operation's inputs, saved for retries.
   actor: "permanent", // An actor's grant.
   rungrant: "permanent", // A workflow run's grant.
-  plane: "permanent", // Which auth process is the authority plane.
+  plane: "permanent", // Which auth process is the primary.
   chatholder: "permanent", // Which chat session a secret belongs to.
   chatowner: "permanent", // An owner's chat sessions.
   chatsession: "permanent", // A chat session's permissions.

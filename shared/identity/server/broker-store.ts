@@ -9,7 +9,7 @@ import { rawRow, scanWithLeaderReads } from "./scan.ts";
 import type { LedgerStore, ReadBucket } from "./store.ts";
 
 /**
- * Writes go through `writer`, which tests use to inject crashes. The authority plane passes its own `scan`; the default
+ * Writes go through `writer`, which tests use to inject crashes. The primary auth process passes its own `scan`; the default
  * uses one leader read per row.
  */
 export function brokerLedgerStore(

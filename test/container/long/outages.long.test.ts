@@ -136,7 +136,7 @@ test.for([
   ["manager", "CotalDaemonMissing manager lab", "the manager does not answer"],
   ["delivery", "CotalDaemonMissing delivery lab", "the delivery service does not answer"],
   ["provisioner", "CotalDaemonMissing provisioner lab", "the provisioner does not answer"],
-  ["auth-plane", "CotalDaemonMissing auth-plane lab", "the authority plane does not answer"],
+  ["auth-plane", "CotalDaemonMissing auth-plane lab", "the primary auth process does not answer"],
   ["auth-edge", "CotalDaemonMissing auth-edge lab", "cannot reach the exchange"],
   ["proxy", "CotalDaemonDown proxy", "proxy does not answer"],
   ["console", "CotalServiceDown console", "console does not answer"],

@@ -1,10 +1,10 @@
 /** The auth service's sessions and handles on an in-memory ledger, with three actors and a manager. */
 import type { DelegationDeps } from "../../../services/auth/delegation/dependencies.ts";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { LedgerBucket, LedgerStore } from "../../../shared/identity/server/store.ts";
 import { ECHO } from "./handle-grants.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { EVERYTHING, OWNER, SIGN_IN, SYSTEM, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export const MANAGER_INSTANCE = "m".repeat(26);
@@ -13,7 +13,7 @@ export async function memoryDelegation() {
   const ledger = memoryLedger();
   const clock = { now: Date.now() };
   const depsOn = (store: LedgerStore): DelegationDeps => ({
-    ...memoryPlaneDeps(store, { now: () => clock.now }),
+    ...memoryAuthorityDeps(store, { now: () => clock.now }),
     maxHandleSeconds: 30 * 86_400,
     sentinel: (_holder, userKey) => userKey,
     writeSession: (row, revision = 0) =>

@@ -1,6 +1,6 @@
 /** The check reports abandoned instance gates, but not registrations in progress (A.08). */
 import { describe, expect, test } from "vitest";
-import { registrationDeps } from "../../../services/auth/plane/instances.ts";
+import { registrationDeps } from "../../../services/auth/authority/instances.ts";
 import { endpointGates } from "../../../services/provisioner/check/endpoint-gates.ts";
 import {
   activateInstance,
@@ -11,7 +11,7 @@ import {
 import { bindAuthority } from "../../../shared/identity/server/authorities.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { NOW_MS, OWNER, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
 import { ENDPOINT, assigned, registered, servingOver, userKey } from "../../support/registration-dependencies.ts";
 
 const MINUTE = 60_000;
@@ -85,7 +85,7 @@ describe("A.08 frozen instance gates", () => {
 
   test("A.08 reports a revocation until the instance is confirmed disconnected", async () => {
     const { ledger, found } = setUp();
-    const deps = registrationDeps(memoryPlaneDeps(ledger.store()));
+    const deps = registrationDeps(memoryAuthorityDeps(ledger.store()));
     const ref = { family: "environment-manager", owner: OWNER, instanceId: "i".repeat(26) } as const;
     await bindAuthority(deps, { ...ref, endpoint: "manager", name: "box" });
     const process = { ...(await stageInstance(deps, ref, { userKey: A })), userKey: A };

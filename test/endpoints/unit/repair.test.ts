@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { OWNER } from "../../support/plane-dependencies.ts";
+import { OWNER } from "../../support/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {

@@ -4,15 +4,15 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { resumeAgent, takeOverAgent } from "../../../services/auth/managed/agents.ts";
-import type { ActorAdministration, Authority } from "../../../services/auth/plane/authority-type.ts";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import type { ActorAdministration, Authority } from "../../../services/auth/authority/authority-type.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import {
   type UnfinishedOperation,
   type ResumeEvent,
   resumeRetirements,
-} from "../../../services/auth/plane/operations.ts";
-import { LIVE } from "../../../services/auth/plane/liveness.ts";
-import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
+} from "../../../services/auth/authority/operations.ts";
+import { LIVE } from "../../../services/auth/authority/liveness.ts";
+import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { verifyConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import { leaderLast, rowPage } from "../../../shared/core/broker/storage/reads.ts";
@@ -22,10 +22,10 @@ import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import { CredentialRow, GateRow, HeadRow, UidRow } from "../../../shared/identity/rows/ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, seededBytes } from "../../support/plane-dependencies.ts";
+import { EVERYTHING, OWNER, SIGN_IN, seededBytes } from "../../support/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
-import { storePlaneDeps } from "../support/store-plane.ts";
+import { storeAuthorityDeps } from "../support/store-authority.ts";
 import { expectWholeLedger } from "../support/ledger-audit.ts";
 import { dlvConsumer, dmConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 
@@ -40,12 +40,15 @@ afterAll(() => space.stop());
 const names = spaceNames("main");
 const WHEN = ["before", "after"] as const;
 
-type Plane = Authority & ActorAdministration;
+type FullAuthority = Authority & ActorAdministration;
 type Lifecycle = { readonly p: Principal; readonly uid: string; readonly credentialId: string };
 
-/** A plane that crashes at the given write and reports each connection check. */
-function parts(crashAt?: WriteCrashPoint, asked: (p: Principal) => Promise<void> = () => Promise.resolve()): PlaneDeps {
-  return storePlaneDeps(space, store, crashAt, {
+/** A primary that crashes at the given write and reports each connection check. */
+function parts(
+  crashAt?: WriteCrashPoint,
+  asked: (p: Principal) => Promise<void> = () => Promise.resolve(),
+): AuthorityDeps {
+  return storeAuthorityDeps(space, store, crashAt, {
     // Any frozen gate here belongs to this process.
     connectionLiveness: () => Promise.resolve(LIVE),
     evictAndVerify: async (p) => {
@@ -55,7 +58,7 @@ function parts(crashAt?: WriteCrashPoint, asked: (p: Principal) => Promise<void>
   });
 }
 
-const plane = (crashAt?: WriteCrashPoint): Plane => createAuthority(parts(crashAt, expectShut));
+const primary = (crashAt?: WriteCrashPoint): FullAuthority => createAuthority(parts(crashAt, expectShut));
 
 async function row(bucket: "auth" | "records" | "acl", key: string): Promise<unknown> {
   const place = names.bucket[bucket];
@@ -89,7 +92,7 @@ async function expectShut(p: Principal): Promise<void> {
 async function allHeld(): Promise<readonly UnfinishedOperation[]> {
   const found: UnfinishedOperation[] = [];
   for (let cursor: number | undefined; ;) {
-    const page = await plane().operations(cursor);
+    const page = await primary().operations(cursor);
     found.push(...page.held);
     if (page.cursor === undefined) return found;
     ({ cursor } = page);
@@ -99,13 +102,13 @@ async function allHeld(): Promise<readonly UnfinishedOperation[]> {
 /** Crashes at each write on a fresh actor until a run completes. Returns the write count. */
 async function atEveryWrite(
   when: WriteCrashPoint["when"],
-  run: (plane: Plane, of: Lifecycle) => Promise<unknown>,
+  run: (primary: FullAuthority, of: Lifecycle) => Promise<unknown>,
   then: (of: Lifecycle) => Promise<void>,
 ): Promise<number> {
   for (let at = 1; ; at += 1) {
     const p = { owner: OWNER, actor: `${when}_${(made += 1)}` };
-    const of = { p, ...(await plane().enrol(p, SIGN_IN)) };
-    const died = await run(plane({ at, when }), of).then(() => false, expectDied);
+    const of = { p, ...(await primary().enrol(p, SIGN_IN)) };
+    const died = await run(primary({ at, when }), of).then(() => false, expectDied);
     await then(of);
     if (!died) return at - 1;
   }
@@ -122,7 +125,7 @@ const actOf = ({ p, uid, credentialId }: Lifecycle) => ({ ...p, lifecycleUid: ui
 /** A closed gate admits no one, and the alias is not free until cleanup completes. */
 async function expectContained(of: Lifecycle): Promise<void> {
   const { p, uid } = of;
-  const [gate, head, checked] = [await gateOf(uid), await headOf(p), await plane().check(actOf(of))];
+  const [gate, head, checked] = [await gateOf(uid), await headOf(p), await primary().check(actOf(of))];
   expect(checked.ok && (gate.state !== "open" || head.state !== "active")).toBe(false);
   expect(head.lifecycleUid).toBe(uid);
   if (head.state === "retired") return expectRetired(of);
@@ -151,16 +154,16 @@ async function expectRetired({ p, uid, credentialId }: Lifecycle): Promise<void>
     "consumer absent",
     "consumer absent",
   ]);
-  expect(await plane().check({ ...p, lifecycleUid: uid, credentialId })).toMatchObject({ ok: false });
+  expect(await primary().check({ ...p, lifecycleUid: uid, credentialId })).toMatchObject({ ok: false });
 }
 
 /** Regrants the alias with a new UID. The old UID stays reserved. */
 async function expectSuccessor({ p, uid }: Lifecycle): Promise<void> {
-  await plane().grant({ ...p, ...EVERYTHING, name: "again", kind: "interactive" });
-  const next = await plane().enrol(p, SIGN_IN);
+  await primary().grant({ ...p, ...EVERYTHING, name: "again", kind: "interactive" });
+  const next = await primary().enrol(p, SIGN_IN);
   expect(next.uid).not.toBe(uid);
   expect(UidRow.parse(await row("records", `uid.${uid}`))).toMatchObject(p);
-  expect(await plane().check({ ...p, lifecycleUid: next.uid, credentialId: next.credentialId })).toMatchObject({
+  expect(await primary().check({ ...p, lifecycleUid: next.uid, credentialId: next.credentialId })).toMatchObject({
     ok: true,
   });
 }
@@ -173,12 +176,12 @@ describe("W131L.10 enrolment crashes", () => {
       let writes = 0;
       for (let isDead = true; isDead; writes += 1) {
         const p = { owner: OWNER, actor: `half_${when}_${writes}` };
-        isDead = await plane({ at: writes + 1, when })
+        isDead = await primary({ at: writes + 1, when })
           .enrol(p, SIGN_IN)
           .then(() => false, expectDied);
         looked = await expectWholeLedger(store.nc, looked);
         // A successor finishes it.
-        await plane().enrol(p, SIGN_IN);
+        await primary().enrol(p, SIGN_IN);
         looked = await expectWholeLedger(store.nc, looked);
       }
       // Actor, stage, reservation, gate, head, two durables, read list, gate, root, gate, head, at least.
@@ -197,10 +200,10 @@ describe("W131.11 W131L.14 retirement crashes", () => {
         (dying, { p, uid }) => dying.retire(p, uid),
         async (of) => {
           await expectContained(of);
-          expect(await plane().retire(of.p, of.uid)).toEqual({ opId: `retire-${of.uid}` });
+          expect(await primary().retire(of.p, of.uid)).toEqual({ opId: `retire-${of.uid}` });
           await expectRetired(of);
           // Another retry is a no-op.
-          expect(await plane().retire(of.p, of.uid)).toEqual({ opId: `retire-${of.uid}` });
+          expect(await primary().retire(of.p, of.uid)).toEqual({ opId: `retire-${of.uid}` });
           await expectSuccessor(of);
         },
       );
@@ -211,7 +214,7 @@ describe("W131.11 W131L.14 retirement crashes", () => {
   );
 
   test.each(WHEN)(
-    "W131L.05 W131L.14 %s each write: the next plane resumes automatically",
+    "W131L.05 W131L.14 %s each write: the next primary resumes automatically",
     async (when) => {
       await atEveryWrite(
         when,
@@ -244,20 +247,20 @@ describe("W131.07 takeover crashes", () => {
           await expectContained(of);
           const head = await headOf(p);
           expect(head.processEpoch === 2 ? await activeOf(uid) : []).toEqual([]);
-          expect(await plane().takeOver(p, uid, 1)).toBe(2);
+          expect(await primary().takeOver(p, uid, 1)).toBe(2);
           expect(await headOf(p)).toMatchObject({
             state: "active",
             processEpoch: 2,
             lastTakeoverOpId: `takeover-${uid}-1`,
           });
           expect(await gateOf(uid)).toEqual({ state: "open", generation: 2 });
-          expect(await plane().check(actOf(of))).toMatchObject({ ok: false });
+          expect(await primary().check(actOf(of))).toMatchObject({ ok: false });
           // The person signs in again, into the same lifecycle and another root.
-          const again = await plane().enrol(p, SIGN_IN);
+          const again = await primary().enrol(p, SIGN_IN);
           expect(again.uid).toBe(uid);
           expect(again.credentialId).not.toBe(of.credentialId);
           expect(await activeOf(uid)).toEqual([again.credentialId]);
-          expect(await plane().check({ ...actOf(of), credentialId: again.credentialId })).toMatchObject({ ok: true });
+          expect(await primary().check({ ...actOf(of), credentialId: again.credentialId })).toMatchObject({ ok: true });
         },
       );
       // Stage, gate, root, head, gate.
@@ -270,12 +273,12 @@ describe("W131.07 takeover crashes", () => {
     "%s each write: resuming a managed agent completes its takeover, so that its manager can restart it",
     async (when) => {
       const spawner = { owner: OWNER, actor: `spawner_${when}` };
-      const { uid: spawnerUid } = await plane().enrol(spawner, SIGN_IN);
+      const { uid: spawnerUid } = await primary().enrol(spawner, SIGN_IN);
       const parent = { ...spawner, lifecycleUid: spawnerUid };
       // Stage, gate, head, gate: this agent has no root credential to revoke.
       for (let at = 1; at <= 4; at += 1) {
         const agent = { owner: OWNER, actor: `agent_${when}_${at}`, secretDigest: "0".repeat(64) };
-        await plane().grant({ ...agent, ...EVERYTHING, name: agent.actor, kind: "managed", parent });
+        await primary().grant({ ...agent, ...EVERYTHING, name: agent.actor, kind: "managed", parent });
         const { uid } = await resumeAgent(parts(), agent);
         await takeOverAgent(parts({ at, when }), agent).then(() => expect.unreachable(), expectDied);
         expect(await resumeAgent(parts(), agent)).toMatchObject({ uid });
@@ -294,27 +297,27 @@ describe("W131.07 takeover crashes", () => {
       evictAndVerify: () =>
         Promise.resolve({ kind: "unknown", code: "unavailable", why: "nobody answered", next: "ask later" } as const),
     };
-    const { uid, credentialId } = await plane().enrol(p, SIGN_IN);
+    const { uid, credentialId } = await primary().enrol(p, SIGN_IN);
     const dark = createAuthority(blind);
     expect(await failure(dark.takeOver(p, uid, 1))).toMatchObject({ code: "unavailable", next: "ask later" });
     expect(await headOf(p)).toMatchObject({ state: "active", processEpoch: 1 });
     expect(await gateOf(uid)).toMatchObject({ state: "frozen", op: { kind: "takeover", opId: `takeover-${uid}-1` } });
-    expect(await plane().check({ ...p, lifecycleUid: uid, credentialId })).toMatchObject({ ok: false });
+    expect(await primary().check({ ...p, lifecycleUid: uid, credentialId })).toMatchObject({ ok: false });
     // A retirement cannot take over the gate.
-    expect(await failure(plane().retire(p, uid))).toMatchObject({ code: "conflict" });
+    expect(await failure(primary().retire(p, uid))).toMatchObject({ code: "conflict" });
     expect(await allHeld()).toContainEqual({
       ...p,
       lifecycleUid: uid,
       kind: "takeover",
       opId: `takeover-${uid}-1`,
     });
-    expect(await plane().takeOver(p, uid, 1)).toBe(2);
+    expect(await primary().takeOver(p, uid, 1)).toBe(2);
     expect(await failure(dark.retire(p, uid))).toMatchObject({ code: "unavailable" });
     expect(await headOf(p)).toMatchObject({ state: "retiring" });
     expect(await failure(dark.grant({ ...p, ...EVERYTHING, name: "again", kind: "interactive" }))).toMatchObject({
       code: "unavailable",
     });
-    await plane().retire(p, uid);
+    await primary().retire(p, uid);
     await expectRetired({ p, uid, credentialId });
   }, 30_000);
 });
@@ -322,17 +325,17 @@ describe("W131.07 takeover crashes", () => {
 describe("W131.16 operations target a lifecycle, not an alias", () => {
   test("W131.16 a late retirement or takeover does not affect the alias's successor", async () => {
     const p = { owner: OWNER, actor: "recycled" };
-    const first = await plane().enrol(p, SIGN_IN);
-    await plane().retire(p, first.uid);
-    await plane().grant({ ...p, ...EVERYTHING, name: "again", kind: "interactive" });
-    const second = await plane().enrol(p, SIGN_IN);
-    expect(await plane().retire(p, first.uid)).toEqual({ opId: `retire-${first.uid}` });
-    expect(await failure(plane().retire(p, "z".repeat(26)))).toMatchObject({ code: "failed-precondition" });
-    expect(await failure(plane().takeOver(p, first.uid, 1))).toMatchObject({ code: "failed-precondition" });
-    expect(await plane().check({ ...p, lifecycleUid: second.uid, credentialId: second.credentialId })).toMatchObject({
+    const first = await primary().enrol(p, SIGN_IN);
+    await primary().retire(p, first.uid);
+    await primary().grant({ ...p, ...EVERYTHING, name: "again", kind: "interactive" });
+    const second = await primary().enrol(p, SIGN_IN);
+    expect(await primary().retire(p, first.uid)).toEqual({ opId: `retire-${first.uid}` });
+    expect(await failure(primary().retire(p, "z".repeat(26)))).toMatchObject({ code: "failed-precondition" });
+    expect(await failure(primary().takeOver(p, first.uid, 1))).toMatchObject({ code: "failed-precondition" });
+    expect(await primary().check({ ...p, lifecycleUid: second.uid, credentialId: second.credentialId })).toMatchObject({
       ok: true,
     });
-    expect(await failure(plane().retireRevoked(p, second.uid))).toMatchObject({ code: "failed-precondition" });
+    expect(await failure(primary().retireRevoked(p, second.uid))).toMatchObject({ code: "failed-precondition" });
     expect(await gateOf(second.uid)).toMatchObject({ state: "open" });
   }, 30_000);
 });

@@ -37,7 +37,7 @@ import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
-import { OWNER, STRANGER, SYSTEM } from "../../support/plane-dependencies.ts";
+import { OWNER, STRANGER, SYSTEM } from "../../support/authority-dependencies.ts";
 import { put } from "../../support/raw-jetstream.ts";
 import { failure } from "../../support/refusal.ts";
 import { registrationDeps } from "../../support/registration-dependencies.ts";

@@ -57,7 +57,7 @@ export async function startKilledAuth(env: Readonly<Record<string, string>> = {}
   let whole = 1;
   const serves = async (): Promise<void> => {
     starts += 1;
-    const held = () => auth.log().split("Acquired the authority plane").length - 1;
+    const held = () => auth.log().split("Became the primary auth process").length - 1;
     await eventually(held, (times) => times >= starts, PATIENT_MS);
   };
   await serves();

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import type { z } from "zod";
 import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { ActorRow, EvidenceRow, PlaneRow } from "../../../shared/identity/rows/actors.ts";
+import { ActorRow, EvidenceRow, PrimaryRow } from "../../../shared/identity/rows/actors.ts";
 import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../../shared/identity/rows/chat-sessions.ts";
 import {
   EndpointCredentialRow,
@@ -24,7 +24,7 @@ const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
   stage: [ActivationStage, TakeoverStage, RegistrationStage],
   actor: [ActorRow],
   natkey: [EvidenceRow],
-  plane: [PlaneRow],
+  plane: [PrimaryRow],
   chatholder: [ChatHolderRow],
   chatowner: [ChatOwnerRow],
   chatsession: [ChatSessionRow],

@@ -10,7 +10,7 @@ import { createConnectLimits } from "../../../services/auth/edge/connect-limits.
 import type { ExchangeOptions } from "../../../services/auth/edge/exchange.ts";
 import { type IdpOptions, createDmReaderVerifier, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
 import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
-import type { Grant } from "../../../services/auth/plane/authority-type.ts";
+import type { Grant } from "../../../services/auth/authority/authority-type.ts";
 import {
   type Principal,
   connId,
@@ -24,7 +24,7 @@ import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { type BearerClaims, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type MemoryAuth, type MemoryAuthOptions, memoryAuth } from "../../support/memory-auth.ts";
-import { SYSTEM } from "../../support/plane-dependencies.ts";
+import { SYSTEM } from "../../support/authority-dependencies.ts";
 import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 const ISSUER = "https://idp.test";
@@ -82,7 +82,7 @@ export async function memoryViews(options: MemoryAuthOptions = {}): Promise<Memo
     policy: "granted",
     limits: createConnectLimits({ actor: rate, owner: rate, host: rate, keys: 1000 }, () => 0),
     ...options,
-    plane: { isReservedOwner: (owner) => owner === HOST, ...options.plane },
+    authority: { isReservedOwner: (owner) => owner === HOST, ...options.authority },
   });
   const owner = auth.ownerOf("person");
   const seconds = (): number => Math.floor(auth.clock.now / 1000);

@@ -13,9 +13,9 @@ import {
   registerManager,
   registerPlatform,
 } from "../../../services/auth/managers/registration.ts";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { mayServeSessions, ownManagers, selectManager } from "../../../services/auth/plane/managers.ts";
-import { registrationDeps } from "../../../services/auth/plane/instances.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
+import { mayServeSessions, ownManagers, selectManager } from "../../../services/auth/authority/managers.ts";
+import { registrationDeps } from "../../../services/auth/authority/instances.ts";
 import {
   activateInstance,
   renewInstance,
@@ -36,7 +36,14 @@ import { platformOwner } from "../../../shared/identity/keys/owner.ts";
 import { Link } from "../../../services/manager/remote/link.ts";
 import { startBroker } from "../../support/nats-server.ts";
 import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, STRANGER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import {
+  EVERYTHING,
+  NOW_MS,
+  OWNER,
+  SIGN_IN,
+  STRANGER,
+  memoryAuthorityDeps,
+} from "../../support/authority-dependencies.ts";
 
 const key = (letter: string): string => `U${letter.repeat(55)}`;
 const digest = (digit: number): string => String(digit).repeat(64);
@@ -55,7 +62,7 @@ async function setUp(capabilities = ["supervise"]) {
   const clock = { now: NOW_MS };
   const disconnected: string[] = [];
   const depsOn = (death?: Death): RegistrationDeps => ({
-    ...memoryPlaneDeps(ledger.store(death), {
+    ...memoryAuthorityDeps(ledger.store(death), {
       now: () => clock.now,
       evictAndVerify: async ({ actor }) => (disconnected.push(actor), { kind: "none" }),
       endConnections: async ({ actor }) => disconnected.push(actor) > 0,

@@ -2,13 +2,13 @@
 import { decode } from "@nats-io/jwt";
 import { describe, expect, test } from "vitest";
 import type { Verdict } from "../../../services/auth/edge/admission.ts";
-import type { Grant } from "../../../services/auth/plane/authority-type.ts";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import type { Grant } from "../../../services/auth/authority/authority-type.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ECHO, echoHead, headKey, headOf } from "../../support/heads.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { memoryViews } from "../support/memory-views.ts";
 
@@ -25,14 +25,14 @@ const grant = (over: Partial<Grant> = {}): Grant => ({
   ...over,
 });
 
-function plane(ledger: MemoryLedger = memoryLedger(), around = (store: LedgerStore) => store) {
+function setUp(ledger: MemoryLedger = memoryLedger(), around = (store: LedgerStore) => store) {
   ledger.put("records", headKey(ECHO), echoHead);
-  const authority = createAuthority(memoryPlaneDeps(around(ledger.store())));
+  const authority = createAuthority(memoryAuthorityDeps(around(ledger.store())));
   return { ledger, authority };
 }
 
 async function enrolled(over: Partial<Grant> = {}) {
-  const made = plane();
+  const made = setUp();
   const { actor, lifecycleUid } = await made.authority.grant(grant(over));
   const { uid, credentialId } = await made.authority.enrol({ owner: OWNER, actor }, SIGN_IN);
   const act = { owner: OWNER, actor, lifecycleUid: uid, credentialId };
@@ -47,7 +47,7 @@ async function enrolled(over: Partial<Grant> = {}) {
 
 describe("a grant", () => {
   test("A.08 rejects an unknown capability, lists the valid ones and writes nothing", async () => {
-    const { ledger, authority } = plane();
+    const { ledger, authority } = setUp();
     const before = ledger.writes.length;
     const error = await failure(authority.grant(grant({ capabilities: ["audit"] })));
     expect(error).toMatchObject({ code: ErrorCode.BadRequest, outcome: "not-executed" });
@@ -125,7 +125,7 @@ describe("a connect", () => {
       ...store,
       read: (bucket, key) => (read.push(`${bucket} ${key.split(".", 1)[0]}`), store.read(bucket, key)),
     });
-    const { authority } = plane(memoryLedger(), watching);
+    const { authority } = setUp(memoryLedger(), watching);
     const actOf = async (capabilities: readonly string[]) => {
       await authority.grant(grant({ capabilities }));
       const { uid, credentialId } = await authority.enrol(alice, SIGN_IN);

@@ -1,9 +1,9 @@
 /** Runs chat session operations concurrently, interleaving them at every ledger read and write. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { type Chat, createChat } from "../../../services/auth/plane/chat/chat.ts";
-import { CHAT_OPEN_TIMEOUT_MS, createChatSweep } from "../../../services/auth/plane/chat/sweep.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
+import { type Chat, createChat } from "../../../services/auth/authority/chat/chat.ts";
+import { CHAT_OPEN_TIMEOUT_MS, createChatSweep } from "../../../services/auth/authority/chat/sweep.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {
@@ -19,7 +19,7 @@ import { CredentialRow, GateRow, HeadRow } from "../../../shared/identity/rows/l
 import { bearerSigner, newBearerJwk, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";
+import { NOW_MS, OWNER, SIGN_IN } from "../../support/authority-dependencies.ts";
 import { type ObservedWrite, stepped, observeWrites } from "../support/stepped-ledger.ts";
 import { runs } from "../../support/seeded.ts";
 

@@ -114,7 +114,9 @@ describe("W10.27 an open whose response is lost", () => {
     expect(await failure(open())).toMatchObject({ code: ErrorCode.Unavailable, outcome: Outcome.Unknown });
     expect(seen).toHaveLength(3);
     seen.length = 0;
-    script = [{ status: 503, body: { code: "unavailable", error: "no plane", next: "wait", outcome: "not-executed" } }];
+    script = [
+      { status: 503, body: { code: "unavailable", error: "no primary", next: "wait", outcome: "not-executed" } },
+    ];
     expect(await failure(open())).toMatchObject({ code: ErrorCode.Unavailable, outcome: Outcome.NotExecuted });
     expect(seen).toHaveLength(1);
     script = [{ status: 403, body: { code: "permission-denied", error: "moved", next: "x", outcome: "executed" } }];

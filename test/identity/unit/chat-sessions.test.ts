@@ -1,11 +1,11 @@
 /** Opening, using and retiring chat sessions on an in-memory ledger. */
 import { describe, expect, test } from "vitest";
-import type { Authority, ActorAdministration, BearerAct } from "../../../services/auth/plane/authority-type.ts";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import type { ChatSigner } from "../../../services/auth/plane/chat/bearer.ts";
-import { type Chat, createChat } from "../../../services/auth/plane/chat/chat.ts";
-import type { ChatDeps } from "../../../services/auth/plane/chat/dependencies.ts";
-import { createChatSweep } from "../../../services/auth/plane/chat/sweep.ts";
+import type { Authority, ActorAdministration, BearerAct } from "../../../services/auth/authority/authority-type.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
+import type { ChatSigner } from "../../../services/auth/authority/chat/bearer.ts";
+import { type Chat, createChat } from "../../../services/auth/authority/chat/chat.ts";
+import type { ChatDeps } from "../../../services/auth/authority/chat/dependencies.ts";
+import { createChatSweep } from "../../../services/auth/authority/chat/sweep.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
@@ -16,9 +16,9 @@ import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../../shared/ide
 import { bearerSigner, newBearerJwk, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { hashOf, memoryChatDeps } from "../../support/chat-dependencies.ts";
 import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, SIGN_IN, STRANGER } from "../../support/plane-dependencies.ts";
+import { NOW_MS, OWNER, SIGN_IN, STRANGER } from "../../support/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
-import type { OpenChatInput } from "../../../services/auth/plane/remote-plane.ts";
+import type { OpenChatInput } from "../../../services/auth/authority/remote-primary.ts";
 
 const SECONDS = NOW_MS / 1000;
 const HOUR = 3600;
@@ -220,9 +220,9 @@ describe("W10.25 opening", () => {
     expect(setup.ledger.writes.length).toBe(before);
   });
 
-  test("W10.25 fails without the authority plane and writes nothing", async () => {
+  test("W10.25 fails without the primary and writes nothing", async () => {
     const setup = await setUp();
-    const edge = setup.process(setup.ledger.store(), { holdsPlane: () => false });
+    const edge = setup.process(setup.ledger.store(), { isPrimary: () => false });
     const before = setup.ledger.writes.length;
     expect(await failure(edge.open(open()))).toMatchObject({ code: ErrorCode.Unavailable, outcome: "not-executed" });
     expect(setup.ledger.writes.length).toBe(before);
@@ -445,11 +445,11 @@ describe("W10.28 a bearer", () => {
     expect(await failure(bearerOf(setup))).toMatchObject({ outcome: "not-executed" });
   });
 
-  test("W10.28 is issued by an edge without the plane, with no writes", async () => {
+  test("W10.28 is issued by an edge without the primary, with no writes", async () => {
     const setup = await setUp();
     await setup.chat.open(open());
     const before = setup.ledger.writes.length;
-    const edge = setup.process(setup.ledger.store(), { holdsPlane: () => false });
+    const edge = setup.process(setup.ledger.store(), { isPrimary: () => false });
     expect((await edge.bearer(holderRow(setup), proof)).bearer).toContain(".");
     expect(setup.ledger.writes.length).toBe(before);
   });
@@ -733,7 +733,7 @@ describe("W10.27 W10.30 retirement during an open", () => {
     "W10.27 fenced after the first write of %s: the gate never opens, and the sweep ends it",
     async (family) => {
       const setup = await setUp();
-      const edge = setup.process(setup.ledger.store(), { holdsPlane: () => false });
+      const edge = setup.process(setup.ledger.store(), { isPrimary: () => false });
       const fence = () => edge.retire({ owner: OWNER, holderHash: HASH });
       const slow = setup.process(after(setup.ledger.store(), family, fence));
       expect(await failure(slow.open(open()))).toMatchObject({
@@ -791,12 +791,12 @@ describe("W10.30 retiring", () => {
     expectSettled(setup);
   });
 
-  test("W10.30 an edge without the plane fences the session and reports who will finish", async () => {
+  test("W10.30 an edge without the primary fences the session and reports who will finish", async () => {
     const setup = await setUp();
     await setup.chat.open(open());
     const before = setup.ledger.writes.length;
-    const edge = setup.process(setup.ledger.store(), { holdsPlane: () => false });
-    expect((await edge.retire({ owner: OWNER, holderHash: HASH })).remains).toMatch(/plane/);
+    const edge = setup.process(setup.ledger.store(), { isPrimary: () => false });
+    expect((await edge.retire({ owner: OWNER, holderHash: HASH })).remains).toMatch(/primary/);
     expect(setup.ledger.writes.slice(before)).toEqual([`auth/${key()}`]);
     expect(await setup.authority.check(actOf(setup))).toMatchObject({ ok: false });
   });

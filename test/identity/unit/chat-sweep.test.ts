@@ -1,22 +1,22 @@
 /** Timing and cost of the chat session sweep, on a fake clock. */
 import { describe, expect, test, vi } from "vitest";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { openChat } from "../../../services/auth/plane/chat/open.ts";
-import type { ChatDeps } from "../../../services/auth/plane/chat/dependencies.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
+import { openChat } from "../../../services/auth/authority/chat/open.ts";
+import type { ChatDeps } from "../../../services/auth/authority/chat/dependencies.ts";
 import {
   type SweepEvent,
   createChatSweep,
   sweepActionFor,
   startChatSweep,
-} from "../../../services/auth/plane/chat/sweep.ts";
+} from "../../../services/auth/authority/chat/sweep.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ChatHolderRow, chatKey } from "../../../shared/identity/rows/chat-sessions.ts";
 import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
 import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";
+import { NOW_MS, OWNER, SIGN_IN } from "../../support/authority-dependencies.ts";
 import { until } from "../../support/until.ts";
-import type { OpenChatInput } from "../../../services/auth/plane/remote-plane.ts";
+import type { OpenChatInput } from "../../../services/auth/authority/remote-primary.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;

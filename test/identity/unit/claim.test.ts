@@ -1,21 +1,21 @@
-/** The authority plane's claim and its utilities, without a broker. */
+/** The primary's claim and its utilities, without a broker. */
 import { describe, expect, test } from "vitest";
 import {
   type ClaimDeps,
   type ClaimState,
   type ClaimConnections,
   maintainClaim,
-} from "../../../services/auth/plane/claim.ts";
-import { GONE, LIVE, type Liveness } from "../../../services/auth/plane/liveness.ts";
+} from "../../../services/auth/authority/claim.ts";
+import { GONE, LIVE, type Liveness } from "../../../services/auth/authority/liveness.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { createLogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import { ROOT_CREDENTIAL_ID } from "../../../shared/core/contract/grammar.ts";
-import type { PlaneRow } from "../../../shared/identity/rows/actors.ts";
+import type { PrimaryRow } from "../../../shared/identity/rows/actors.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { eventually } from "../../support/cli.ts";
-import { CHECK_RESULTS } from "../../support/plane-dependencies.ts";
+import { CHECK_RESULTS } from "../../support/authority-dependencies.ts";
 
 const never = new Promise<unknown>(() => undefined);
 
@@ -24,7 +24,7 @@ const HOUR = 3_600_000;
 const CLAIM = "c".repeat(26);
 const PEER = "p".repeat(26);
 
-const row = (over: Partial<PlaneRow> = {}): PlaneRow => ({
+const row = (over: Partial<PrimaryRow> = {}): PrimaryRow => ({
   v: 1,
   generation: 3,
   claimId: PEER,
@@ -101,7 +101,7 @@ test("PI.02 a failed duty releases the claim cleanly, and it is reacquired", asy
 });
 
 describe("acquiring the claim", () => {
-  test.each<[string, PlaneRow | undefined, number]>([
+  test.each<[string, PrimaryRow | undefined, number]>([
     ["with no previous holder", undefined, 1],
     ["from a row that was released", row({ state: "released" }), 4],
     ["from a holder whose two connections are gone", row(), 4],
@@ -219,7 +219,7 @@ describe("losing the claim", () => {
     const store = ledger.store();
     let refusals = 3;
     const cas: typeof store.cas = (bucket, key, value, revision) => {
-      const isRelease = (value as PlaneRow).state === "released";
+      const isRelease = (value as PrimaryRow).state === "released";
       if (isRelease && (refusals -= 1) >= 0)
         return Promise.reject(new CotalError(ErrorCode.DeadlineExceeded, "no answer"));
       return store.cas(bucket, key, value, revision);

@@ -1,13 +1,13 @@
 /** A process that pauses mid-operation and resumes after the ledger has changed must not harm its successors. */
 import { describe, expect, test } from "vitest";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { containedIn } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
@@ -43,10 +43,10 @@ describe("an enrolment that resumes after a revoke and regrant", () => {
     "W131L.14 W10.08 paused before creating %s: the name stays usable",
     async (lead) => {
       const ledger = memoryLedger();
-      const operator = createAuthority(memoryPlaneDeps(ledger.store()));
+      const operator = createAuthority(memoryAuthorityDeps(ledger.store()));
       await operator.grant(GRANT);
       const late = pausedBefore(ledger.store(), ({ kind, key }) => kind === "create" && key.startsWith(lead));
-      const lost = failure(createAuthority(memoryPlaneDeps(late.store)).enrol(alice, SIGN_IN));
+      const lost = failure(createAuthority(memoryAuthorityDeps(late.store)).enrol(alice, SIGN_IN));
       await late.reached;
       await operator.revoke(alice);
       const again = await operator.grant(GRANT);
@@ -68,11 +68,11 @@ describe("a lifecycle that never accepted a connection", () => {
   ])("§13.1 %s: its name is regranted without a connection check", async (_, lead) => {
     const ledger = memoryLedger();
     const evictAndVerify = () => Promise.resolve(nobodyCanTell);
-    const operator = createAuthority(memoryPlaneDeps(ledger.store(), { evictAndVerify }));
+    const operator = createAuthority(memoryAuthorityDeps(ledger.store(), { evictAndVerify }));
     await operator.grant(GRANT);
     if (lead !== undefined) {
       const late = pausedBefore(ledger.store(), ({ kind, key }) => `${kind} ${key}`.startsWith(lead));
-      void createAuthority(memoryPlaneDeps(late.store)).enrol(alice, SIGN_IN);
+      void createAuthority(memoryAuthorityDeps(late.store)).enrol(alice, SIGN_IN);
       await late.reached;
     }
     await operator.revoke(alice);
@@ -83,7 +83,7 @@ describe("a lifecycle that never accepted a connection", () => {
   test("§13.1 the check is required once it has accepted one", async () => {
     const ledger = memoryLedger();
     const evictAndVerify = () => Promise.resolve(nobodyCanTell);
-    const operator = createAuthority(memoryPlaneDeps(ledger.store(), { evictAndVerify }));
+    const operator = createAuthority(memoryAuthorityDeps(ledger.store(), { evictAndVerify }));
     await operator.enrol(alice, SIGN_IN);
     await operator.revoke(alice);
     expect(await failure(operator.grant(GRANT))).toMatchObject({ code: ErrorCode.Unimplemented });
@@ -93,7 +93,7 @@ describe("a lifecycle that never accepted a connection", () => {
 describe("a revocation that resumes after a regrant", () => {
   test("W131L.05 W10.08 retires only its original lifecycle", async () => {
     const ledger = memoryLedger();
-    const operator = createAuthority(memoryPlaneDeps(ledger.store()));
+    const operator = createAuthority(memoryAuthorityDeps(ledger.store()));
     const { uid: old } = await operator.enrol(alice, SIGN_IN);
     let heads = 0;
     // Between its two reads of the head.
@@ -101,7 +101,7 @@ describe("a revocation that resumes after a regrant", () => {
       ledger.store(),
       ({ kind, key }) => kind === "read" && key.startsWith("lifecycle.") && ++heads === 2,
     );
-    const revoking = createAuthority(memoryPlaneDeps(late.store)).revoke(alice);
+    const revoking = createAuthority(memoryAuthorityDeps(late.store)).revoke(alice);
     await late.reached;
     await operator.grant(GRANT);
     const fresh = await operator.enrol(alice, SIGN_IN);
@@ -119,10 +119,10 @@ describe("an enrolment during which the grant is narrowed", () => {
     "W9.18 stopped before it creates %s: the first read list is not wider than the row",
     async (lead) => {
       const ledger = memoryLedger();
-      const operator = createAuthority(memoryPlaneDeps(ledger.store()));
+      const operator = createAuthority(memoryAuthorityDeps(ledger.store()));
       await operator.grant(GRANT);
       const late = pausedBefore(ledger.store(), ({ kind, key }) => kind === "create" && key.startsWith(lead));
-      const enrolling = createAuthority(memoryPlaneDeps(late.store)).enrol(alice, SIGN_IN);
+      const enrolling = createAuthority(memoryAuthorityDeps(late.store)).enrol(alice, SIGN_IN);
       await late.reached;
       await operator.narrow(alice, { allowSubscribe: ["general"] });
       late.goOn();
@@ -138,11 +138,11 @@ describe("an exchange that loses to an operation which reopens the gate", () => 
   test("W131L.07 issues no token and preserves the shared root", async () => {
     const ledger = memoryLedger();
     let now = NOW_MS;
-    const authority = createAuthority(memoryPlaneDeps(ledger.store()));
+    const authority = createAuthority(memoryAuthorityDeps(ledger.store()));
     const { uid, credentialId } = await authority.enrol(alice, SIGN_IN);
     now += 60_000;
     const late = pausedBefore(ledger.store(), ({ kind, key }) => kind === "cas" && key.startsWith("gate."));
-    const lost = failure(createAuthority(memoryPlaneDeps(late.store, { now: () => now })).enrol(alice, SIGN_IN));
+    const lost = failure(createAuthority(memoryAuthorityDeps(late.store, { now: () => now })).enrol(alice, SIGN_IN));
     await late.reached;
     const op = { opId: "dead", kind: "takeover" } as const;
     ledger.put("auth", `gate.${uid}`, { state: "frozen", generation: 1, op });
@@ -159,7 +159,7 @@ describe("an exchange that loses to an operation which reopens the gate", () => 
 describe("an owner's actors", () => {
   test("concurrent enrolments cannot exceed the limit", async () => {
     const ledger = memoryLedger();
-    const authority = createAuthority(memoryPlaneDeps(ledger.store(), { actorsPerOwner: 3 }));
+    const authority = createAuthority(memoryAuthorityDeps(ledger.store(), { actorsPerOwner: 3 }));
     const names = Array.from({ length: 12 }, (_, at) => ({ owner: OWNER, actor: `name_${at}` }));
     const all = await Promise.allSettled(names.map((p) => authority.enrol(p, SIGN_IN)));
     expect(all.filter(({ status }) => status === "fulfilled")).toHaveLength(3);
@@ -173,7 +173,7 @@ describe("an owner's actors", () => {
 describe("a role that is granted later", () => {
   test("§8 has a queue before it has a holder", async () => {
     const ledger = memoryLedger();
-    const parts = memoryPlaneDeps(ledger.store());
+    const parts = memoryAuthorityDeps(ledger.store());
     const authority = createAuthority(parts);
     const { uid } = await authority.enrol(alice, SIGN_IN);
     await authority.grant({ ...GRANT, role: "reviewer" });

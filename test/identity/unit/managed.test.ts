@@ -2,10 +2,10 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { managedCommands } from "../../../services/auth/managed/commands.ts";
 import type { RunDeps } from "../../../services/auth/managed/runs.ts";
-import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
-import { upgradeDeveloperGrant } from "../../../services/auth/plane/developer.ts";
-import { resumeRetirements } from "../../../services/auth/plane/operations.ts";
+import { createAuthority } from "../../../services/auth/authority/authority.ts";
+import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
+import { upgradeDeveloperGrant } from "../../../services/auth/authority/developer.ts";
+import { resumeRetirements } from "../../../services/auth/authority/operations.ts";
 import type { AgentEnrolArgs, AgentRef, RunAdmitArgs } from "../../../shared/identity/contract/managed-identities.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
@@ -13,7 +13,7 @@ import type { CallContext } from "../../../shared/endpoints/server/handlers.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type MemoryLedger, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
-import { OWNER, SIGN_IN, STRANGER, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { OWNER, SIGN_IN, STRANGER, SYSTEM, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
 import { readUserJwt } from "../../../shared/identity/keys/user-jwt.ts";
 
 const CLI = { owner: OWNER, actor: "cli" };
@@ -28,8 +28,8 @@ const user = { userKey: newKey("user").publicKey, inboxNonce: "n".repeat(26) };
 
 const from = (actor: string, owner = SYSTEM) => ({ caller: { principal: { owner, actor } } }) as CallContext;
 
-function openPlane(ledger: MemoryLedger, over: Partial<PlaneDeps> = {}) {
-  const deps = memoryPlaneDeps(ledger.store(), over);
+function openPrimary(ledger: MemoryLedger, over: Partial<AuthorityDeps> = {}) {
+  const deps = memoryAuthorityDeps(ledger.store(), over);
   const { handlers, stop } = managedCommands(
     deps,
     { ...deps, keys, limits: () => DEFAULT_LIMITS.agent },
@@ -49,14 +49,14 @@ function openPlane(ledger: MemoryLedger, over: Partial<PlaneDeps> = {}) {
   };
 }
 
-async function setUp(capabilities = ["spawn", "run", "approve", "admin"], over: Partial<PlaneDeps> = {}) {
+async function setUp(capabilities = ["spawn", "run", "approve", "admin"], over: Partial<AuthorityDeps> = {}) {
   const ledger = memoryLedger();
-  const plane = openPlane(ledger, over);
+  const primary = openPrimary(ledger, over);
   const grant = { ...CLI, ...TEAM, name: "cli", kind: "interactive", capabilities } as const;
-  const spawner = { ...CLI, uid: (await plane.authority.grant(grant)).lifecycleUid };
+  const spawner = { ...CLI, uid: (await primary.authority.grant(grant)).lifecycleUid };
   const bob: AgentEnrolArgs = { ...TEAM, spawner, actor: "bob", secretDigest, capabilities: [] };
   const head = (actor: string) => ledger.row("records", `lifecycle.${OWNER}.${actor}`);
-  return { ...plane, ledger, grant, spawner, bob, head };
+  return { ...primary, ledger, grant, spawner, bob, head };
 }
 
 describe("a managed agent", () => {
@@ -108,7 +108,7 @@ describe("a managed agent", () => {
   });
 
   test("is disconnected once its spawner loses a permission that it has", async () => {
-    const endConnections = vi.fn<PlaneDeps["endConnections"]>(() => Promise.resolve(true));
+    const endConnections = vi.fn<AuthorityDeps["endConnections"]>(() => Promise.resolve(true));
     const { enrol, bob, authority } = await setUp(["spawn"], { endConnections });
     await enrol(bob);
     await enrol({ ...bob, actor: "reader", allowPublish: [] });
@@ -191,7 +191,7 @@ describe("F1.10 a run", () => {
           if ((writes += 1) === at) await retireRun();
           return write(...args);
         };
-      const { login } = openPlane(ledger, {
+      const { login } = openPrimary(ledger, {
         ledger: { ...store, create: interrupted(store.create), cas: interrupted(store.cas) },
       });
       const result = await login().then(
@@ -224,13 +224,13 @@ test.each(["before", "after"] as const)(
     for (let at = 1, totalWrites = 1; at <= totalWrites; at += 1) {
       const { ledger, bob, head, ...successor } = await setUp();
       const before = ledger.writes.length;
-      const crashing = openPlane(ledger, { ledger: ledger.store({ at, when }) });
-      const steps: ((plane: typeof crashing) => Promise<unknown>)[] = [
-        (plane) => plane.admit(),
-        (plane) => plane.login(),
-        (plane) => plane.enrol({ ...bob, spawner: { runId } }),
-        (plane) => plane.retire(BOB),
-        (plane) => plane.retireRun(),
+      const crashing = openPrimary(ledger, { ledger: ledger.store({ at, when }) });
+      const steps: ((primary: typeof crashing) => Promise<unknown>)[] = [
+        (primary) => primary.admit(),
+        (primary) => primary.login(),
+        (primary) => primary.enrol({ ...bob, spawner: { runId } }),
+        (primary) => primary.retire(BOB),
+        (primary) => primary.retireRun(),
       ];
       for (const step of steps) {
         await step(crashing).catch((error: unknown) =>
@@ -252,7 +252,7 @@ describe("the development issuer's cli actor", () => {
   const LOCAL = ["approve", "assign-roles", "run", "spawn"];
 
   test("is the only actor that gets capabilities by signing in", async () => {
-    const { authority } = openPlane(memoryLedger(), { developer: CLI });
+    const { authority } = openPrimary(memoryLedger(), { developer: CLI });
     const actors = [CLI, { ...CLI, actor: "bot" }, { ...CLI, owner: STRANGER }];
     const enrolled = await Promise.all(actors.map((who) => authority.enrol(who, SIGN_IN)));
     expect(enrolled.map(({ actor }) => actor.capabilities)).toEqual([LOCAL, [], []]);
@@ -260,7 +260,7 @@ describe("the development issuer's cli actor", () => {
 
   test("gains them in an existing space, and loses them only by being narrowed", async () => {
     const { ledger, grant } = await setUp([]);
-    const { authority, deps } = openPlane(ledger, { developer: CLI });
+    const { authority, deps } = openPrimary(ledger, { developer: CLI });
     const afterRestart = async () => {
       await upgradeDeveloperGrant(deps);
       return (await authority.readActor(CLI))?.value.capabilities;

@@ -1,6 +1,6 @@
 /** How ID tokens become names, and how those are shown. */
 import { expect, test } from "vitest";
-import { namePerson } from "../../../services/auth/plane/people.ts";
+import { namePerson } from "../../../services/auth/authority/people.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { profileOf } from "../../../shared/identity/contract/profile.ts";

@@ -8,7 +8,7 @@ import { memoryViews, reasonOf } from "../support/memory-views.ts";
 test("W10.20 /manager-service-authority forwards a request only if its ID token has no purpose", async () => {
   const auth = await memoryViews();
   await auth.grant("cli");
-  const call = vi.fn<() => Promise<never>>().mockRejectedValue(new Error("no plane"));
+  const call = vi.fn<() => Promise<never>>().mockRejectedValue(new Error("no primary"));
   const options = { ...auth, ledger: memoryLedger().store(), budget: (answer) => answer, call };
   const route = registrationRoutes(options, Face.Loopback).find(({ path }) => path === "/manager-service-authority");
   const request = { kind: "prepare", userKey: `U${"A".repeat(55)}` };
@@ -18,6 +18,6 @@ test("W10.20 /manager-service-authority forwards a request only if its ID token 
 
   expect(reasonOf(await register({ purpose: "dm-reader" }))).toBe("401 proof-purpose");
   expect(call).not.toHaveBeenCalled();
-  await expect(register({})).rejects.toThrow("no plane");
+  await expect(register({})).rejects.toThrow("no primary");
   expect(call).toHaveBeenCalledOnce();
 });

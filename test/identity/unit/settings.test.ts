@@ -17,6 +17,11 @@ const TLS = {
   COTAL_AUTH_PUBLIC_TLS_KEY: "/tls/{space}.key",
 };
 
+test("the role plane is an alias of primary", () => {
+  expect(read({ COTAL_AUTH_ROLES: "plane" })).toEqual(read({ COTAL_AUTH_ROLES: "primary" }));
+  expect(read({ COTAL_AUTH_ROLES: "plane" }).roles).toBe("primary");
+});
+
 describe("identity providers", () => {
   const idpOf = (env: Record<string, string>) => idpSettings(read(env));
   const IDP = { COTAL_IDP_ISSUER: "https://login.example.com", COTAL_IDP_AUDIENCE: "cotal" };
@@ -24,7 +29,7 @@ describe("identity providers", () => {
   test("accepts a provider, the development issuer, or neither when sign-in is not served", () => {
     expect(idpOf(IDP)).toMatchObject({ issuer: "https://login.example.com", audience: "cotal" });
     expect(idpOf({ COTAL_AUTH_DEV_ISSUER: "true" })).toBeUndefined();
-    expect(idpOf({ COTAL_AUTH_ROLES: "plane" })).toBeUndefined();
+    expect(idpOf({ COTAL_AUTH_ROLES: "primary" })).toBeUndefined();
   });
 
   test.each([

@@ -7,7 +7,7 @@ import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { STRANGER } from "../../support/plane-dependencies.ts";
+import { STRANGER } from "../../support/authority-dependencies.ts";
 import {
   HOST,
   type Registered,
@@ -363,7 +363,9 @@ describe("W10.12 windows of the public face", () => {
 });
 
 describe("W10.14 the host's default manager", () => {
-  const local = (instanceId: string): Parameters<typeof memoryViews>[0] => ({ plane: { localManager: instanceId } });
+  const local = (instanceId: string): Parameters<typeof memoryViews>[0] => ({
+    authority: { localManager: instanceId },
+  });
 
   test("is selected without considering others", async () => {
     const auth = await ready(local(id("l")));

@@ -1,7 +1,7 @@
 /**
  * The auth service in front. It serves actor commands, replies only on derived subjects and lists connections. It calls
  * four commands, to register, disconnect revoked principals (§13.1) and check that their copies are removed (§8). An
- * edge can only forward requests to the plane.
+ * edge can only forward requests to the primary.
  */
 import {
   type Expected,
@@ -56,7 +56,7 @@ const COMMANDS = [
   "authority-revoke",
   "describe",
 ];
-/** Commands forwarded to the plane holder. */
+/** Commands forwarded to the primary. */
 const ASKED = ["enrol", "chat-open", "manager-register"];
 
 export function authServer(who: Who): Expected[] {

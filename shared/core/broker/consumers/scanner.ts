@@ -56,7 +56,7 @@ export function createScanner(
       notExecuted(
         ErrorCode.Unavailable,
         `${operation}: the scanner's connection is closed`,
-        "try again once the authority plane is reacquired",
+        "try again once the auth service has a primary again",
       ),
     ),
   );

@@ -3,14 +3,14 @@
  * keys are found by recording each operation's reads.
  */
 import { describe, expect, test } from "vitest";
-import { createAuthority } from "../../../../services/auth/plane/authority.ts";
+import { createAuthority } from "../../../../services/auth/authority/authority.ts";
 import type { LedgerStore, ReadBucket } from "../../../../shared/identity/server/store.ts";
 import { readRow } from "../../../../shared/identity/server/store.ts";
 import { GateRow } from "../../../../shared/identity/rows/ledger.ts";
 import { AUTH_FAMILIES, isPrunable } from "../../../../shared/identity/rows/families.ts";
 import { RECORD_KINDS } from "../../../../shared/endpoints/rows/record-kinds.ts";
 import { type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../../support/plane-dependencies.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../../support/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
@@ -28,20 +28,20 @@ function heard(store: LedgerStore, onRead: (key: Key) => void): LedgerStore {
 }
 
 /** Alice, signed in; hers is the only lifecycle. */
-async function enrolled(): Promise<{ ledger: MemoryLedger; uid: string; act: Parameters<Plane["check"]>[0] }> {
+async function enrolled(): Promise<{ ledger: MemoryLedger; uid: string; act: Parameters<FullAuthority["check"]>[0] }> {
   const ledger = memoryLedger();
-  const { uid, credentialId } = await createAuthority(memoryPlaneDeps(ledger.store())).enrol(alice, SIGN_IN);
+  const { uid, credentialId } = await createAuthority(memoryAuthorityDeps(ledger.store())).enrol(alice, SIGN_IN);
   return { ledger, uid, act: { ...alice, lifecycleUid: uid, credentialId } };
 }
-type Plane = ReturnType<typeof createAuthority>;
+type FullAuthority = ReturnType<typeof createAuthority>;
 
-const OPERATIONS: Readonly<Record<string, (plane: Plane, uid: string) => Promise<unknown>>> = {
-  "an exchange": (plane) => plane.enrol(alice, SIGN_IN),
-  "a grant": (plane) => plane.grant({ ...alice, ...EVERYTHING, name: "A", kind: "interactive" }),
-  "narrowing a grant": (plane) => plane.narrow(alice, { allowPublish: [] }),
-  "a revocation": (plane) => plane.revoke(alice),
-  "a retirement": (plane, uid) => plane.retire(alice, uid),
-  "a takeover": (plane, uid) => plane.takeOver(alice, uid, 1),
+const OPERATIONS: Readonly<Record<string, (primary: FullAuthority, uid: string) => Promise<unknown>>> = {
+  "an exchange": (primary) => primary.enrol(alice, SIGN_IN),
+  "a grant": (primary) => primary.grant({ ...alice, ...EVERYTHING, name: "A", kind: "interactive" }),
+  "narrowing a grant": (primary) => primary.narrow(alice, { allowPublish: [] }),
+  "a revocation": (primary) => primary.revoke(alice),
+  "a retirement": (primary, uid) => primary.retire(alice, uid),
+  "a takeover": (primary, uid) => primary.takeOver(alice, uid, 1),
 };
 
 describe("PB.02 W131.01 rows that are never deleted", () => {
@@ -57,7 +57,7 @@ describe("PB.02 W131.01 rows that are never deleted", () => {
     const whole = await enrolled();
     const read = new Map<string, Key>();
     const listening = heard(whole.ledger.store(), (one) => read.set(`${one.bucket} ${one.key}`, one));
-    await run(createAuthority(memoryPlaneDeps(listening)), whole.uid);
+    await run(createAuthority(memoryAuthorityDeps(listening)), whole.uid);
     const there = await enrolled();
     const own = ({ bucket, key }: Key): Key => ({ bucket, key: key.replaceAll(whole.uid, there.uid) });
     // Only permanent rows that already exist. Frontier and stage rows are created by the operation.
@@ -69,7 +69,7 @@ describe("PB.02 W131.01 rows that are never deleted", () => {
       const { ledger, uid } = await enrolled();
       const mine: Key = { bucket: one.bucket, key: one.key.replaceAll(there.uid, uid) };
       damage(ledger, mine);
-      const refused = await failure(run(createAuthority(memoryPlaneDeps(ledger.store())), uid));
+      const refused = await failure(run(createAuthority(memoryAuthorityDeps(ledger.store())), uid));
       expect(refused).toMatchObject({
         code: "failed-precondition",
         message: expect.stringContaining(mine.key) as string,
@@ -86,7 +86,7 @@ describe("PB.02 W131.01 rows that are never deleted", () => {
       const bucket = lead === "lifecycle." ? "records" : "auth";
       const key = ledger.keys(bucket).find((one) => one.startsWith(lead)) ?? "";
       damage(ledger, { bucket, key });
-      const checked = await createAuthority(memoryPlaneDeps(ledger.store())).check(act);
+      const checked = await createAuthority(memoryAuthorityDeps(ledger.store())).check(act);
       expect(checked).toMatchObject({ ok: false, reason: expect.stringContaining(key) as string });
     }
   });

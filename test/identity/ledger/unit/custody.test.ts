@@ -4,8 +4,8 @@
  */
 import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import { listFrozenGates } from "../../../../services/auth/plane/operations.ts";
-import { createAuthority } from "../../../../services/auth/plane/authority.ts";
+import { listFrozenGates } from "../../../../services/auth/authority/operations.ts";
+import { createAuthority } from "../../../../services/auth/authority/authority.ts";
 import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../../shared/identity/server/credentials/record.ts";
 import { beginNextEpoch } from "../../../../shared/identity/server/lifecycle/epoch.ts";
@@ -25,9 +25,9 @@ import {
   OWNER,
   SIGN_IN,
   SYSTEM,
-  memoryPlaneDeps,
+  memoryAuthorityDeps,
   seededBytes,
-} from "../../../support/plane-dependencies.ts";
+} from "../../../support/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
@@ -56,12 +56,12 @@ type Setup = {
 /** Alice's lifecycle after sign-in, with its reservation marked for custody. */
 async function taken(): Promise<Setup> {
   const ledger = memoryLedger();
-  const { uid, credentialId } = await createAuthority(memoryPlaneDeps(ledger.store())).enrol(alice, SIGN_IN);
+  const { uid, credentialId } = await createAuthority(memoryAuthorityDeps(ledger.store())).enrol(alice, SIGN_IN);
   ledger.put("records", `uid.${uid}`, marked(uid));
   return { ledger, store: ledger.store(), uid, root: credentialId };
 }
 
-const plane = ({ store }: Setup) => createAuthority(memoryPlaneDeps(store));
+const primary = ({ store }: Setup) => createAuthority(memoryAuthorityDeps(store));
 const acl: AclRow = {
   v: 1,
   name: "a",
@@ -85,16 +85,16 @@ const OPERATIONS: Readonly<Record<string, (setup: Setup) => Promise<unknown>>> =
   },
   "recording a credential": ({ store, uid, root }) =>
     recordRootCredential(store, { principal: alice, uid, credentialId: root, expires: 9 }),
-  "an exchange": (setup) => plane(setup).enrol(alice, SIGN_IN),
+  "an exchange": (setup) => primary(setup).enrol(alice, SIGN_IN),
   "a takeover": ({ store, uid }) =>
     takeOver(store, { principal: alice, uid, opId: "t", fromEpoch: 1 }, () => Promise.resolve()),
-  "a takeover through the plane": (setup) => plane(setup).takeOver(alice, setup.uid, 1),
+  "a takeover through the primary": (setup) => primary(setup).takeOver(alice, setup.uid, 1),
   "a process start": ({ store, uid }) => beginNextEpoch(store, alice, uid),
   "a retirement": ({ store, uid }) => beginRetirement(store, alice, "r", uid),
-  "a retirement through the plane": (setup) => plane(setup).retire(alice, setup.uid),
-  "a revocation": (setup) => plane(setup).revoke(alice),
-  "narrowing a grant": (setup) => plane(setup).narrow(alice, { allowPublish: [] }),
-  "a grant": (setup) => plane(setup).grant({ ...alice, ...EVERYTHING, name: "A", kind: "interactive" }),
+  "a retirement through the primary": (setup) => primary(setup).retire(alice, setup.uid),
+  "a revocation": (setup) => primary(setup).revoke(alice),
+  "narrowing a grant": (setup) => primary(setup).narrow(alice, { allowPublish: [] }),
+  "a grant": (setup) => primary(setup).grant({ ...alice, ...EVERYTHING, name: "A", kind: "interactive" }),
   "a mint that adopts a restored lifecycle": async ({ ledger, store, uid }) => {
     const stage = { v: 1, opId: restoredOp("static", uid), ...alice, lifecycleUid: uid, inboxNonce: "n" } as const;
     ledger.put("auth", `stage.${stage.opId}.activation`, { ...stage, requestDigest: "d" });
@@ -113,7 +113,7 @@ const OPERATIONS: Readonly<Record<string, (setup: Setup) => Promise<unknown>>> =
     return admit(store, name, alice, { ...bound, commitDigest: canonicalDigest({}) });
   },
   "registering a daemon": (setup) =>
-    plane(setup).recordDaemonCredentials(
+    primary(setup).recordDaemonCredentials(
       { principal: { owner: SYSTEM, actor: "delivery" }, uid: setup.uid },
       {
         begin: true,
@@ -137,7 +137,7 @@ describe("W131S.02 a UID that is reserved for service custody", () => {
   test("W131S.02 fails both a connect and the check before issuing a token", async () => {
     const setup = await taken();
     const act = { ...alice, lifecycleUid: setup.uid, credentialId: setup.root };
-    expect(await plane(setup).check(act)).toEqual({
+    expect(await primary(setup).check(act)).toEqual({
       ok: false,
       code: "failed-precondition",
       reason: `the lifecycle UID ${setup.uid} is reserved for service custody`,
@@ -168,7 +168,7 @@ describe("W131S.02 a UID that is reserved for service custody", () => {
       generation: 1,
       op: { opId: `retire-${setup.uid}`, kind: "retirement" },
     });
-    expect(await listFrozenGates(memoryPlaneDeps(setup.store))).toEqual({
+    expect(await listFrozenGates(memoryAuthorityDeps(setup.store))).toEqual({
       held: [],
       unreadable: [`gate.${setup.uid}`],
     });

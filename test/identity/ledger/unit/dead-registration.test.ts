@@ -12,7 +12,7 @@ import { type Principal, dotForm } from "../../../../shared/core/contract/princi
 import { stepEndpointGate } from "../../../../shared/identity/rows/endpoint-gate-machine.ts";
 import { type EndpointGateRow, endpointKey } from "../../../../shared/identity/rows/endpoints.ts";
 import { SimulatedCrash, type MemoryLedger } from "../../../support/memory-ledger.ts";
-import { NOW_MS, OWNER } from "../../../support/plane-dependencies.ts";
+import { NOW_MS, OWNER } from "../../../support/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 import {
   A,

@@ -7,7 +7,7 @@ import { beginRetirement } from "../../../../shared/identity/server/lifecycle/re
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { CredentialRow } from "../../../../shared/identity/rows/ledger.ts";
 import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { OWNER, seededBytes } from "../../../support/plane-dependencies.ts";
+import { OWNER, seededBytes } from "../../../support/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 import { stepped } from "../../support/stepped-ledger.ts";
 

@@ -1,10 +1,16 @@
 /** The checks that the reconciler makes before reopening a gate (§13.1), without a broker. */
 import { describe, expect, test } from "vitest";
-import { GONE, type Liveness } from "../../../../services/auth/plane/liveness.ts";
-import { createAuthority } from "../../../../services/auth/plane/authority.ts";
-import type { PlaneDeps } from "../../../../services/auth/plane/dependencies.ts";
+import { GONE, type Liveness } from "../../../../services/auth/authority/liveness.ts";
+import { createAuthority } from "../../../../services/auth/authority/authority.ts";
+import type { AuthorityDeps } from "../../../../services/auth/authority/dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { EXECUTOR, OWNER, CHECK_RESULTS, SIGN_IN, memoryPlaneDeps } from "../../../support/plane-dependencies.ts";
+import {
+  EXECUTOR,
+  OWNER,
+  CHECK_RESULTS,
+  SIGN_IN,
+  memoryAuthorityDeps,
+} from "../../../support/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const p = { owner: OWNER, actor: "alice" };
@@ -16,7 +22,7 @@ type Left = { readonly ledger: MemoryLedger; readonly uid: string; readonly stag
 /** A takeover that failed to verify disconnection and was then abandoned. */
 async function left(): Promise<Left> {
   const ledger = memoryLedger();
-  const authority = createAuthority(memoryPlaneDeps(ledger.store(), { evictAndVerify: blind }));
+  const authority = createAuthority(memoryAuthorityDeps(ledger.store(), { evictAndVerify: blind }));
   const { uid } = await authority.enrol(p, SIGN_IN);
   expect(await failure(authority.takeOver(p, uid, 1))).toMatchObject({ code: "unavailable" });
   const stage = `stage.takeover-${uid}-1.takeover`;
@@ -24,10 +30,10 @@ async function left(): Promise<Left> {
   return { ledger, uid, stage };
 }
 
-const another = (ledger: MemoryLedger, over: Partial<PlaneDeps>) =>
-  createAuthority(memoryPlaneDeps(ledger.store(), over));
+const another = (ledger: MemoryLedger, over: Partial<AuthorityDeps>) =>
+  createAuthority(memoryAuthorityDeps(ledger.store(), over));
 const answering =
-  (first: Liveness["kind"], second: Liveness["kind"]): PlaneDeps["connectionLiveness"] =>
+  (first: Liveness["kind"], second: Liveness["kind"]): AuthorityDeps["connectionLiveness"] =>
   ({ cid }) =>
     Promise.resolve(CHECK_RESULTS[cid === EXECUTOR.ledger.cid ? first : second]);
 

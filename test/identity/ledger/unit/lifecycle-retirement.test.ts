@@ -1,19 +1,19 @@
 /** Retirement through both entry points (§13.1), on an in-memory ledger. */
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { createAuthority } from "../../../../services/auth/plane/authority.ts";
-import type { PlaneDeps } from "../../../../services/auth/plane/dependencies.ts";
-import { tryActorRetirement, finishActorRetirement } from "../../../../services/auth/plane/retire.ts";
+import { createAuthority } from "../../../../services/auth/authority/authority.ts";
+import type { AuthorityDeps } from "../../../../services/auth/authority/dependencies.ts";
+import { tryActorRetirement, finishActorRetirement } from "../../../../services/auth/authority/retire.ts";
 import { memoryLedger } from "../../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../../support/plane-dependencies.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../../support/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 import { until } from "../../../support/until.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
 
-async function enrolled(over: Partial<PlaneDeps> = {}) {
+async function enrolled(over: Partial<AuthorityDeps> = {}) {
   const ledger = memoryLedger();
-  const parts = memoryPlaneDeps(ledger.store(), over);
+  const parts = memoryAuthorityDeps(ledger.store(), over);
   const authority = createAuthority(parts);
   const { uid } = await authority.enrol(alice, SIGN_IN);
   return { ledger, parts, authority, uid };

@@ -1,6 +1,6 @@
 /** Ledger operations for endpoint instances (§13.1): ownership, crashes at every write, keys and strict rows. */
 import { describe, expect, test } from "vitest";
-import { OWNER, STRANGER } from "../../../support/plane-dependencies.ts";
+import { OWNER, STRANGER } from "../../../support/authority-dependencies.ts";
 import { SimulatedCrash, type MemoryLedger, crashLoop, memoryLedger } from "../../../support/memory-ledger.ts";
 import { failure } from "../../../support/refusal.ts";
 import {

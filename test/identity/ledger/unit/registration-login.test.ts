@@ -7,14 +7,14 @@ import { RETRY_AFTER } from "../../../../shared/core/contract/errors.ts";
 import { ledgerKey } from "../../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
 import { memoryLedger } from "../../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, memoryPlaneDeps } from "../../../support/plane-dependencies.ts";
+import { NOW_MS, OWNER, memoryAuthorityDeps } from "../../../support/authority-dependencies.ts";
 
 const name = { endpoint: "com.example.clock", owner: OWNER };
 const host = { owner: OWNER, actor: "clock", uid: "h".repeat(26) };
 
 /** Issues one credential of each kind, expiring after 100 s, 200 s and so on, and then takes the instance over. */
 async function takeOverAfter(kinds: readonly ("callout" | "direct" | "earlier version")[]) {
-  const deps = memoryPlaneDeps(memoryLedger().store());
+  const deps = memoryAuthorityDeps(memoryLedger().store());
   const gatePage = () => Promise.resolve({ rows: [] });
   const serving = registrationLedger({
     ...deps,

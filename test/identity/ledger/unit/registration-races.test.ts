@@ -9,7 +9,7 @@ import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../../shared/identity/rows/endpoints.ts";
 import { gateMayMove } from "../../../../shared/identity/rows/gate-machine.ts";
 import { type Death, SimulatedCrash, type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { OWNER } from "../../../support/plane-dependencies.ts";
+import { OWNER } from "../../../support/authority-dependencies.ts";
 import {
   A,
   B,

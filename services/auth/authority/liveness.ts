@@ -1,0 +1,96 @@
+/**
+ * Asks the NATS servers whether a connection in our own account is still open, to detect a dead auth process.
+ *
+ * A server never reuses a connection ID, and gets a new server ID when it restarts. A connection is therefore gone if
+ * its server does not list it, or if its server is absent from a server list that is known to be complete. Anything
+ * else is unknown, and must never be treated as gone.
+ */
+import { z } from "zod";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Gather, createGather, tryParseReply } from "../../../shared/core/broker/cluster/gather.ts";
+import { isServerTracked, listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
+import { sys } from "../../../shared/core/contract/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { ConnectionTuple } from "../../../shared/identity/rows/actors.ts";
+
+export type Liveness =
+  | { readonly kind: "live" }
+  | { readonly kind: "gone" }
+  | { readonly kind: "unknown"; readonly why: string };
+
+export const LIVE: Liveness = { kind: "live" };
+export const GONE: Liveness = { kind: "gone" };
+
+/** A pair of connections is live if either is, and gone only if both are. */
+export function combineLiveness(first: Liveness, second: Liveness): Liveness {
+  const found = [first, second];
+  return found.find(({ kind }) => kind === "live") ?? found.find(({ kind }) => kind === "unknown") ?? GONE;
+}
+
+export async function connectionLiveness(
+  connection: Pick<Connection, "nc" | "inboxPrefix">,
+  { serverId, cid }: Pick<ConnectionTuple, "serverId" | "cid">,
+): Promise<Liveness> {
+  const gather = createGather(connection);
+  const { servers, gap: whyIncomplete } = await listBrokerServers(gather);
+  if (whyIncomplete === undefined && !servers.some(({ id }) => id === serverId)) return GONE;
+  const isOpen = await serverHasConnection(gather, serverId, cid);
+  if (isOpen === undefined)
+    return { kind: "unknown", why: whyIncomplete ?? `server ${serverId} did not list its connections` };
+  return isOpen ? LIVE : GONE;
+}
+
+/**
+ * Throws unless these connections are on JetStream servers. The cluster still lists a JetStream server that stops
+ * responding. Any other server drops off the list, so `connectionLiveness` would wrongly report its connections as gone.
+ */
+export async function assertJetStreamMembers(
+  connection: Pick<Connection, "nc" | "inboxPrefix">,
+  connectionIds: readonly Pick<ConnectionTuple, "serverId">[],
+): Promise<void> {
+  // A standalone server cannot be missing from its own list.
+  if (connection.nc.info?.cluster === undefined) return;
+  const gather = createGather(connection);
+  const ids = [...new Set(connectionIds.map(({ serverId }) => serverId))];
+  await Promise.all(
+    ids.map(async (id) => {
+      const isTracked = await isServerTracked(gather, id);
+      if (isTracked === true) return;
+      if (isTracked === undefined) throw membershipUnknown(id);
+      throw notExecuted(
+        ErrorCode.FailedPrecondition,
+        `cannot become the primary through server ${id}: it does not belong to the JetStream group of its cluster`,
+        "list only JetStream servers in the auth service's COTAL_SERVERS",
+      );
+    }),
+  );
+}
+
+const membershipUnknown = (id: string): CotalError =>
+  notExecuted(
+    ErrorCode.Unavailable,
+    `cannot become the primary through server ${id}: it did not report its JetStream group membership`,
+    "this is retried automatically; restart any server that was started before the accounts last changed",
+  );
+
+const ConnzResponse = z.looseObject({
+  server: z.looseObject({ id: z.string() }),
+  data: z.looseObject({ connections: z.array(z.looseObject({ cid: z.number() })) }),
+});
+
+/** Returns `undefined` if the server does not respond. */
+async function serverHasConnection(gather: Gather, serverId: string, cid: number): Promise<boolean | undefined> {
+  let isOpen: boolean | undefined;
+  await gather(sys.ownConnections, JSON.stringify({ cid }), (answers) => {
+    const response = tryParseReply(answers.at(-1), (item) => ConnzResponse.parse(item.json()));
+    if (response?.server.id !== serverId) return false;
+    isOpen = response.data.connections.some((item) => item.cid === cid);
+    return true;
+  });
+  return isOpen;
+}
+
+/** Identifies a connection by server and connection ID. Returns `undefined` while it is disconnected. */
+export function tupleOf({ info }: Pick<Connection["nc"], "info">, userNkey: string): ConnectionTuple | undefined {
+  return info === undefined ? undefined : { serverId: info.server_id, cid: info.client_id, userNkey };
+}

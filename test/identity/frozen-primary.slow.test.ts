@@ -1,0 +1,126 @@
+/** Only one process is a space's primary, even across freezes (§13.13). */
+import { randomBytes } from "node:crypto";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
+import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
+import { PrimaryRow } from "../../shared/identity/rows/actors.ts";
+import { createCaller } from "../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { Outcome } from "../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { daemonCredential, freshHolder } from "../support/holders.ts";
+import { OWNER } from "../support/authority-dependencies.ts";
+import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
+import { stopProcess } from "../support/stopped.ts";
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+
+const HELD = "Became the primary auth process";
+const LOST = "Ledger scanner failed";
+const WAITS = "Another auth process is the primary";
+const { auth: bucket } = spaceNames("main").bucket;
+
+let space: TestSpace;
+let store: NatsConnection;
+let first: AuthService;
+let second: AuthService;
+beforeAll(async () => {
+  space = await startSpace({ auth: "user" });
+  store = await space.store();
+  first = await startAuthService(space, { waitMs: 60_000 });
+  second = await startAuthService(space, { name: "second", waitMs: 60_000 });
+}, 120_000);
+afterAll(() => space.stop());
+
+async function primary(): Promise<PrimaryRow | undefined> {
+  const entry = await leaderLast(store, bucketStream(bucket), kvKey(bucket, "plane")).catch(() => undefined);
+  return entry === undefined ? undefined : PrimaryRow.parse(JSON.parse(new TextDecoder().decode(entry.data)));
+}
+
+/** Calls as the operator, and says which process has answered. */
+async function operator() {
+  const credential = readCredsFile(trustPaths(space.state).operatorCreds("main"));
+  const { nc, inboxPrefix } = await space.open(credential);
+  const { principal, uid } = credential.view;
+  const caller = { principal, uid };
+  const denials = watchDenials(nc);
+  const call = createCaller({ nc, space: "main", caller, name: "operator", inboxPrefix, denials, random: randomBytes });
+  return { call, flush: () => nc.flush() };
+}
+
+const times = (log: string, words: string): number => log.split(words).length - 1;
+const WAIT = { timeout: 60_000 } as const;
+
+test("PI.01 a frozen primary keeps its role until verified gone, and does not regain it on resuming", async () => {
+  await expect.poll(() => first.log(), WAIT).toContain(HELD);
+  await expect.poll(() => second.log(), WAIT).toContain(WAITS);
+  const before = await primary();
+  stopProcess(first.pid());
+  try {
+    // Its connection is still open, so a third process must wait too.
+    const third = await startAuthService(space, { name: "third", waitMs: 60_000 });
+    await expect.poll(() => third.log(), WAIT).toContain(WAITS);
+    await third.stop();
+    expect(await primary()).toEqual(before);
+    expect(second.log()).not.toContain(HELD);
+    // Stopping the broker closes its connection for certain.
+    await space.broker.kill();
+    await space.broker.restart();
+    await expect.poll(() => second.log(), WAIT).toContain(HELD);
+  } finally {
+    process.kill(first.pid(), "SIGCONT");
+  }
+  await expect.poll(() => first.log(), WAIT).toContain(LOST);
+  await expect.poll(() => times(first.log(), WAITS), WAIT).toBe(1);
+  const after = await primary();
+  expect(after).toMatchObject({ state: "held" });
+  expect(after?.claimId).not.toBe(before?.claimId);
+  // It never held it again, and nobody was restarted.
+  expect([times(first.log(), HELD), times(second.log(), HELD)]).toEqual([1, 1]);
+}, 240_000);
+
+test("PI.01 W132.12 a frozen primary that was replaced executes no queued request", async () => {
+  const before = await primary();
+  if (before === undefined) throw new Error("there is no primary");
+  const scope = { ...freshHolder(OWNER, "evictor"), space: "main", spaceAccounts: [] };
+  const system = await space.connect(await daemonCredential(space, "connection-evictor", "system", scope));
+  const { call, flush } = await operator();
+  const granted = (actor: string) =>
+    call(EndpointName.Auth, "actor-grant", { owner: OWNER, actor }, { deadlineMs: 60_000 });
+  const { epoch } = await granted("before");
+  stopProcess(second.pid());
+  try {
+    // Kick only the scanners, so that it still receives commands.
+    for (const { serverId, cid } of [before.ledger, before.records]) {
+      await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), LONG_TIMEOUT);
+    }
+    await expect.poll(() => times(first.log(), HELD), WAIT).toBe(2);
+    const asked = Array.from({ length: 24 }, (_, n) => granted(`meanwhile${n}`));
+    await flush();
+    process.kill(second.pid(), "SIGCONT");
+    const answers = await Promise.allSettled(asked);
+    const done = answers.flatMap((one) => (one.status === "fulfilled" ? [one.value.epoch] : []));
+    const refused = answers.flatMap((one) => (one.status === "rejected" ? [one.reason as unknown] : []));
+    // The new holder is the current incarnation, even if its process is older.
+    expect(done.length).toBeGreaterThan(0);
+    expect(Math.min(...done)).toBeGreaterThan(epoch);
+    expect(refused.length).toBeGreaterThan(0);
+    // Its replies now have a stale epoch (§13.2) and report that nothing ran.
+    for (const one of refused) expect(one).toMatchObject({ outcome: Outcome.NotExecuted });
+  } finally {
+    process.kill(second.pid(), "SIGCONT");
+  }
+  await expect.poll(() => second.log(), WAIT).toContain(LOST);
+}, 240_000);
+
+test("PI.01 a new actor's sign-in waits during a handover", async () => {
+  // The first is its holder by now: the second was kicked out of it.
+  await expect.poll(() => times(second.log(), WAITS), WAIT).toBeGreaterThan(1);
+  await first.kill("SIGKILL");
+  expect(await second.signIn("meanwhile")).toMatchObject({ actor: "meanwhile" });
+  await first.restart();
+}, 120_000);
