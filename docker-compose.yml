@@ -194,7 +194,7 @@ services:
     environment:
       <<: *auth
       COTAL_AUTH_ROLES: edge
-      COTAL_AUTH_FACE: ${COTAL_AUTH_FACE:-0.0.0.0:7480}
+      COTAL_AUTH_FACE: ${COTAL_AUTH_LOOPBACK:-${COTAL_AUTH_FACE:-0.0.0.0:7480}}
       COTAL_AUTH_FACE_CAPABILITY: /keys/{space}/face.capability
       COTAL_AUTH_FACE_FILE: /tmp/exchange-{space}.json
       COTAL_AUTH_PUBLIC: ${COTAL_AUTH_PUBLIC:-}
@@ -291,7 +291,7 @@ services:
     networks: [plane, outside]
     # Plain HTTP, so both must stay on 127.0.0.1.
     ports:
-      - "127.0.0.1:${COTAL_FACE_PORTS:-7480}:7480"
+      - "127.0.0.1:${COTAL_LOOPBACK_PORT:-${COTAL_FACE_PORTS:-7480}}:7480"
       - "127.0.0.1:${COTAL_SERVING_PORTS:-7580}:7580"
     healthcheck: { test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/7480"] }
     deploy: { resources: { limits: { cpus: "1", memory: 256m } } }

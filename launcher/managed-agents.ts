@@ -33,7 +33,7 @@ export function userManagerSettings(): Record<string, string> {
 export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
   return {
     COTAL_MANAGER_DATA: launcherPaths(state).managed("{space}"),
-    COTAL_MANAGER_EXCHANGE: launcherPaths(state).face("{space}"),
+    COTAL_MANAGER_EXCHANGE: launcherPaths(state).exchangeFile("{space}"),
     COTAL_MANAGER_WORKSPACE: process.cwd(),
     ...(process.env["COTAL_MANAGER_WORKSPACE"]
       ? {}

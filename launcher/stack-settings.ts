@@ -86,7 +86,7 @@ export function daemonEnv(
   // The development issuer signs in anyone who can read the state directory. `cotal up` prints a warning.
   return {
     ...env,
-    COTAL_AUTH_FACE_FILE: launcherPaths(state).face("{space}"),
+    COTAL_AUTH_LOOPBACK_FILE: launcherPaths(state).exchangeFile("{space}"),
     COTAL_AUTH_DEV_ISSUER: "true",
     // Signing in creates the actor, so it needs no grant beforehand.
     COTAL_AUTH_POLICY: "auto",

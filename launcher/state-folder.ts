@@ -49,7 +49,7 @@ export function launcherPaths(state: string) {
     logs: join(state, "logs"),
     log,
     /** Holds the token exchange's URL and its access secret, which changes at each start. */
-    face: (space: string) => join(state, "run", `exchange-${space}.json`),
+    exchangeFile: (space: string) => join(state, "run", `exchange-${space}.json`),
     /** The manager's data directory, and in it the personas that `cotal team up` installs. */
     managed: (space: string) => join(state, "spaces", space, "managed"),
     installedPersonas: (space: string) => join(state, "spaces", space, "managed", "personas"),

@@ -112,7 +112,7 @@ export function exchangeAt(location: LoginLocation, url: string | undefined): Ex
 
 /** Reads the address and access secret (`capability`) that the local auth service wrote when it started. */
 function readLocalExchange({ state, space }: LoginLocation): ExchangeAt {
-  const path = launcherPaths(state).face(space);
+  const path = launcherPaths(state).exchangeFile(space);
   let text: string;
   try {
     text = readFileSync(path, "utf8");

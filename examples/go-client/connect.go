@@ -146,13 +146,13 @@ type exchangeReply struct {
 
 // exchange trades an ID token for a bearer. Without a token file, it asks a local space's development issuer.
 func exchange(s settings) (reply exchangeReply, err error) {
-	face := exchangeFace{URL: strings.TrimSuffix(s.exchange, "/")}
+	listener := exchangeListener{URL: strings.TrimSuffix(s.exchange, "/")}
 	if !strings.Contains(s.exchange, "://") {
 		file, err := os.ReadFile(s.exchange)
 		if err != nil {
 			return reply, err
 		}
-		if json.Unmarshal(file, &face) != nil {
+		if json.Unmarshal(file, &listener) != nil {
 			return reply, fmt.Errorf("%s is not an exchange file", s.exchange)
 		}
 	}
@@ -161,30 +161,33 @@ func exchange(s settings) (reply exchangeReply, err error) {
 		var file []byte
 		file, err = os.ReadFile(s.tokenFile)
 		user.IDToken = strings.TrimSpace(string(file))
-	} else if face.Capability != "" {
-		err = face.post("/dev/token", map[string]string{}, &user)
+	} else if listener.AccessSecret != "" {
+		err = listener.post("/dev/token", map[string]string{}, &user)
 	} else {
 		err = errors.New("name a file that has your ID token with -token-file")
 	}
 	if err != nil {
 		return reply, err
 	}
-	err = face.post("/exchange", map[string]string{"space": s.space, "actor": s.actor, "idToken": user.IDToken}, &reply)
+	err = listener.post("/exchange", map[string]string{"space": s.space, "actor": s.actor, "idToken": user.IDToken}, &reply)
 	return reply, err
 }
 
-// exchangeFace is an HTTP listener of the exchange. Only the loopback one has a capability.
-type exchangeFace struct{ URL, Capability string }
+// exchangeListener is an HTTP listener of the exchange. Only the loopback one has an access secret.
+type exchangeListener struct {
+	URL          string
+	AccessSecret string `json:"capability"`
+}
 
-func (face exchangeFace) post(path string, body map[string]string, reply any) error {
+func (listener exchangeListener) post(path string, body map[string]string, reply any) error {
 	encoded, _ := json.Marshal(body)
-	request, err := http.NewRequest(http.MethodPost, face.URL+path, bytes.NewReader(encoded))
+	request, err := http.NewRequest(http.MethodPost, listener.URL+path, bytes.NewReader(encoded))
 	if err != nil {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if face.Capability != "" {
-		request.Header.Set("X-Cotal-Capability", face.Capability)
+	if listener.AccessSecret != "" {
+		request.Header.Set("X-Cotal-Capability", listener.AccessSecret)
 	}
 	response, err := (&http.Client{Timeout: timeout}).Do(request)
 	if err != nil {

@@ -157,7 +157,7 @@ export function generateConfiguration(): Generated[] {
     `Under \`cotal up\` the broker listens on 127.0.0.1, on port ${DEFAULT_PORT} unless you pass \`--port\`. The state directory`,
     "remembers the port. Each daemon serves `/livez`, `/readyz` and `/metrics` on its own port, which it logs.",
     "For each space, the auth service also serves a token exchange for local programs on a free port of 127.0.0.1. It writes",
-    "the address and access secret to the file named by `COTAL_AUTH_FACE_FILE`. `COTAL_AUTH_PUBLIC` adds a public exchange\nover TLS.",
+    "the address and access secret to the file named by `COTAL_AUTH_LOOPBACK_FILE`. `COTAL_AUTH_PUBLIC` adds a public exchange\nover TLS.",
     "Each exchange also serves the keys that verify bearer tokens at `/jwks`, and its space's health at `/livez` and `/readyz`.\n",
     ...DAEMON_NAMES.flatMap((name) => [`## The daemon ${code(name)}\n`, settingsTable(DAEMON_DOCS[name].config)]),
     "## The console server\n",

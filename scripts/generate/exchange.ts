@@ -103,7 +103,7 @@ export function exchangeOpenApi() {
         accessSecret: {
           type: "apiKey",
           in: "header",
-          name: shape.ExchangeHeader.Capability,
+          name: shape.ExchangeHeader.AccessSecret,
           description: "The field `capability` of run/exchange-SPACE.json in the state directory.",
         },
       },

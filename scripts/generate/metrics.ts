@@ -18,7 +18,7 @@ principal, channel or secret. After 100 distinct values of a label, further ones
 [Monitoring](../operations/monitoring.md) says which to watch, and the [glossary](glossary.md) defines
 the terms, such as primary auth process, ledger and member group.
 
-The label \`code\` is an [error code](errors.md#error-codes), \`group\` is a member group, and \`face\` is a listener of the
+The label \`code\` is an [error code](errors.md#error-codes), \`group\` is a member group, and \`listener\` (or \`face\`) is a listener of the
 token exchange: \`loopback\` or \`public\`.`;
 
 export function generateMetrics(): Generated[] {

@@ -77,9 +77,9 @@ const PROOF_LABELS: Readonly<Record<AuthenticationKind, string>> = {
 };
 
 function views(): string {
-  const rows = Object.entries(VIEWS).map(([name, { faces, proof, scope, unissued }]) => [
+  const rows = Object.entries(VIEWS).map(([name, { listeners, proof, scope, unissued }]) => [
     code(name),
-    unissued === true ? "none" : faces.join(", "),
+    unissued === true ? "none" : listeners.join(", "),
     proof.map((kind) => PROOF_LABELS[kind]).join(", or "),
     scope === undefined ? "none" : code(scope),
   ]);

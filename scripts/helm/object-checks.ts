@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { consoleConfig } from "../../console/server/config.ts";
 import { authConfig } from "../../services/auth/config.ts";
 import { idpSettings } from "../../services/auth/idp-settings.ts";
-import { operatorFaces } from "../../services/auth/operator-face.ts";
-import { publicFaces } from "../../services/auth/public-faces.ts";
+import { loopbackListeners } from "../../services/auth/loopback-listeners.ts";
+import { publicListeners } from "../../services/auth/public-listeners.ts";
 import { deliveryConfig } from "../../services/delivery/config.ts";
+import { variableNames } from "../../shared/daemon/process/config.ts";
 import { managerConfig } from "../../services/manager/config.ts";
 import { provisionerConfig } from "../../services/provisioner/config.ts";
 import { servingConfig } from "../../services/serving/config.ts";
@@ -38,11 +39,11 @@ function checkDaemon(name: DaemonName, pod: PodSpec): void {
 
   const env = environment(pod);
   const { values } = CONFIGS[name].read({ env });
-  const settings = Object.values(CONFIGS[name].settings).map((setting) => setting.env);
+  const settings = variableNames(CONFIGS[name].settings);
   const known = new Set<string>([...settings, "COTAL_DEPLOYMENT", "COTAL_HELM_RELEASE"]);
   for (const key of Object.keys(env)) assert(known.has(key) || !key.startsWith("COTAL_"), `${name} ignores ${key}`);
   if (name === "auth") {
-    for (const parse of [idpSettings, operatorFaces, publicFaces]) parse(authConfig.read({ env }).values);
+    for (const parse of [idpSettings, loopbackListeners, publicListeners]) parse(authConfig.read({ env }).values);
   }
 
   const mounted = pod.volumes.flatMap(({ secret }) => secret?.secretName ?? []);

@@ -21,7 +21,7 @@ const START_FIRST = [
   "test/messaging/delivery/{anycast,connection-checker}.*",
   "test/agents/agents.*",
   "test/profiles/attacks.*",
-  "test/identity/unit/{authorities,http,public-face,cli-sign-in}.*",
+  "test/identity/unit/{authorities,http,public-listener,cli-sign-in}.*",
   "test/daemon/unit/lifecycle.*",
   "test/core/unit/total.*",
 ];

@@ -8,11 +8,11 @@ import { DEFAULT_LIMIT_SIZES } from "./edge/connect-limits.ts";
 import { DEFAULT_MAX_EXCHANGES } from "./edge/exchange.ts";
 import { MAX_CHAT_SLOTS } from "../../shared/identity/rows/chat-sessions.ts";
 import { DEFAULT_ALGORITHMS } from "./edge/idp.ts";
-import { TLS_SETTING } from "./edge/face-tls.ts";
+import { TLS_SETTING } from "./edge/tls-settings.ts";
 import { DEFAULT_MAX_KEY_AGE_SECONDS } from "./edge/issuer-keys.ts";
 import { DEFAULT_PROBES } from "./edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
-import { FACE_SETTING, type PublicEntry, networks, publicEntries } from "./public-faces.ts";
+import { LISTENER_SETTING, type PublicEntry, networks, publicEntries } from "./public-listeners.ts";
 import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/delegation/contract/handles.ts";
 
 const perMinute = wholeNumber(1, 1_000_000);
@@ -166,34 +166,38 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     doc: "Signs in a single user without authentication, on the loopback exchange only. For local development.",
     example: "true",
   }),
-  faceFile: setting({
-    env: "COTAL_AUTH_FACE_FILE",
+  exchangeFile: setting({
+    env: "COTAL_AUTH_LOOPBACK_FILE",
+    alias: "COTAL_AUTH_FACE_FILE",
     schema: line,
     default: "/run/cotal/exchange-{space}.json",
     doc: "File in which local programs find the loopback exchange's address and access secret.",
     example: "/run/user/1000/cotal/exchange-{space}.json",
   }),
-  facePort: setting({
-    env: FACE_SETTING.port,
+  loopbackPort: setting({
+    env: LISTENER_SETTING.port,
+    alias: "COTAL_AUTH_FACE_PORT",
     schema: listenPort,
     default: 0,
     doc: "Port of the loopback exchange. 0 picks a free port, and is required if the process serves several spaces.",
     example: "8443",
   }),
-  face: setting<readonly PublicEntry[] | undefined>({
-    env: FACE_SETTING.face,
+  loopback: setting<readonly PublicEntry[] | undefined>({
+    env: LISTENER_SETTING.loopback,
+    alias: "COTAL_AUTH_FACE",
     schema: publicEntries.optional(),
     doc: "For containers: each space's loopback exchange address, in the format of `COTAL_AUTH_PUBLIC`. Publish the port only to the host's 127.0.0.1. If unset, it listens on 127.0.0.1.",
     example: "main=0.0.0.0:7480",
   }),
-  faceCapability: setting<string | undefined>({
-    env: FACE_SETTING.capability,
+  secretFile: setting<string | undefined>({
+    env: LISTENER_SETTING.secretFile,
+    alias: "COTAL_AUTH_FACE_CAPABILITY",
     schema: line.optional(),
     doc: "For containers: file containing the loopback exchange's access secret, shared by all instances; `{space}` is replaced by the space's name. If unset, each start generates one.",
     example: "/keys/{space}/face.capability",
   }),
   public: setting<readonly PublicEntry[] | undefined>({
-    env: FACE_SETTING.public,
+    env: LISTENER_SETTING.public,
     schema: publicEntries.optional(),
     doc: "Public exchange addresses, as comma-separated `space=address:port`. Omit `space=` if only one space is served. If unset, there is no public exchange.",
     example: "main=0.0.0.0:8443,lab=[::]:8444",

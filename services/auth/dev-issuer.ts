@@ -14,14 +14,14 @@ import { type JWK, SignJWT, createLocalJWKSet, importJWK } from "jose";
 import { ExchangePath } from "../../shared/identity/contract/exchange.ts";
 import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
-import type { FaceRoute } from "./edge/http.ts";
+import type { HttpRoute } from "./edge/http.ts";
 import { type IdentityProvider, ProofFault, createIdentityProvider } from "./edge/idp.ts";
 import { type Principal, principal } from "../../shared/core/contract/principals.ts";
 import { ownerToken } from "../../shared/identity/keys/owner.ts";
 import type { AuthKeys } from "./keys.ts";
 
 export const DEV_ISSUER_NOTICE =
-  "THE DEVELOPMENT ISSUER IS ON: anyone who can read the exchange's capability file is signed in as this space's user";
+  "THE DEVELOPMENT ISSUER IS ON: anyone who can read the exchange's access secret is signed in as this space's user";
 
 const ISSUER = "https://dev-issuer.cotal.invalid/";
 const ALGORITHM = "EdDSA";
@@ -37,8 +37,8 @@ export type DevIssuerOptions = {
 
 export type DevIssuer = {
   readonly issuer: string;
-  /** For the loopback face. */
-  readonly routes: readonly FaceRoute[];
+  /** For the loopback listener. */
+  readonly routes: readonly HttpRoute[];
   readonly token: () => Promise<string>;
   /** Returns a provider that verifies development tokens and passes all others to `other`. */
   readonly withFallback: (other: IdentityProvider | undefined) => IdentityProvider;

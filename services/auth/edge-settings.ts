@@ -11,9 +11,9 @@ import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
 import { DEFAULT_LIMIT_SIZES, type LimitSizes } from "./edge/connect-limits.ts";
 import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 import { idpSettings } from "./idp-settings.ts";
-import { operatorFaces } from "./operator-face.ts";
+import { loopbackListeners } from "./loopback-listeners.ts";
 import type { EdgeSettings } from "./open-edge.ts";
-import { publicFaces } from "./public-faces.ts";
+import { publicListeners } from "./public-listeners.ts";
 import type { AuthValues } from "./config.ts";
 import type { LogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
 import { setupCommand } from "../../shared/core/keys/deployment.ts";
@@ -40,7 +40,7 @@ export function edgeSettings(
   const exchanges = metrics.counter({
     name: `${metrics.prefix}exchanges_total`,
     help: "Token exchanges, by listener and result.",
-    labels: ["space", "face", "result"],
+    labels: ["space", "listener", "face", "result"],
   });
   const exchangeSeconds = metrics.histogram({
     name: `${metrics.prefix}exchange_duration_seconds`,
@@ -54,16 +54,16 @@ export function edgeSettings(
   }
   const onFetch = keyFetchTelemetry(context);
   const onTls = tlsTelemetry(context);
-  const publicFace = publicFaces(values);
-  const operatorFace = operatorFaces(values);
+  const publicListener = publicListeners(values);
+  const loopbackListener = loopbackListeners(values);
   // An event with a `cause` (a thrown error) counts as a fault, and any other as a rejection.
   const limiterFor = (cause: unknown): LogLimiter => (cause === undefined ? logLimiters.refusals : logLimiters.faults);
   return (space) => ({
     idp: idp && { ...idp, onFetch: onFetch(space) },
     devIssuer: values.devIssuer,
-    faceFile: values.faceFile,
-    operatorFace: operatorFace(space),
-    publicFace: publicFace(space),
+    exchangeFile: values.exchangeFile,
+    loopbackListener: loopbackListener(space),
+    publicListener: publicListener(space),
     clientServers: values.clientServers,
     connects: values.connects,
     limits: limitSizes(values),
@@ -95,14 +95,16 @@ export function edgeSettings(
         limiterFor(cause)((dropped) => log.info("denied", { space, principal, reason: line, err: cause, ...dropped }));
       }
     },
-    onExchange: ({ face, result, principal, milliseconds, cause }) => {
-      exchanges.inc({ space, face, result });
+    onExchange: ({ listener, result, principal, milliseconds, cause }) => {
+      // `face` is the earlier name of `listener`.
+      const labels = { space, listener, face: listener, result };
+      exchanges.inc(labels);
       exchangeSeconds.observe({ space }, milliseconds / 1000);
-      const fields = { space, face, result, principal };
+      const fields = { ...labels, principal };
       if (cause === undefined) log.debug("exchanged", fields);
       else logLimiters.faults((dropped) => log.warn("Token exchange failed", { ...fields, err: cause, ...dropped }));
     },
-    onFace: ({ route, status, reason, cause }) => {
+    onResponse: ({ route, status, reason, cause }) => {
       if (status < 500) return;
       const fields = { space, route, status, reason, err: cause };
       limiterFor(cause)((dropped) => log.warn("HTTP request failed", { ...fields, ...dropped }));

@@ -5,13 +5,13 @@
 import { badRequest } from "../../shared/core/contract/errors.ts";
 import { parseClaimRule } from "./edge/claim-rules.ts";
 import { checkAddress } from "./edge/issuer-keys.ts";
-import type { FaceSettings } from "./open-faces.ts";
+import type { ListenerSettings } from "./open-listeners.ts";
 import type { AuthValues } from "./config.ts";
 
 const SET_BOTH = "set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE";
 
 /** Returns `undefined` if no provider is configured or needed. Throws `bad-request` if the settings conflict. */
-export function idpSettings(values: AuthValues): FaceSettings["idp"] {
+export function idpSettings(values: AuthValues): ListenerSettings["idp"] {
   const { idpIssuer: issuer, idpAudience: audience, idpJwks: jwks, idpDmReaderAudience: dmReaderAudience } = values;
   if (issuer === undefined || audience === undefined) {
     if (issuer !== undefined) throw badRequest("COTAL_IDP_ISSUER is set, but COTAL_IDP_AUDIENCE is not", SET_BOTH);

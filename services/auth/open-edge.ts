@@ -7,14 +7,14 @@ import { type CalloutEvent, DEFAULT_ANSWER_MS, serveCallout } from "./edge/callo
 import { type LimitSizes, createConnectLimits } from "./edge/connect-limits.ts";
 import { instanceLogin } from "./edge/instance-admission.ts";
 import type { AuthKeys } from "./keys.ts";
-import { type FaceSettings, type FaceSource, type OpenFaces, openFaces } from "./open-faces.ts";
+import { type ListenerSettings, type ListenerSource, type OpenListeners, openListeners } from "./open-listeners.ts";
 import type { Chat } from "./authority/chat/chat.ts";
 import { delegatedLogin } from "./delegation/admission.ts";
 import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
 import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
 import { watchFullStore } from "./edge/full-store.ts";
 
-export type EdgeSettings = FaceSettings & {
+export type EdgeSettings = ListenerSettings & {
   /** Maximum concurrent callout requests. */
   readonly connects: number;
   readonly limits: LimitSizes;
@@ -22,10 +22,10 @@ export type EdgeSettings = FaceSettings & {
 };
 
 export type EdgeSource = EdgeSettings &
-  Pick<FaceSource, "primary"> & {
+  Pick<ListenerSource, "primary"> & {
     readonly space: string;
     readonly keys: AuthKeys;
-    readonly authority: FaceSource["authority"];
+    readonly authority: ListenerSource["authority"];
     readonly ledger: LedgerStore;
     readonly chat: Chat;
     /** The callout user's connection in the auth account. */
@@ -37,7 +37,7 @@ export type EdgeSource = EdgeSettings &
 
 export type OpenEdge = {
   /** URLs of the HTTP listeners. */
-  readonly faces: OpenFaces["urls"];
+  readonly listeners: OpenListeners["urls"];
   /** Settles when the callout subscription ends. */
   readonly ended: Promise<unknown>;
   readonly stopIntake: () => Promise<void>;
@@ -79,12 +79,12 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
   });
   try {
     const isReady = (): boolean => source.isReady() && callout.isUp();
-    const faces = await openFaces({ ...source, scope, limits, fullStore, isReady });
+    const listeners = await openListeners({ ...source, scope, limits, fullStore, isReady });
     return {
-      faces: faces.urls,
+      listeners: listeners.urls,
       ended: served.ended,
       stopIntake: async () => {
-        await faces.close();
+        await listeners.close();
         await served.stop();
       },
     };

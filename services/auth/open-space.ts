@@ -167,5 +167,5 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     scope.onStop(edge.stopIntake);
     scope.reopenOn(edge.ended);
   }
-  return { summary: { ...summarise({ me, incarnation, front }), exchange: edge?.faces }, authority, isPrimary };
+  return { summary: { ...summarise({ me, incarnation, front }), exchange: edge?.listeners }, authority, isPrimary };
 }

@@ -127,7 +127,7 @@ async function shareSpace(): Promise<Laptop["session"]> {
     COTAL_HEALTH_PORT: "0",
     COTAL_AUTH_ROLES: "edge",
     COTAL_AUTH_DEV_ISSUER: "false",
-    COTAL_AUTH_FACE_FILE: file("face.json"),
+    COTAL_AUTH_LOOPBACK_FILE: file("exchange.json"),
     COTAL_AUTH_PUBLIC: `127.0.0.1:${publicPort}`,
     COTAL_AUTH_PUBLIC_TLS_CERT: file("cert"),
     COTAL_AUTH_PUBLIC_TLS_KEY: file("key"),
@@ -137,10 +137,10 @@ async function shareSpace(): Promise<Laptop["session"]> {
   });
   cleanup.defer(() => edge.kill("SIGTERM"));
   await edge.ready;
-  const face = LocalExchangeFile.parse(JSON.parse(readFileSync(file("face.json"), "utf8")));
-  await Promise.all([forward(PORTS.exchange, publicPort), forward(PORTS.loopback, Number(new URL(face.url).port))]);
+  const listener = LocalExchangeFile.parse(JSON.parse(readFileSync(file("exchange.json"), "utf8")));
+  await Promise.all([forward(PORTS.exchange, publicPort), forward(PORTS.loopback, Number(new URL(listener.url).port))]);
   const open = (actor: string) =>
-    space.openSession({ kind: "user", space: "main", actor, exchange: () => face, idToken: async () => idToken });
+    space.openSession({ kind: "user", space: "main", actor, exchange: () => listener, idToken: async () => idToken });
   await space.json("actor", "grant", `${(await open("first")).me.principal.owner}.cli`, "--capability", CAPABILITIES);
   return open("cli");
 }

@@ -28,14 +28,14 @@ export type Load =
   | {
       readonly kind: "exchanges";
       /** Used round-robin. */
-      readonly faces: readonly Face[];
+      readonly listeners: readonly ListenerKind[];
       /** Reused as often as needed. */
       readonly bodies: readonly string[];
       readonly count: number;
       readonly inFlight: number;
     };
 
-export type Face = { readonly url: string; readonly headers: Readonly<Record<string, string>> };
+export type ListenerKind = { readonly url: string; readonly headers: Readonly<Record<string, string>> };
 
 /** Individual and total durations. */
 export type Taken = { readonly each: readonly number[]; readonly ms: number };
@@ -104,7 +104,7 @@ async function comeIn({ port, sentinel, again = 0 }: Extract<Load, { kind: "conn
 
 const agent = new Agent({ keepAlive: true });
 
-function exchangeOnce({ url, headers }: Face, body: string): Promise<number> {
+function exchangeOnce({ url, headers }: ListenerKind, body: string): Promise<number> {
   return new Promise((resolve, reject) => {
     const began = performance.now();
     const asked = request(url, { method: "POST", agent, headers: { "content-type": "application/json", ...headers } });
@@ -137,6 +137,6 @@ answerParent(async (load: Load): Promise<Taken | undefined> => {
     case "connects":
       return taken(load.count, load.inFlight, () => comeIn(load));
     case "exchanges":
-      return taken(load.count, load.inFlight, (n) => exchangeOnce(inTurn(load.faces, n), inTurn(load.bodies, n)));
+      return taken(load.count, load.inFlight, (n) => exchangeOnce(inTurn(load.listeners, n), inTurn(load.bodies, n)));
   }
 });

@@ -11,7 +11,7 @@ import { LAUNCHER_ENV } from "../support/retained-memory.ts";
 import { startIdentityProvider } from "../support/identity-provider.ts";
 import { startSpace } from "../support/space.ts";
 import type { BareSetup, BareUp } from "./callout-bare.ts";
-import type { Face, Load, Seat, Taken } from "./callout-load.ts";
+import type { ListenerKind, Load, Seat, Taken } from "./callout-load.ts";
 import { ask, endChild } from "./child.ts";
 import { type SideName, pipelined } from "./jobs.ts";
 
@@ -29,7 +29,7 @@ export type Crowd = {
 };
 
 /** What clients need to connect to one side. */
-type Side = { readonly sentinel: string; readonly faces: Face[] };
+type Side = { readonly sentinel: string; readonly listeners: ListenerKind[] };
 
 type Order = { readonly count: number; readonly inFlight: number };
 
@@ -63,7 +63,10 @@ export async function openCalloutSetup(
     undo.push(() => space.stop());
     const proof = { issuer: idp.issuer, audience: CLIENT, jwks: `${idp.issuer}/jwks` };
     const services: AuthService[] = [];
-    const sides: Record<SideName, Side> = { ours: { sentinel: "", faces: [] }, bare: { sentinel: "", faces: [] } };
+    const sides: Record<SideName, Side> = {
+      ours: { sentinel: "", listeners: [] },
+      bare: { sentinel: "", listeners: [] },
+    };
     const addOurs = async (): Promise<AuthService> => {
       const service = await startAuthService(space, {
         name: `auth-${services.length}`,
@@ -71,10 +74,10 @@ export async function openCalloutSetup(
       });
       undo.push(() => service.stop());
       services.push(service);
-      const { url, capability } = service.face();
-      sides.ours.faces.push({
+      const { url, capability } = service.exchangeFile();
+      sides.ours.listeners.push({
         url: `${url}${ExchangePath.Exchange}`,
-        headers: { [ExchangeHeader.Capability]: capability },
+        headers: { [ExchangeHeader.AccessSecret]: capability },
       });
       return service;
     };
@@ -82,7 +85,7 @@ export async function openCalloutSetup(
       const keys = join(space.state, "spaces", "{space}", "auth");
       const setup: BareSetup = { url: space.url, keys, space: BARE, ...proof };
       const { sentinel, exchange } = (await ask(child("callout-bare.ts"), "setup", setup)) as BareUp;
-      sides.bare = { sentinel, faces: [...sides.bare.faces, { url: exchange, headers: {} }] };
+      sides.bare = { sentinel, listeners: [...sides.bare.listeners, { url: exchange, headers: {} }] };
     };
     const first = await addOurs();
     // Only the baseline responders serve this space, so accounts and keys are enough.
@@ -108,7 +111,7 @@ export async function openCalloutSetup(
       connects: async (side, order) =>
         (await tell({ kind: "connects", port, sentinel: sides[side].sentinel, ...order })) as Taken,
       exchanges: async (side, order) =>
-        (await tell({ kind: "exchanges", faces: sides[side].faces, bodies: texts, ...order })) as Taken,
+        (await tell({ kind: "exchanges", listeners: sides[side].listeners, bodies: texts, ...order })) as Taken,
       addResponder: async () => {
         await addOurs();
         await addBare();

@@ -40,7 +40,7 @@ test.concurrent("a restart that cannot reach the token exchange is not a crash",
   const { agents, state, stop } = await startManagedSpace();
   onTestFinished(stop);
   const agent = await agents.spawn({ persona: "helper", supervise: { maxRestarts: 1, restartWindowMs: 3_600_000 } });
-  const address = launcherPaths(state).face("main");
+  const address = launcherPaths(state).exchangeFile("main");
   renameSync(address, `${address}.moved`);
   sigkill(agent.pid);
   const log = async (): Promise<string> => JSON.stringify(await collect(agents.logs("helper")));

@@ -139,14 +139,14 @@ const ROUTES: readonly Pick<Target, "method" | "path">[] = [
 ];
 
 const SERVERS = {
-  "the loopback face": {
+  "the loopback listener": {
     routes: [...ROUTES, { method: "POST", path: ExchangePath.DevToken }, { method: "GET", path: "/dev/jwks" }],
     at: () => {
-      const { url, capability } = auth.face();
-      return { url, headers: { [ExchangeHeader.Capability]: capability } };
+      const { url, capability } = auth.exchangeFile();
+      return { url, headers: { [ExchangeHeader.AccessSecret]: capability } };
     },
   },
-  "the public face": { routes: ROUTES, at: () => ({ url: `https://127.0.0.1:${ports.public}`, headers: {} }) },
+  "the public listener": { routes: ROUTES, at: () => ({ url: `https://127.0.0.1:${ports.public}`, headers: {} }) },
   "the health server": {
     routes: ["/livez", "/readyz", "/metrics"].map((path) => ({ method: "GET", path }) as const),
     at: () => ({ url: `http://127.0.0.1:${ports.health}`, headers: {} }),

@@ -52,14 +52,14 @@ describe("with real processes", () => {
   const idToken = async (): Promise<string> =>
     DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body).idToken;
   const chatOf = (more: Partial<Parameters<typeof openChatSession>[0]> = {}): Promise<ChatSession> =>
-    openChatSession({ exchange: () => auth.face(), space: "main", idToken, ...more });
+    openChatSession({ exchange: () => auth.exchangeFile(), space: "main", idToken, ...more });
   const sessionOf = async (credentials: Parameters<typeof connect>[0]["credentials"]): Promise<Session> => {
     const session = await connect({ servers: [space.url], credentials, reconnect: { kind: "bounded", attempts: 2 } });
     open.push(session);
     return session;
   };
   const personAs = (actor: string) =>
-    sessionOf({ kind: "user", space: "main", actor, exchange: () => auth.face(), idToken });
+    sessionOf({ kind: "user", space: "main", actor, exchange: () => auth.exchangeFile(), idToken });
   const asOperator = (command: string, args: unknown) => space.call(command, args, { endpoint: EndpointName.Auth });
   const holderOf = async ({ owner, actor }: ChatSession): Promise<ChatHolderRow> => {
     const { rows } = await rowPage(store, names.bucket.auth, {

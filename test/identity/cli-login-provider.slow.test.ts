@@ -233,7 +233,7 @@ describe("by browser", () => {
 test("needs no arguments on the space's own machine", async () => {
   const away = place;
   place = { state: space.state, space: "main" };
-  symlinkSync(join("auth", "exchange-main.json"), launcherPaths(space.state).face("main"));
+  symlinkSync(join("auth", "exchange-main.json"), launcherPaths(space.state).exchangeFile("main"));
   const ran = await signIn(alice);
   expect(ran.items()).toMatchObject([{ kind: "login", by: "provider", issuer: idp.issuer }]);
   expect(kept()).not.toHaveProperty("exchange");

@@ -31,7 +31,7 @@ async function refused(...args: string[]): Promise<Item | undefined> {
   expect({ args, code: ran.code }).toEqual({ args, code: 1 });
   return ran.items().at(-1);
 }
-const face = (): { readonly url: string; readonly capability: string } =>
+const exchangeFile = (): { readonly url: string; readonly capability: string } =>
   JSON.parse(readFileSync(join(space.state, "run", "exchange-main.json"), "utf8")) as {
     url: string;
     capability: string;
@@ -120,7 +120,7 @@ describe("usage errors with sign-in", () => {
     expect(printed.at(-1)).toContain("Using #a_b for a b");
   });
 
-  test("A.08: an unknown capability is a usage error that lists the valid ones", async () => {
+  test("A.08: an unknown access secret is a usage error that lists the valid ones", async () => {
     for (const text of ["audit", "com.example.*", "provisioner"]) {
       const ran = await run("actor", "grant", "able", "--capability", `serve,${text}`);
       const error = ran.items().at(-1);
@@ -283,13 +283,13 @@ describe("an auth service that is killed", () => {
     const [before] = await done("whoami", "--as", "ann");
     const tail = space.start("tail", "--as", "bob", "--channel", "general", "--json", "--timeout", "90");
     await tail.waitForOutput('"kind":"joined"');
-    const [pid, { capability }] = [space.pid("auth"), face()];
+    const [pid, { capability }] = [space.pid("auth"), exchangeFile()];
     process.kill(pid, "SIGKILL");
     await eventually(
       () => space.run("status"),
       ({ code }) => code === 0 && space.pid("auth") !== pid && space.pid("auth") !== 0,
     );
-    expect(face().capability).not.toBe(capability);
+    expect(exchangeFile().capability).not.toBe(capability);
     const [after] = await done("whoami", "--as", "ann");
     expect([after?.["principal"], after?.["uid"]]).toEqual([before?.["principal"], before?.["uid"]]);
     await done("send", "general", "after the crash", "--as", "ann");
@@ -326,14 +326,14 @@ describe("multiple spaces and restarts", () => {
   });
 });
 
-test("no token, bearer, capability or seed is in anything that was printed or logged", () => {
+test("no token, bearer, access secret or seed is in anything that was printed or logged", () => {
   const logs = join(space.state, "logs");
   const said = [...printed, ...readdirSync(logs).map((name) => readFileSync(join(logs, name), "utf8"))].join("\n");
   expect(said.length).toBeGreaterThan(5000);
   const issuer = JSON.parse(readFileSync(join(space.state, "spaces", "main", "auth", "dev-issuer.jwk"), "utf8")) as {
     d: string;
   };
-  for (const secret of [face().capability, issuer.d]) expect(said).not.toContain(secret);
+  for (const secret of [exchangeFile().capability, issuer.d]) expect(said).not.toContain(secret);
   expect(said).not.toMatch(/eyJ[\w-]{10,}\.[\w-]{10,}\.[\w-]{10,}/);
   expect(said).not.toMatch(/\bS[UAOX][A-Z2-7]{56}\b/);
 });

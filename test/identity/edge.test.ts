@@ -19,7 +19,7 @@ import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../shared/core/contract/headers.ts";
 import { connId, generateNonce } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
-import { Face, View } from "../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind, View } from "../../shared/endpoints/contract/wire/views.ts";
 import { type BearerClaims, signBearer, verifyBearer } from "../../shared/identity/keys/bearer.ts";
 import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";
@@ -378,7 +378,7 @@ describe("connect limits", () => {
     expect(reads).toBe(before);
     const answer = await space.exchange(
       { space: "main", idToken: "subject:person", actor: "alice" },
-      { face: Face.Loopback, address: "127.0.0.1" },
+      { listener: ListenerKind.Loopback, address: "127.0.0.1" },
     );
     expect(answer).toMatchObject({ status: 429, body: { code: "RATE_LIMITED", limit: "actor" } });
     const bob = await bearerOf(space, "bob");

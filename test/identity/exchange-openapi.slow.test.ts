@@ -19,10 +19,10 @@ const fits = (body: Body | undefined, value: unknown): boolean =>
   new Ajv2020({ strict: false }).validate({ ...body.content["application/json"]?.schema, components }, value);
 
 let space: LocalSpace;
-let face: { url: string; capability: string };
+let exchangeFile: { url: string; capability: string };
 beforeAll(async () => {
   space = await startLocalSpace();
-  face = readJson(space.state, "run", "exchange-main.json") as typeof face;
+  exchangeFile = readJson(space.state, "run", "exchange-main.json") as typeof exchangeFile;
 }, 120_000);
 afterAll(() => space.stop());
 
@@ -33,7 +33,11 @@ async function expectDocumented(path: string, status: number, body?: object, cap
     ...(body && { "content-type": "application/json" }),
     ...(capability && { [components.securitySchemes.accessSecret.name]: capability }),
   };
-  const response = await fetch(face.url + path, { method: String(method), headers, body: JSON.stringify(body) });
+  const response = await fetch(exchangeFile.url + path, {
+    method: String(method),
+    headers,
+    body: JSON.stringify(body),
+  });
   const reply = (await response.json()) as Record<string, unknown>;
   const documented = operation?.responses[status] ?? operation?.responses["default"];
   expect([path, response.status, fits(documented, reply), fits(documented, [])]).toEqual([path, status, true, false]);
@@ -41,13 +45,13 @@ async function expectDocumented(path: string, status: number, body?: object, cap
 }
 
 test("each documented route answers as documented", { timeout: 60_000 }, async () => {
-  const { idToken } = await expectDocumented("/dev/token", 200, undefined, face.capability);
+  const { idToken } = await expectDocumented("/dev/token", 200, undefined, exchangeFile.capability);
   const person = { space: "main", actor: "scout", idToken };
-  const { bearer, owner } = await expectDocumented("/exchange", 200, person, face.capability);
+  const { bearer, owner } = await expectDocumented("/exchange", 200, person, exchangeFile.capability);
   space.issued(String(bearer), "main");
   const agent = { space: "main", actor: "nobody", owner, secret: "wrong" };
   const extra = { ...person, owner };
-  await expectDocumented("/exchange", 400, extra, face.capability);
+  await expectDocumented("/exchange", 400, extra, exchangeFile.capability);
   await expectDocumented("/exchange", 401, person);
   await expectDocumented("/dev/token", 401);
   await expectDocumented("/agent/exchange", 401, agent);

@@ -42,8 +42,8 @@ async function setUp(context: Pick<TestContext, "onTestFinished">): Promise<Setu
   context.onTestFinished(() => idp.stop());
   const kept = await createStoredSignIn(idp, "alice");
   context.onTestFinished(() => rmSync(kept.place.state, { recursive: true }));
-  const face = launcherPaths(kept.place.state).face("main");
-  writePrivate(face, JSON.stringify({ url: exchange.url, capability: exchange.capability }));
+  const exchangeFile = launcherPaths(kept.place.state).exchangeFile("main");
+  writePrivate(exchangeFile, JSON.stringify({ url: exchange.url, capability: exchange.capability }));
   const open: Setup["open"] = async (actor) => {
     const told: SessionEvent[] = [];
     const session = await connect({

@@ -44,7 +44,7 @@ const narrowed = async (actor: string, allowSubscribe: string[]) =>
   ActorAnswer.parse(await ask("actor-narrow", { owner, actor, allowSubscribe }));
 
 async function signedIn(actor: string): Promise<TestSession> {
-  const { url, capability } = auth.face();
+  const { url, capability } = auth.exchangeFile();
   const idToken = async () => DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body).idToken;
   return sessions.own({
     presence: false,

@@ -61,7 +61,7 @@ test("the service and doctor warn that any user of the issuer can join", async (
 });
 
 test("the exchange advertises the redirect port", async () => {
-  expect(await (await fetch(`${auth.face().url}/sign-in`)).json()).toMatchObject({ redirectPort: 8250 });
+  expect(await (await fetch(`${auth.exchangeFile().url}/sign-in`)).json()).toMatchObject({ redirectPort: 8250 });
 });
 
 test("keys are fetched through the proxy, and the token file is read at each use", async () => {

@@ -7,7 +7,7 @@ import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { newAuthority } from "../support/certificates.ts";
 import { type CliResult, cli, eventually, textsOf } from "../support/cli.ts";
-import { ask } from "../support/faces.ts";
+import { ask } from "../support/listeners.ts";
 import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
 import { freePort } from "../support/nats-server.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";

@@ -174,7 +174,7 @@ describe("one process, both roles", () => {
     const { idToken } = DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body);
     const { bearer } = await comesIn(auth, "alice");
     const log = auth.log();
-    for (const secret of [idToken, bearer, auth.face().capability]) {
+    for (const secret of [idToken, bearer, auth.exchangeFile().capability]) {
       expect(log.includes(secret) || log.includes(secret.slice(-40))).toBe(false);
     }
     expect(/\bS[AUOX][A-Z2-7]{50,}/.test(log)).toBe(false);
@@ -258,7 +258,7 @@ describe("separate edge processes", () => {
     await edge.signIn("cli");
     const idToken = async (): Promise<string> =>
       DevToken.parse((await edge.post(ExchangePath.DevToken, {})).body).idToken;
-    const chat = await openChatSession({ exchange: () => edge.face(), space: "main", idToken });
+    const chat = await openChatSession({ exchange: () => edge.exchangeFile(), space: "main", idToken });
     const bearer = await connectAs({ servers: [space.url], credentials: chat.credentials });
     expect(bearer.me.id).toBe(`${chat.owner}.${chat.actor}`);
     await bearer.close();

@@ -93,7 +93,7 @@ async function grant(actor: string, over: object, subject = "person"): Promise<s
 const idToken = (): Promise<string> => issuer.sign({ aud: "cotal", sub: "person" });
 const signedIn = (actor: string, asks?: AskedView): UserCredentials => ({
   kind: "user",
-  exchange: () => auth.face(),
+  exchange: () => auth.exchangeFile(),
   idToken,
   actor,
   space: "main",
@@ -209,7 +209,7 @@ describe("admin", () => {
 
   test("W10.09 removing the scope denies the view but not ordinary sign-in", async () => {
     await grant("boss", { capabilities: ["admin"] });
-    const { url, capability } = auth.face();
+    const { url, capability } = auth.exchangeFile();
     const at = { url, capability };
     const bearer = await requestBearer(at, { space: "main", actor: "boss", idToken: await idToken(), view: "admin" });
     const stands = await auth.connect(bearer, "a".repeat(26));
@@ -333,7 +333,7 @@ describe("views of a manager", () => {
     await grant("robot", { kind: "managed", secretDigest });
     const robot: AgentCredentials = {
       kind: "agent",
-      exchange: () => auth.face(),
+      exchange: () => auth.exchangeFile(),
       owner,
       actor: "robot",
       space: "main",
@@ -469,7 +469,7 @@ describe("dm-reader", () => {
     await grant(actor, {});
     const body = { space: "main", actor, idToken: await idToken() };
     const { lifecycleUid } = ExchangeAnswer.parse((await auth.post(ExchangePath.Exchange, body)).body);
-    const { url, capability } = auth.face();
+    const { url, capability } = auth.exchangeFile();
     const token = (claims: object = {}) => dmToken(lifecycleUid, { actor, ...claims });
     const options: DmReaderOptions = {
       servers: [space.url],

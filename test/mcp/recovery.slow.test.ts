@@ -68,11 +68,11 @@ async function startBehindProxy(actor: string) {
 /** Puts a proxy in front of the test space's exchange that makes its next `count` bearer tokens expire after 6 s. */
 async function shortenBearers(count = Infinity): Promise<void> {
   let shortened = 0;
-  const file = launcherPaths(space.state).face("main");
-  const face = LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8")));
+  const file = launcherPaths(space.state).exchangeFile("main");
+  const exchangeFile = LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8")));
   const key = JSON.parse(readFileSync(join(space.state, "spaces/main/auth/bearer.jwk"), "utf8")) as JWK;
   const proxy = Fastify({ forceCloseConnections: true }).post("/*", async (request, reply) => {
-    const { status, body } = await post(face, request.url, request.body as object, []);
+    const { status, body } = await post(exchangeFile, request.url, request.body as object, []);
     const answer = ExchangeAnswer.safeParse(body).data;
     if (answer === undefined || shortened >= count) return reply.code(status).send(body);
     shortened += 1;
@@ -84,9 +84,9 @@ async function shortenBearers(count = Infinity): Promise<void> {
       .sign(key);
     return { ...answer, bearer, expiresAt };
   });
-  writeFileSync(file, JSON.stringify({ ...face, url: await proxy.listen({ host: "127.0.0.1", port: 0 }) }));
+  writeFileSync(file, JSON.stringify({ ...exchangeFile, url: await proxy.listen({ host: "127.0.0.1", port: 0 }) }));
   onTestFinished(async () => {
-    writeFileSync(file, JSON.stringify(face));
+    writeFileSync(file, JSON.stringify(exchangeFile));
     await proxy.close();
   });
 }

@@ -20,7 +20,7 @@ import type { TestSpace } from "./space.ts";
 import { type DaemonProcess, spawnDaemon } from "./daemon-process.ts";
 
 export type AuthService = {
-  readonly face: (space?: string) => LocalExchangeFile;
+  readonly exchangeFile: (space?: string) => LocalExchangeFile;
   /** Any HTTP response from the exchange. */
   readonly post: (path: string, body: unknown, space?: string) => Promise<{ status: number; body: unknown }>;
   /** Signs the local user in as this actor. Throws if the exchange rejects it. */
@@ -53,22 +53,22 @@ type AuthTarget = Pick<TestSpace, "state" | "url" | "spaces" | "issued" | "defer
 export async function startAuthService(space: AuthTarget, options: AuthServiceOptions = {}): Promise<AuthService> {
   const lines: string[] = [];
   const opened: Connection[] = [];
-  const faces = join(space.state, "run", options.name ?? "auth");
+  const exchangeFolder = join(space.state, "run", options.name ?? "auth");
   let child: DaemonProcess;
   const start = async (): Promise<void> => {
-    recordState(faces);
-    rmSync(faces, { recursive: true, force: true });
+    recordState(exchangeFolder);
+    rmSync(exchangeFolder, { recursive: true, force: true });
     const env = {
       COTAL_SERVERS: space.url,
       COTAL_SPACES: "*",
       COTAL_AUTH_KEYS: join(space.state, "spaces", "{space}", "auth"),
       COTAL_AUTH_POLICY: "auto",
       COTAL_AUTH_DEV_ISSUER: "true",
-      COTAL_AUTH_FACE_FILE: join(faces, "exchange-{space}.json"),
+      COTAL_AUTH_LOOPBACK_FILE: join(exchangeFolder, "exchange-{space}.json"),
       ...options.env,
     };
     child = spawnDaemon("auth", env, lines);
-    const isUp = (): boolean => space.spaces.every((one) => existsSync(facePath(one)));
+    const isUp = (): boolean => space.spaces.every((one) => existsSync(exchangeFilePath(one)));
     const hasFailed = (): boolean => options.fails !== undefined && lines.join("").includes(options.fails);
     await eventually(
       () => !child.isRunning() || isUp() || hasFailed(),
@@ -83,15 +83,15 @@ export async function startAuthService(space: AuthTarget, options: AuthServiceOp
     await child.kill("SIGKILL");
     throw new Error(`the auth service did not come up:\n${lines.join("")}`);
   };
-  const facePath = (name: string): string => join(faces, `exchange-${name}.json`);
+  const exchangeFilePath = (name: string): string => join(exchangeFolder, `exchange-${name}.json`);
   const first = space.spaces[0] ?? "main";
-  const face = (name = first): LocalExchangeFile =>
-    LocalExchangeFile.parse(JSON.parse(readFileSync(facePath(name), "utf8")));
+  const exchangeFile = (name = first): LocalExchangeFile =>
+    LocalExchangeFile.parse(JSON.parse(readFileSync(exchangeFilePath(name), "utf8")));
   const post: AuthService["post"] = async (path, body, name = first) => {
-    const { url, capability } = face(name);
+    const { url, capability } = exchangeFile(name);
     const answer = await fetch(`${url}${path}`, {
       method: "POST",
-      headers: { "content-type": "application/json", [ExchangeHeader.Capability]: capability },
+      headers: { "content-type": "application/json", [ExchangeHeader.AccessSecret]: capability },
       body: JSON.stringify(body),
     });
     const said: unknown = await answer.json();
@@ -101,12 +101,12 @@ export async function startAuthService(space: AuthTarget, options: AuthServiceOp
   const stop = async (): Promise<void> => {
     await Promise.all(opened.map((connection) => connection.close()));
     await child.stop();
-    recordState(faces);
+    recordState(exchangeFolder);
   };
   await start();
   space.defer(stop);
   return {
-    face,
+    exchangeFile,
     post,
     signIn: async (actor, name = first) => {
       const { idToken } = DevToken.parse((await post(ExchangePath.DevToken, {}, name)).body);

@@ -22,7 +22,7 @@ import { Account } from "../../shared/core/contract/permission-row.ts";
 import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { type Principal, generateNonce } from "../../shared/core/contract/principals.ts";
-import { Face } from "../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../shared/endpoints/contract/wire/views.ts";
 import { bearerAudience, bearerIssuer } from "../../shared/identity/keys/auth-folder.ts";
 import { type BearerSigner, bearerSigner, newBearerJwk } from "../../shared/identity/keys/bearer.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
@@ -200,7 +200,7 @@ export async function bearerOf(
 }> {
   const { status, body } = await auth.exchange(
     { space: auth.space, idToken, actor },
-    { face: Face.Loopback, address: "127.0.0.1" },
+    { listener: ListenerKind.Loopback, address: "127.0.0.1" },
   );
   if (status !== 200) throw new Error(`the exchange refused: ${JSON.stringify(body)}`);
   const said = body as { bearer: string; owner: string; actor: string; lifecycleUid: string; sentinel: string };

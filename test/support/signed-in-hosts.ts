@@ -24,7 +24,7 @@ export async function signedInHosts({ auth, callAuth, call, url }: Target) {
   const idToken = async () => DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body).idToken;
   const grant = async (actor: string, capability: string): Promise<SessionOptions> => {
     await callAuth("actor-grant", { owner, actor, capabilities: [capability] });
-    const credentials = { kind: "user", space: "main", actor, idToken, exchange: () => auth.face() } as const;
+    const credentials = { kind: "user", space: "main", actor, idToken, exchange: () => auth.exchangeFile() } as const;
     return { servers: [url], credentials, presence: false };
   };
   const session = async (actor: string, capability: string) => {

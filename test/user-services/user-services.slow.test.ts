@@ -49,7 +49,7 @@ function login(person: string, actor: string): SessionOptions {
       .setProtectedHeader({ alg: "EdDSA", kid: "dev", typ: "JWT" })
       .sign(key);
   };
-  const credentials = { kind: "user", space: "main", actor, idToken, exchange: () => auth.face() } as const;
+  const credentials = { kind: "user", space: "main", actor, idToken, exchange: () => auth.exchangeFile() } as const;
   return { servers: [space.url], credentials, presence: false };
 }
 

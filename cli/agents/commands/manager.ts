@@ -109,7 +109,12 @@ async function start({ options, out, target: getTarget }: Invocation<StartOption
     installation: readOrCreateUid(idFile),
   });
   // `exchange` is where agents sign in: the token exchange's URL, or the file in which a local space records it.
-  const hosting = { ...directoriesOf(options), data, capacity, exchange: url ?? launcherPaths(state).face(space) };
+  const hosting = {
+    ...directoriesOf(options),
+    data,
+    capacity,
+    exchange: url ?? launcherPaths(state).exchangeFile(space),
+  };
   try {
     await runManagerProcess({ name, register, settings: { space, server, hosting } }, out);
   } catch (thrown) {

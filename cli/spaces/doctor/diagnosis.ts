@@ -267,7 +267,7 @@ async function checkSignIn(target: Target, credentials?: Credentials): Promise<r
   // `out` means that the user has signed out, so there is no sign-in to test.
   else if (readLogin(target)?.kind !== "out") await checkLocalExchange(target);
   // The sign-in policy can be checked only if the loopback exchange has written its address on this machine.
-  if (!existsSync(launcherPaths(target.state).face(target.space))) return [];
+  if (!existsSync(launcherPaths(target.state).exchangeFile(target.space))) return [];
   const { issuer, unrestricted } = await fetchSignInSettings(exchangeAt(target, undefined));
   if (unrestricted !== true) return [];
   const message = `anyone with an account at ${issuer} can join this space, and read and post in its default channels`;

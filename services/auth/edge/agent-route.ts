@@ -4,10 +4,10 @@
  * rules even on loopback.
  */
 import { AGENT_PATH_PREFIX, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { invalidRequest, isAgentRequest } from "./exchange-request.ts";
 import type { Exchange } from "./exchange.ts";
-import type { FaceRoute } from "./http.ts";
+import type { HttpRoute } from "./http.ts";
 
 const NOT_AN_AGENT = invalidRequest(
   "malformed",
@@ -15,11 +15,12 @@ const NOT_AN_AGENT = invalidRequest(
   `send an ID token to ${ExchangePath.Exchange}`,
 ).answer;
 
-export function agentRoute(exchange: Exchange): FaceRoute {
+export function agentRoute(exchange: Exchange): HttpRoute {
   return {
     method: "POST",
     path: `${AGENT_PATH_PREFIX}${ExchangePath.Exchange}`,
     guarded: false,
-    handle: (body, peer) => (isAgentRequest(body) ? exchange(body, { ...peer, face: Face.Public }) : NOT_AN_AGENT),
+    handle: (body, peer) =>
+      isAgentRequest(body) ? exchange(body, { ...peer, listener: ListenerKind.Public }) : NOT_AN_AGENT,
   };
 }

@@ -28,11 +28,11 @@ import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { Chat } from "../authority/chat/chat.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { invalidRequest } from "./exchange-request.ts";
-import type { FaceRoute } from "./http.ts";
+import type { HttpRoute } from "./http.ts";
 import { type InFlight, createInFlight } from "./in-flight.ts";
 import type { IdentityProvider } from "./idp.ts";
 import type { ProbingBudget } from "./probing-budget.ts";
-import { type FaceResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "./refusals.ts";
+import { type RouteResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "./refusals.ts";
 
 export type ChatRouteOptions = {
   readonly space: string;
@@ -84,13 +84,13 @@ type RouteSpec<R> = {
 };
 
 type RouteResult = {
-  readonly answer: FaceResponse;
+  readonly answer: RouteResponse;
   readonly result: string;
   readonly who?: Principal;
   readonly cause?: unknown;
 };
 
-export function chatRoutes(options: ChatRouteOptions): readonly FaceRoute[] {
+export function chatRoutes(options: ChatRouteOptions): readonly HttpRoute[] {
   const inFlight = createInFlight(options.maxInFlight ?? DEFAULT_MAX_CHATS);
   return [
     route(openRoute(options), options, inFlight),
@@ -178,7 +178,7 @@ function holderRouteDefaults(chat: Chat) {
 
 const hashOf = (secret: string): string => createHash("sha256").update(secret).digest("hex");
 
-function route<R extends CommonFields>(spec: RouteSpec<R>, options: ChatRouteOptions, inFlight: InFlight): FaceRoute {
+function route<R extends CommonFields>(spec: RouteSpec<R>, options: ChatRouteOptions, inFlight: InFlight): HttpRoute {
   const { clock, budget, onEvent } = options;
   return {
     method: "POST",
@@ -203,7 +203,7 @@ function route<R extends CommonFields>(spec: RouteSpec<R>, options: ChatRouteOpt
 }
 
 /** An error response without an outcome was produced before any work began. */
-function withDefaultOutcome(answer: FaceResponse): FaceResponse {
+function withDefaultOutcome(answer: RouteResponse): RouteResponse {
   if (answer.status === 200) return answer;
   return { ...answer, body: { outcome: Outcome.NotExecuted, ...answer.body } };
 }

@@ -19,7 +19,7 @@ import {
 } from "../../../shared/endpoints/contract/wire/views.ts";
 import { PresentedGrant } from "../../../shared/delegation/rows.ts";
 import type { ViewRequest } from "../authority/authority-type.ts";
-import { type FaceResponse, refuse } from "./refusals.ts";
+import { type RouteResponse, refuse } from "./refusals.ts";
 
 export type PresentedCredential =
   | { readonly kind: typeof AuthenticationKind.Person | typeof AuthenticationKind.DmReader; readonly idToken: string }
@@ -38,7 +38,7 @@ export type ParsedExchange = {
 };
 
 /** `answer` is the HTTP response. `result` is the rejection reason, for telemetry. */
-export type InvalidExchange = { readonly answer: FaceResponse; readonly result: string };
+export type InvalidExchange = { readonly answer: RouteResponse; readonly result: string };
 
 const common = {
   space: z.string(),

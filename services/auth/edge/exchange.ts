@@ -7,7 +7,7 @@
  * Invariants
  * 1. A request rejected before enrolment writes nothing. Views are authorised before enrolment.
  * 2. A rate-limited actor or owner gets a 429, which is not charged to any limit.
- * 3. On the public face, failures to find a manager for the caller have their own rate limit (`selection-windows.ts`).
+ * 3. On the public listener, failures to find a manager for the caller have their own rate limit (`selection-windows.ts`).
  * 4. A bearer never outlives its root credential, `MAX_BEARER_SECONDS`, or what its view depends on: the attach session
  *    of a `session-caller`, or the ID token of a `dm-reader`.
  */
@@ -15,7 +15,7 @@ import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contra
 import { type Principal, type RandomBytes, dotForm, principal } from "../../../shared/core/contract/principals.ts";
 import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
 import {
-  Face,
+  ListenerKind,
   AuthenticationKind,
   VIEWS,
   View,
@@ -37,7 +37,7 @@ import { type InFlight, createInFlight } from "./in-flight.ts";
 import { type DmReaderVerifier, type IdentityProvider, ProofFault } from "./idp.ts";
 import type { ProbingBudget } from "./probing-budget.ts";
 import {
-  type FaceResponse,
+  type RouteResponse,
   idTokenRejected,
   rateLimited,
   refusalOf,
@@ -65,7 +65,7 @@ export type ExchangeOptions = {
   /** The sentinel credential that clients present with their bearer. It is not secret. */
   readonly sentinel: string;
   readonly servers?: readonly string[];
-  /** Limits failed unauthenticated requests per address. Shared by all routes of the face. */
+  /** Limits failed unauthenticated requests per address. Shared by all routes of the listener. */
   readonly budget: ProbingBudget;
   readonly windows: SelectionWindows;
   readonly maxInFlight?: number;
@@ -85,13 +85,13 @@ export type ExchangeEvent = {
   readonly cause?: unknown;
 };
 
-export type Exchange = (body: unknown, peer: Peer) => Promise<FaceResponse>;
+export type Exchange = (body: unknown, peer: Peer) => Promise<RouteResponse>;
 
 export const DEFAULT_MAX_EXCHANGES = 128;
 
 /** `who` is set once the caller is authenticated. */
 type RouteResult = {
-  readonly answer: FaceResponse;
+  readonly answer: RouteResponse;
   readonly result: string;
   readonly who?: Principal;
   readonly cause?: unknown;
@@ -102,7 +102,7 @@ export function createExchange(options: ExchangeOptions): Exchange {
   const inFlight = createInFlight(maxInFlight);
   return async (body, peer) => {
     const startedAt = clock();
-    const handled: RouteResult = await inFlight.limitTotal(() => exchange(body, peer.face, inFlight, options));
+    const handled: RouteResult = await inFlight.limitTotal(() => exchange(body, peer.listener, inFlight, options));
     const { answer, result, who, cause } = handled;
     const principal = who === undefined ? {} : { principal: dotForm(who) };
     onEvent({ result, milliseconds: clock() - startedAt, ...principal, ...(cause === undefined ? {} : { cause }) });
@@ -110,7 +110,12 @@ export function createExchange(options: ExchangeOptions): Exchange {
   };
 }
 
-async function exchange(body: unknown, face: Face, inFlight: InFlight, options: ExchangeOptions): Promise<RouteResult> {
+async function exchange(
+  body: unknown,
+  listener: ListenerKind,
+  inFlight: InFlight,
+  options: ExchangeOptions,
+): Promise<RouteResult> {
   const request = parseExchange(body, options.space);
   if ("answer" in request) return request;
   const caller = await authenticate(request, options);
@@ -121,7 +126,7 @@ async function exchange(body: unknown, face: Face, inFlight: InFlight, options: 
   try {
     options.fullStore?.assertRoom();
     const handled: RouteResult = await inFlight.limitOwner(who.owner, () =>
-      serveAuthenticated(request, face, caller, options),
+      serveAuthenticated(request, listener, caller, options),
     );
     return { ...handled, who };
   } catch (cause) {
@@ -131,11 +136,12 @@ async function exchange(body: unknown, face: Face, inFlight: InFlight, options: 
 
 async function serveAuthenticated(
   request: ParsedExchange,
-  face: Face,
+  listener: ListenerKind,
   caller: AuthenticatedCaller,
   options: ExchangeOptions,
 ): Promise<RouteResult> {
-  const viewResult = request.view === undefined ? NO_VIEW : await authoriseView(request.view, face, caller, options);
+  const viewResult =
+    request.view === undefined ? NO_VIEW : await authoriseView(request.view, listener, caller, options);
   if ("answer" in viewResult) return viewResult;
   return { answer: await issueBearer(caller, viewResult.claim, options), result: "ok" };
 }
@@ -195,20 +201,21 @@ const NO_VIEW: { readonly claim: ViewClaim } = { claim: {} };
 
 async function authoriseView(
   requested: RequestedView,
-  face: Face,
+  listener: ListenerKind,
   { who, signIn, dmReader }: AuthenticatedCaller,
   { authority, windows }: ExchangeOptions,
 ): Promise<{ readonly claim: ViewClaim } | RouteResult> {
-  // Each view lists the faces that offer it and the kinds of credential that may request it.
-  const { faces, proof: credentialKinds, unissued: isUnimplemented } = VIEWS[requested.view];
-  if (!faces.includes(face)) return refusedView("view-face", PermissionDenied, "is not issued on this face");
+  // Each view lists the listeners that offer it and the kinds of credential that may request it.
+  const { listeners, proof: credentialKinds, unissued: isUnimplemented } = VIEWS[requested.view];
+  if (!listeners.includes(listener))
+    return refusedView("view-face", PermissionDenied, "is not issued on this listener");
   const credentialKind = dmReader === undefined ? signIn.by : AuthenticationKind.DmReader;
   if (!credentialKinds.includes(credentialKind))
     return refusedView("view-proof", PermissionDenied, "is not available with this kind of credential");
   if (isUnimplemented === true || requested.view === View.ManagerService) {
     return refusedView("view-unissued", ErrorCode.Unimplemented, "is not issued by this release");
   }
-  const limitKey = selectionLimitKey(requested, face, who, signIn.by);
+  const limitKey = selectionLimitKey(requested, listener, who, signIn.by);
   const wait = limitKey === undefined ? 0 : windows.wait(...limitKey);
   if (limitKey !== undefined && wait > 0)
     return { answer: retryLaterResponse(wait, `selection-${limitKey[1]}`), result: "selection-window" };
@@ -239,11 +246,11 @@ async function authoriseView(
  */
 function selectionLimitKey(
   request: RequestedView,
-  face: Face,
+  listener: ListenerKind,
   who: Principal,
   by: SignIn["by"],
 ): Parameters<SelectionWindows["recordFailure"]> | undefined {
-  if (face !== Face.Public || request.view !== View.ManagerCaller) return undefined;
+  if (listener !== ListenerKind.Public || request.view !== View.ManagerCaller) return undefined;
   return [by === "person" ? who.owner : dotForm(who), request.managerInstanceId === undefined ? "unpinned" : "pinned"];
 }
 
@@ -251,7 +258,7 @@ async function issueBearer(
   { who, signIn, dmReader }: AuthenticatedCaller,
   claim: ViewClaim,
   options: ExchangeOptions,
-): Promise<FaceResponse> {
+): Promise<RouteResponse> {
   const { authority, bearer, now, random, sentinel, servers } = options;
   const enrolled = await authority.enrol(who, signIn);
   const { uid, credentialId, actor, rootExpires } = enrolled;

@@ -7,7 +7,7 @@
  */
 import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { ExchangePath } from "../../../shared/identity/contract/exchange.ts";
-import { type FaceResponse, type RefusalBody, refuse, retryLaterResponse } from "./refusals.ts";
+import { type RouteResponse, type RefusalBody, refuse, retryLaterResponse } from "./refusals.ts";
 
 export const MAX_BODY_BYTES = 64 * 1024;
 
@@ -16,7 +16,7 @@ export const UNAUTHENTICATED_PATHS = { jwks: "/jwks", live: "/livez", ready: "/r
 
 const { BadRequest, NotFound, PermissionDenied, Unauthenticated, Internal } = ErrorCode;
 
-function notExecuted(body: RefusalBody, status?: number): FaceResponse {
+function notExecuted(body: RefusalBody, status?: number): RouteResponse {
   return refuse({ ...body, outcome: Outcome.NotExecuted }, status);
 }
 
@@ -38,11 +38,11 @@ export const NO_QUERY = notExecuted({
   error: "query strings are not allowed",
   next: "send everything in the body",
 });
-export const NO_CAPABILITY = notExecuted({
+export const NO_ACCESS_SECRET = notExecuted({
   code: Unauthenticated,
   reason: "capability",
-  error: "the capability header is missing or invalid",
-  next: "read the exchange's file again; the capability changes each time the auth service starts",
+  error: "the access secret in x-cotal-capability is missing or invalid",
+  next: "read the exchange's file again; the access secret changes each time the auth service starts",
 });
 
 /** Raw response for input that is not HTTP or arrives too slowly. */
@@ -57,7 +57,7 @@ const BY_STATUS: Readonly<Record<number, readonly [reason: string, error: string
 };
 
 /** Builds the response to a Fastify error from its status code alone. */
-export function frameworkErrorResponse(status: number | undefined): FaceResponse {
+export function frameworkErrorResponse(status: number | undefined): RouteResponse {
   if (status === 503) {
     const busy = retryLaterResponse(1, "busy");
     return { ...busy, body: { ...busy.body, outcome: Outcome.NotExecuted } };

@@ -1,11 +1,11 @@
 /**
- * A face is an HTTP listener of the auth service (§10). It serves one space's token exchange, bearer verification keys
+ * An HTTP listener of the auth service (a "face" in §10). It serves one space's token exchange, bearer verification keys
  * and health, using only that space's keys and ledger. Process-wide health and metrics are served separately.
  *
  * Invariants
- * 1. A loopback face listens only on a loopback address or inside its container, and its guarded routes require the
- *    access secret (`capability`). A public face has none and relies on the caller's credential.
- * 2. Both faces reject any request with an `Origin` header, because it comes from a browser.
+ * 1. A loopback listener listens only on a loopback address or inside its container, and its guarded routes require the
+ *    access secret. A public listener has none and relies on the caller's credential.
+ * 2. Both listeners reject any request with an `Origin` header, because it comes from a browser.
  * 3. Bodies are JSON of at most 64 KiB. Query strings are rejected to keep tokens out of URLs.
  * 4. Every response is built here, including for unknown routes and invalid HTTP, and none echoes the request.
  * 5. The peer address is the socket's. `X-Forwarded-For` is honoured only from a configured proxy.
@@ -16,14 +16,14 @@ import helmet from "@fastify/helmet";
 import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from "fastify";
 import { CotalError, ErrorCode, systemCode } from "../../../shared/core/contract/errors.ts";
 import { ExchangeHeader } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { BearerKey } from "../../../shared/identity/keys/bearer.ts";
 import { type HttpServer, httpServer } from "../../../shared/daemon/http/server.ts";
 import type { TlsEvent, TlsFiles } from "../../../shared/daemon/http/tls.ts";
-import { TLS_SETTING } from "./face-tls.ts";
+import { TLS_SETTING } from "./tls-settings.ts";
 import {
   MAX_BODY_BYTES,
-  NO_CAPABILITY,
+  NO_ACCESS_SECRET,
   NO_HTTP,
   NO_ORIGIN,
   NO_QUERY,
@@ -32,28 +32,28 @@ import {
   frameworkErrorResponse,
   clientErrorStatus,
 } from "./http-refusals.ts";
-import type { FaceResponse } from "./refusals.ts";
+import type { RouteResponse } from "./refusals.ts";
 
-export type Peer = { readonly face: Face; readonly address: string | undefined };
+export type Peer = { readonly listener: ListenerKind; readonly address: string | undefined };
 
-export type FaceRoute = {
+export type HttpRoute = {
   readonly method: "GET" | "POST";
   readonly path: string;
-  /** Requires the access secret on a loopback face. */
+  /** Requires the access secret on a loopback listener. */
   readonly guarded: boolean;
-  readonly handle: (body: unknown, peer: Peer) => Promise<FaceResponse> | FaceResponse;
+  readonly handle: (body: unknown, peer: Peer) => Promise<RouteResponse> | RouteResponse;
 };
 
-export type FaceKind =
+export type ListenerAccess =
   | {
-      readonly face: typeof Face.Loopback;
+      readonly listener: typeof ListenerKind.Loopback;
       /** The access secret. Generated at each start, or shared by all instances when running in containers. */
-      readonly capability: string;
+      readonly accessSecret: string;
       /** `machine` binds a loopback address. `container` relies on the port being published only on loopback. */
       readonly reach: "machine" | "container";
     }
   | {
-      readonly face: typeof Face.Public;
+      readonly listener: typeof ListenerKind.Public;
       /** Omitted when a proxy terminates TLS. */
       readonly tls?: TlsFiles;
       /** Addresses and networks whose `X-Forwarded-For` is trusted. */
@@ -61,8 +61,8 @@ export type FaceKind =
       readonly onTls: (event: TlsEvent) => void;
     };
 
-export type FaceOptions = {
-  readonly kind: FaceKind;
+export type ListenerOptions = {
+  readonly kind: ListenerAccess;
   /** An IP address. */
   readonly host: string;
   /** 0 selects a free port. */
@@ -71,12 +71,12 @@ export type FaceOptions = {
   readonly setting: string;
   readonly jwks: () => readonly BearerKey["jwk"][];
   readonly isReady: () => boolean;
-  readonly routes: readonly FaceRoute[];
-  readonly onEvent: (event: FaceEvent) => void;
+  readonly routes: readonly HttpRoute[];
+  readonly onEvent: (event: ResponseEvent) => void;
 };
 
 /** For metrics and logs. `route` is the declared path, never the requested URL. */
-export type FaceEvent = {
+export type ResponseEvent = {
   readonly route: string;
   readonly status: number;
   /** For an error response, one of a fixed set of reasons. */
@@ -84,15 +84,15 @@ export type FaceEvent = {
   readonly cause?: unknown;
 };
 
-export type OpenFace = { readonly port: number; readonly url: string; readonly close: () => Promise<void> };
+export type OpenListener = { readonly port: number; readonly url: string; readonly close: () => Promise<void> };
 
 const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "::1"]);
 
 /** Starts listening. Throws `failed-precondition` if the options are unsafe or the address is unavailable. */
-export async function startFace(options: FaceOptions): Promise<OpenFace> {
+export async function startListener(options: ListenerOptions): Promise<OpenListener> {
   const { host, port, kind, setting } = options;
   assertSafeOptions(options);
-  const tls = kind.face === Face.Public ? kind.tls : undefined;
+  const tls = kind.listener === ListenerKind.Public ? kind.tls : undefined;
   const { app, forceClose } = buildApp(kind, tls);
   await app.register(helmet);
   registerHooks(app, options);
@@ -108,7 +108,7 @@ export async function startFace(options: FaceOptions): Promise<OpenFace> {
     await close();
     throw new CotalError(
       ErrorCode.FailedPrecondition,
-      `the ${kind.face} exchange can't listen on ${host}:${port} (${systemCode(cause) ?? "unknown error"})`,
+      `the ${kind.listener} exchange can't listen on ${host}:${port} (${systemCode(cause) ?? "unknown error"})`,
       { next: `set ${setting} to a free address on this machine`, cause },
     );
   }
@@ -119,13 +119,13 @@ export async function startFace(options: FaceOptions): Promise<OpenFace> {
 }
 
 function buildApp(
-  kind: FaceKind,
+  kind: ListenerAccess,
   tls: TlsFiles | undefined,
 ): { readonly app: FastifyInstance; readonly forceClose: () => void } {
-  const { proxies, onTls } = kind.face === Face.Public ? kind : { proxies: [], onTls: () => undefined };
-  let listener: HttpServer | undefined;
+  const { proxies, onTls } = kind.listener === ListenerKind.Public ? kind : { proxies: [], onTls: () => undefined };
+  let server: HttpServer | undefined;
   const app = fastify({
-    serverFactory: (handle) => (listener = httpServer(handle as RequestListener, tls, TLS_SETTING, onTls)).server,
+    serverFactory: (handle) => (server = httpServer(handle as RequestListener, tls, TLS_SETTING, onTls)).server,
     logger: false,
     bodyLimit: MAX_BODY_BYTES,
     forceCloseConnections: true,
@@ -140,13 +140,13 @@ function buildApp(
   });
   // Accept JSON bodies only.
   app.removeContentTypeParser("text/plain");
-  return { app, forceClose: () => listener?.forceClose() };
+  return { app, forceClose: () => server?.forceClose() };
 }
 
-function registerRoutes(app: FastifyInstance, options: FaceOptions): void {
+function registerRoutes(app: FastifyInstance, options: ListenerOptions): void {
   const { jwks, isReady, routes } = options;
-  const { face } = options.kind;
-  const builtIn: FaceRoute[] = [
+  const { listener } = options.kind;
+  const builtIn: HttpRoute[] = [
     get(UNAUTHENTICATED_PATHS.jwks, () => ({ status: 200, body: { keys: jwks() } })),
     get(UNAUTHENTICATED_PATHS.live, () => ({ status: 200, body: { status: "ok" } })),
     get(UNAUTHENTICATED_PATHS.ready, () =>
@@ -158,17 +158,17 @@ function registerRoutes(app: FastifyInstance, options: FaceOptions): void {
       method,
       url: path,
       config: { guarded },
-      handler: async (request, reply) => send(reply, await handle(request.body, { face, address: request.ip })),
+      handler: async (request, reply) => send(reply, await handle(request.body, { listener, address: request.ip })),
     });
   }
 }
 
-function get(path: string, handle: FaceRoute["handle"]): FaceRoute {
+function get(path: string, handle: HttpRoute["handle"]): HttpRoute {
   return { method: "GET", path, guarded: false, handle };
 }
 
-function registerHooks(app: FastifyInstance, { kind, onEvent }: FaceOptions): void {
-  const secretDigest = kind.face === Face.Loopback ? digest(kind.capability) : undefined;
+function registerHooks(app: FastifyInstance, { kind, onEvent }: ListenerOptions): void {
+  const secretDigest = kind.listener === ListenerKind.Loopback ? digest(kind.accessSecret) : undefined;
   app.addHook("onRequest", async (request, reply) => {
     const refusal = screenRequest(request, secretDigest);
     if (refusal !== undefined) await send(reply, refusal);
@@ -187,12 +187,12 @@ function registerHooks(app: FastifyInstance, { kind, onEvent }: FaceOptions): vo
   });
 }
 
-function screenRequest(request: FastifyRequest, secretDigest: Buffer | undefined): FaceResponse | undefined {
+function screenRequest(request: FastifyRequest, secretDigest: Buffer | undefined): RouteResponse | undefined {
   if (request.headers.origin !== undefined) return NO_ORIGIN;
   if (request.url.includes("?")) return NO_QUERY;
   if (secretDigest === undefined || !isGuarded(request.routeOptions.config)) return undefined;
-  const given = request.headers[ExchangeHeader.Capability];
-  return typeof given === "string" && timingSafeEqual(digest(given), secretDigest) ? undefined : NO_CAPABILITY;
+  const given = request.headers[ExchangeHeader.AccessSecret];
+  return typeof given === "string" && timingSafeEqual(digest(given), secretDigest) ? undefined : NO_ACCESS_SECRET;
 }
 
 function isGuarded(config: object): boolean {
@@ -204,7 +204,7 @@ const digest = (text: string): Buffer => createHash("sha256").update(text).diges
 /** Passes each rejection reason to the `onResponse` hook, which cannot see the body. */
 const reasons = new WeakMap<FastifyReply, string>();
 
-function send(reply: FastifyReply, { status, headers, body }: FaceResponse): FastifyReply {
+function send(reply: FastifyReply, { status, headers, body }: RouteResponse): FastifyReply {
   const reason: unknown = Reflect.get(body, "reason");
   if (typeof reason === "string") reasons.set(reply, reason);
   return reply
@@ -213,11 +213,11 @@ function send(reply: FastifyReply, { status, headers, body }: FaceResponse): Fas
     .send(body);
 }
 
-function assertSafeOptions({ kind, host, setting }: FaceOptions): void {
-  if (kind.face === Face.Public) return;
+function assertSafeOptions({ kind, host, setting }: ListenerOptions): void {
+  if (kind.listener === ListenerKind.Public) return;
   const reason =
     kind.reach === "container" || LOOPBACK.has(host)
-      ? kind.capability.length < 32 && "the capability must have at least 32 characters"
+      ? kind.accessSecret.length < 32 && "the access secret must have at least 32 characters"
       : `${host} is not a loopback address`;
   if (reason === false) return;
   throw new CotalError(ErrorCode.FailedPrecondition, `cannot start the loopback exchange: ${reason}`, {

@@ -7,10 +7,10 @@
  * Invariant: a slot is released whether the request succeeds or fails.
  */
 import { createKeyedLimiter } from "../../../shared/endpoints/server/fair-share.ts";
-import { type FaceResponse, retryLaterResponse } from "./refusals.ts";
+import { type RouteResponse, retryLaterResponse } from "./refusals.ts";
 
 /** `busy`: the total limit is reached. `busy-with-you`: this owner's share is used up. */
-export type BusyResult = { readonly answer: FaceResponse; readonly result: "busy" | "busy-with-you" };
+export type BusyResult = { readonly answer: RouteResponse; readonly result: "busy" | "busy-with-you" };
 
 export type InFlight = {
   readonly limitTotal: <T>(run: () => Promise<T>) => Promise<T | BusyResult>;

@@ -9,11 +9,11 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import type { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { Authority } from "../authority/authority-type.ts";
-import type { FaceRoute } from "./http.ts";
+import type { HttpRoute } from "./http.ts";
 import { type InFlight, createInFlight } from "./in-flight.ts";
 import type { IdentityProvider } from "./idp.ts";
 import type { ProbingBudget } from "./probing-budget.ts";
-import { type FaceResponse, idTokenRejected, refusalOf, refuse } from "./refusals.ts";
+import { type RouteResponse, idTokenRejected, refusalOf, refuse } from "./refusals.ts";
 
 export type ManagerInstancesOptions = {
   readonly space: string;
@@ -29,9 +29,9 @@ const MAX_LISTINGS = 32;
 const Body = z.strictObject({ space: z.string(), idToken: z.string().min(1) });
 
 /** An authenticated caller is exempt from the limit on failed requests. */
-type RouteResult = { readonly answer: FaceResponse; readonly isAuthenticated: boolean };
+type RouteResult = { readonly answer: RouteResponse; readonly isAuthenticated: boolean };
 
-export function managerInstances(options: ManagerInstancesOptions): FaceRoute["handle"] {
+export function managerInstances(options: ManagerInstancesOptions): HttpRoute["handle"] {
   const inFlight = createInFlight(MAX_LISTINGS);
   return async (body, peer) => {
     const result = await inFlight.limitTotal(() => list(body, inFlight, options));
@@ -53,7 +53,7 @@ async function list(
   return { answer, isAuthenticated: true };
 }
 
-async function listForOwner(authority: ManagerInstancesOptions["authority"], owner: string): Promise<FaceResponse> {
+async function listForOwner(authority: ManagerInstancesOptions["authority"], owner: string): Promise<RouteResponse> {
   try {
     const managers = await authority.managersOf(owner);
     const answer: ManagerInstancesAnswer = {
@@ -66,7 +66,7 @@ async function listForOwner(authority: ManagerInstancesOptions["authority"], own
     return { status: 200, body: answer };
   } catch (cause) {
     const error = toCotalError(cause);
-    // The face's error handler logs internal errors and responds.
+    // The listener's error handler logs internal errors and responds.
     if (error.code === ErrorCode.Internal) throw cause;
     return refusalOf(error);
   }

@@ -1,5 +1,5 @@
 /**
- * Slows down credential guessing by rate-limiting failed unauthenticated requests per address and face (§10).
+ * Slows down credential guessing by rate-limiting failed unauthenticated requests per address and listener (§10).
  *
  * Invariants
  * 1. Authenticated callers are never charged and always get the real error.
@@ -9,10 +9,10 @@
 import { type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import { hostKey } from "./connect-limits.ts";
 import type { Peer } from "./http.ts";
-import { type FaceResponse, retryLaterResponse } from "./refusals.ts";
+import { type RouteResponse, retryLaterResponse } from "./refusals.ts";
 
 /** Returns the response to send: `answer`, or a 429 if the budget is exhausted. */
-export type ProbingBudget = (answer: FaceResponse, peer: Peer, authenticated: boolean) => FaceResponse;
+export type ProbingBudget = (answer: RouteResponse, peer: Peer, authenticated: boolean) => RouteResponse;
 
 export const DEFAULT_PROBES: Rate = { burst: 60, perMinute: 60 };
 const MAX_PEERS = 10_000;

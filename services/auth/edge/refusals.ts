@@ -10,7 +10,7 @@ import type { ExceededLimit } from "./connect-limits.ts";
 import { ProofFault } from "./idp.ts";
 import { isStoreFull } from "../../../shared/core/broker/errors.ts";
 
-export type FaceResponse = {
+export type RouteResponse = {
   readonly status: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body: object;
@@ -40,12 +40,12 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   [ErrorCode.DeadlineExceeded]: 504,
 };
 
-export function refuse(body: RefusalBody, status = STATUS[body.code] ?? 500): FaceResponse {
+export function refuse(body: RefusalBody, status = STATUS[body.code] ?? 500): RouteResponse {
   return { status, body };
 }
 
 /** Converts an error to a response, hiding the message of an `internal` error. */
-export function refusalOf(error: CotalError): FaceResponse {
+export function refusalOf(error: CotalError): RouteResponse {
   const { code, message, next, outcome } = error;
   const internal = code === ErrorCode.Internal;
   const body = {
@@ -59,7 +59,7 @@ export function refusalOf(error: CotalError): FaceResponse {
   return refuse(body, isStoreFull(error) ? 507 : undefined);
 }
 
-export function rateLimited({ limit, retryAfterSeconds }: ExceededLimit): FaceResponse {
+export function rateLimited({ limit, retryAfterSeconds }: ExceededLimit): RouteResponse {
   return {
     status: 429,
     headers: { "retry-after": String(retryAfterSeconds) },
@@ -94,7 +94,7 @@ const RETRY_REASONS = {
   ],
 } as const satisfies Record<string, readonly [ErrorCode, string, string]>;
 
-export function retryLaterResponse(retryAfterSeconds: number, reason: keyof typeof RETRY_REASONS): FaceResponse {
+export function retryLaterResponse(retryAfterSeconds: number, reason: keyof typeof RETRY_REASONS): RouteResponse {
   const [code, error, then] = RETRY_REASONS[reason];
   return {
     status: code === ErrorCode.Unavailable ? 503 : 429,
@@ -104,7 +104,7 @@ export function retryLaterResponse(retryAfterSeconds: number, reason: keyof type
 }
 
 /** No manager could be selected. §10 requires a 401 even though the caller is authenticated. */
-export function selectionRefused(reason: SelectionRefusal, error: string): FaceResponse {
+export function selectionRefused(reason: SelectionRefusal, error: string): RouteResponse {
   const next = "POST /manager-instances lists your managers; start one, or name one that is ready";
   return refuse({ code: ErrorCode.FailedPrecondition, reason, error, next }, 401);
 }
@@ -142,7 +142,7 @@ const TOKEN_ERRORS: Readonly<Record<ProofFault, readonly [error: string, next: s
   [ProofFault.Unreachable]: ["the identity provider can't be reached", "try again shortly; check COTAL_IDP_ISSUER"],
 };
 
-export function idTokenRejected(fault: ProofFault): FaceResponse {
+export function idTokenRejected(fault: ProofFault): RouteResponse {
   const [error, next] = TOKEN_ERRORS[fault];
   const isServerFault = fault === ProofFault.Unreachable || fault === ProofFault.IssuerMisconfigured;
   const code = isServerFault ? ErrorCode.Unavailable : ErrorCode.Unauthenticated;

@@ -3,7 +3,7 @@
  * gone.
  *
  * Invariants
- * 1. It is served only on the loopback face and requires the access secret.
+ * 1. It is served only on the loopback listener and requires the access secret.
  * 2. It never revokes a grant. Unless this lifecycle's grant is already revoked, the request is rejected before any
  *    write. Otherwise it runs the same retirement operation as every other caller.
  */
@@ -13,9 +13,9 @@ import { principal } from "../../../shared/core/contract/principals.ts";
 import { RetireLifecycleArgs } from "../../../shared/identity/contract/shapes.ts";
 import { ExchangePath } from "../../../shared/identity/contract/exchange.ts";
 import type { ActorAdministration } from "../authority/authority-type.ts";
-import type { FaceRoute } from "./http.ts";
+import type { HttpRoute } from "./http.ts";
 import { createInFlight } from "./in-flight.ts";
-import { type FaceResponse, refusalOf, refuse } from "./refusals.ts";
+import { type RouteResponse, refusalOf, refuse } from "./refusals.ts";
 
 export type RetireRouteOptions = {
   readonly space: string;
@@ -27,9 +27,9 @@ const MAX_RETIREMENTS = 16;
 
 const Body = z.strictObject({ space: z.string(), ...RetireLifecycleArgs.shape });
 
-export function retireLifecycleRoute({ space, authority }: RetireRouteOptions): FaceRoute {
+export function retireLifecycleRoute({ space, authority }: RetireRouteOptions): HttpRoute {
   const inFlight = createInFlight(MAX_RETIREMENTS);
-  const retire = async (body: unknown): Promise<FaceResponse> => {
+  const retire = async (body: unknown): Promise<RouteResponse> => {
     const request = Body.safeParse(body).data;
     if (request?.space !== space) return MALFORMED;
     try {
@@ -39,7 +39,7 @@ export function retireLifecycleRoute({ space, authority }: RetireRouteOptions): 
       };
     } catch (cause) {
       const error = toCotalError(cause);
-      // The face's error handler logs internal errors and responds.
+      // The listener's error handler logs internal errors and responds.
       if (error.code === ErrorCode.Internal) throw cause;
       return refusalOf(error);
     }

@@ -3,7 +3,7 @@
  * values are public, and the exchange still verifies every token.
  */
 import { ExchangePath, type SignInAnswer } from "../../../shared/identity/contract/exchange.ts";
-import type { FaceRoute } from "./http.ts";
+import type { HttpRoute } from "./http.ts";
 
 export type SignInSource = {
   readonly issuer: string;
@@ -16,7 +16,7 @@ export type SignInSource = {
 };
 
 /** Responds with an empty object if the space has no identity provider. */
-export function signInRoute(idp: SignInSource | undefined, isLoopback = false): FaceRoute {
+export function signInRoute(idp: SignInSource | undefined, isLoopback = false): HttpRoute {
   // An ID token's audience is the client ID (OIDC Core, section 2).
   const body: SignInAnswer =
     idp === undefined ? {} : { issuer: idp.issuer, clientId: idp.audience, scopes: [...idp.scopes], ...idp.login };

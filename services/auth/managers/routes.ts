@@ -16,7 +16,7 @@ import { instancePrincipal } from "../../../shared/identity/rows/endpoints.ts";
 import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import {
   AUTHORITY_CLUSTER,
   AUTHORITY_DEADLINE_MS,
@@ -28,11 +28,11 @@ import {
 } from "../../../shared/identity/contract/authorities.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { ConnectLimits } from "../edge/connect-limits.ts";
-import type { FaceRoute } from "../edge/http.ts";
+import type { HttpRoute } from "../edge/http.ts";
 import type { IdentityProvider } from "../edge/idp.ts";
 import { createInFlight } from "../edge/in-flight.ts";
 import type { ProbingBudget } from "../edge/probing-budget.ts";
-import { type FaceResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "../edge/refusals.ts";
+import { type RouteResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "../edge/refusals.ts";
 import type { Authority } from "../authority/authority-type.ts";
 import { requireBootstrap } from "./environments.ts";
 
@@ -48,23 +48,23 @@ export type RegistrationRouteOptions = {
 };
 
 /** Returns the request for the primary, or the response that refuses it. */
-type Authenticate = (options: RegistrationRouteOptions, body: unknown) => Promise<RegisterArgs | FaceResponse>;
+type Authenticate = (options: RegistrationRouteOptions, body: unknown) => Promise<RegisterArgs | RouteResponse>;
 
 /** Concurrent requests per listener. */
 const MAX_REQUESTS = 128;
 /** Concurrent requests to the primary, one per owner at most. Two listeners together stay within its limit per caller. */
 const MAX_FORWARDED = 8;
 
-export function registrationRoutes(options: RegistrationRouteOptions, face: Face): FaceRoute[] {
+export function registrationRoutes(options: RegistrationRouteOptions, listener: ListenerKind): HttpRoute[] {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
   const [inFlight, enqueue, limit] = [createInFlight(MAX_REQUESTS), createKeyedTaskQueue(), pLimit(MAX_FORWARDED)];
-  const register = async (authenticate: Authenticate, body: unknown): Promise<{ answer: FaceResponse }> => {
+  const register = async (authenticate: Authenticate, body: unknown): Promise<{ answer: RouteResponse }> => {
     const args = await authenticate(options, body).catch(errorResponse);
     if ("status" in args) return { answer: args };
-    const send = (): Promise<FaceResponse> => limit(forward, options, args).catch(errorResponse);
+    const send = (): Promise<RouteResponse> => limit(forward, options, args).catch(errorResponse);
     return inFlight.limitOwner(args.owner, async () => ({ answer: await enqueue(args.owner, send) }));
   };
-  const route = (path: string, authenticate: Authenticate): FaceRoute => ({
+  const route = (path: string, authenticate: Authenticate): HttpRoute => ({
     method: "POST",
     path,
     guarded: false,
@@ -76,7 +76,7 @@ export function registrationRoutes(options: RegistrationRouteOptions, face: Face
     },
   });
   return [
-    route(AuthorityPath.Manager, face === Face.Loopback ? authenticatePerson : async () => LOOPBACK_ONLY),
+    route(AuthorityPath.Manager, listener === ListenerKind.Loopback ? authenticatePerson : async () => LOOPBACK_ONLY),
     route(AuthorityPath.Environment, authenticateEnvironment),
   ];
 }
@@ -106,12 +106,12 @@ async function authenticateEnvironment(options: RegistrationRouteOptions, body: 
   return exceeded === undefined ? { family: "environment-manager", ...args, ...digests } : rateLimited(exceeded);
 }
 
-async function forward({ call }: RegistrationRouteOptions, args: RegisterArgs): Promise<FaceResponse> {
+async function forward({ call }: RegistrationRouteOptions, args: RegisterArgs): Promise<RouteResponse> {
   const { data } = await call(EndpointName.Auth, "manager-register", args, { deadlineMs: AUTHORITY_DEADLINE_MS });
   return { status: 200, body: Registration.parse(data) };
 }
 
-function errorResponse(thrown: unknown): FaceResponse {
+function errorResponse(thrown: unknown): RouteResponse {
   const error = toCotalError(thrown);
   // The listener's error handler logs internal errors and responds.
   if (error.code === ErrorCode.Internal) throw thrown;

@@ -18,6 +18,8 @@ export type VariableName = `COTAL_${string}`;
 
 export type Setting<T> = {
   readonly env: VariableName;
+  /** The name in earlier releases. It is read if `env` is unset. */
+  readonly alias?: VariableName;
   /** Accepts either the variable's text or a typed value. `settings.ts` has common schemas. */
   readonly schema: z.ZodType<T>;
   readonly default?: T;
@@ -55,8 +57,13 @@ export type Config<V> = {
 /** The `kind` of each entry in the error's `details`. */
 const CONFIG_PROBLEM = "ai.cotal.config.problem";
 
+/** Lists every variable that the settings read, including aliases. */
+export function variableNames(settings: Settings): VariableName[] {
+  return Object.values(settings).flatMap(({ env, alias }) => (alias === undefined ? [env] : [env, alias]));
+}
+
 export function defineConfig<const S extends Settings>(prefix: VariableName, settings: S): Config<SettingValues<S>> {
-  const names = Object.values(settings).map(({ env }) => env);
+  const names = variableNames(settings);
   const duplicate = names.find((name, index) => names.indexOf(name) !== index);
   if (duplicate !== undefined) throw new CotalError(ErrorCode.Internal, `two settings read ${duplicate}`);
 
@@ -68,20 +75,21 @@ export function defineConfig<const S extends Settings>(prefix: VariableName, set
       const warnings: string[] = [];
       const values: Record<string, unknown> = {};
       for (const [key, spec] of Object.entries(settings)) {
-        const raw = rawValue(spec, Reflect.get(options, key), env[spec.env]);
+        const variable = spec.alias !== undefined && !env[spec.env] && env[spec.alias] ? spec.alias : spec.env;
+        const raw = rawValue(spec, Reflect.get(options, key), env[variable]);
         const parsed = spec.schema.safeParse(raw);
         if (!parsed.success) {
           const wrong = raw === undefined ? "is required" : expectation(parsed.error);
-          problems.push({ variable: spec.env, wrong, example: spec.example });
+          problems.push({ variable, wrong, example: spec.example });
           continue;
         }
         values[key] = parsed.data;
         if (spec.secretFile === true && typeof parsed.data === "string") {
           const secret = inspectSecret(parsed.data);
           if (!secret.ok) {
-            problems.push({ variable: spec.env, wrong: `the file ${secret.why}`, example: spec.example });
+            problems.push({ variable, wrong: `the file ${secret.why}`, example: spec.example });
           } else if (secret.warning !== undefined) {
-            warnings.push(`the file in ${spec.env} ${secret.warning}`);
+            warnings.push(`the file in ${variable} ${secret.warning}`);
           }
         }
       }
@@ -132,14 +140,18 @@ export type ConfigRow = {
   readonly example: string;
 };
 
-/** Lists settings in definition order. */
+/** Lists settings in definition order, each followed by its alias. */
 export function describeConfig(config: Pick<Config<unknown>, "settings">): readonly ConfigRow[] {
-  return Object.values(config.settings).map((spec) => ({
-    name: spec.env,
-    default: defaultText(spec),
-    meaning: spec.secretFile === true ? `${spec.doc} Give the path of a file that contains the secret.` : spec.doc,
-    example: spec.example,
-  }));
+  return Object.values(config.settings).flatMap((spec) => {
+    const row = {
+      name: spec.env,
+      default: defaultText(spec),
+      meaning: spec.secretFile === true ? `${spec.doc} Give the path of a file that contains the secret.` : spec.doc,
+      example: spec.example,
+    };
+    if (spec.alias === undefined) return [row];
+    return [row, { ...row, name: spec.alias, meaning: `The earlier name of \`${spec.env}\`, read if that is unset.` }];
+  });
 }
 
 function defaultText(spec: Setting<unknown>): string {

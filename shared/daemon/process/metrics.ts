@@ -20,7 +20,8 @@ export const LABEL_NAMES = [
   "reason",
   "command",
   "endpoint",
-  "face",
+  "listener",
+  "face", // The earlier name of `listener`.
   "family",
   "class",
   "profile",

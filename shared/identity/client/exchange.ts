@@ -86,7 +86,7 @@ export function post(
 ): Promise<ExchangeHttpResponse> {
   const headers = {
     "content-type": "application/json",
-    ...(exchange.capability === undefined ? {} : { [ExchangeHeader.Capability]: exchange.capability }),
+    ...(exchange.capability === undefined ? {} : { [ExchangeHeader.AccessSecret]: exchange.capability }),
   };
   return callExchange(exchange, path, { method: "POST", headers, body: JSON.stringify(content) }, secrets, signal);
 }

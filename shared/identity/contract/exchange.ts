@@ -10,7 +10,7 @@ import type { PLAIN_VIEWS, View } from "../../endpoints/contract/wire/views.ts";
 
 export const ExchangeHeader = {
   /** The access secret that guards the loopback listener. Except in containers, it changes at every start. */
-  Capability: "x-cotal-capability",
+  AccessSecret: "x-cotal-capability",
 } as const;
 
 export const ExchangePath = {
@@ -96,7 +96,7 @@ export const ExchangeErrorBody = z.looseObject({
 /** Contents of `exchange-<space>.json`. Anyone who can read it can use the loopback listener. */
 export const LocalExchangeFile = z.looseObject({
   url: z.url({ protocol: /^https?$/ }),
-  /** The access secret, sent in `ExchangeHeader.Capability`. */
+  /** The access secret, sent in `ExchangeHeader.AccessSecret`. */
   capability: z.string().min(1).max(256),
 });
 export type LocalExchangeFile = z.infer<typeof LocalExchangeFile>;

@@ -14,7 +14,7 @@ export async function postAs(user, path, fields = {}) {
   const { url, capability } = await user.exchange();
   const response = await fetch(`${url}${path}`, {
     method: "POST",
-    headers: { "content-type": "application/json", [ExchangeHeader.Capability]: capability },
+    headers: { "content-type": "application/json", [ExchangeHeader.AccessSecret]: capability },
     body: JSON.stringify({ space: "main", idToken: await user.idToken(), ...fields }),
   });
   return response.json();

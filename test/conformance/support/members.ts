@@ -36,7 +36,7 @@ export async function startMembers(options) {
       if (mode === "static") return { kind: "static", text: (await space.mint({ actor, ...LISTS, ...more })).text };
       await grant(actor, { ...LISTS, ...more });
       const idToken = async () => (await auth.post("/dev/token", {})).body.idToken;
-      return { kind: "user", space: "main", actor, idToken, exchange: () => auth.face() };
+      return { kind: "user", space: "main", actor, idToken, exchange: () => auth.exchangeFile() };
     };
     return {
       auth,

@@ -269,11 +269,14 @@ test("A.07 after a restore, old credentials fail and members resume where they w
   expect(await failure(presentBearer(server, former.bearer))).toMatchObject(refused);
   const { sentinel } = await exchangeOnce({ state, space: "main" }, "keeper");
   expect(await failure(presentBearer(server, { ...former.bearer, sentinel }))).toMatchObject(refused);
-  // The current exchange with the old capability.
-  const face = join("run", "exchange-main.json");
-  const faceOf = (desk: string): LocalExchangeFile =>
-    LocalExchangeFile.parse(JSON.parse(readFileSync(join(desk, face), "utf8")));
-  writeFileSync(join(former.desk, face), JSON.stringify({ ...faceOf(former.desk), url: faceOf(state).url }));
+  // The current exchange with the old access secret.
+  const exchangeFile = join("run", "exchange-main.json");
+  const listenerOf = (desk: string): LocalExchangeFile =>
+    LocalExchangeFile.parse(JSON.parse(readFileSync(join(desk, exchangeFile), "utf8")));
+  writeFileSync(
+    join(former.desk, exchangeFile),
+    JSON.stringify({ ...listenerOf(former.desk), url: listenerOf(state).url }),
+  );
   await expect(exchangeOnce({ state: former.desk, space: "main" }, "keeper")).rejects.toMatchObject(refused);
   await expect(project.json("whoami", "--as", "gone")).rejects.toThrow(/revoked/);
   const away = await agents.as("away");

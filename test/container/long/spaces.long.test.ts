@@ -13,7 +13,7 @@ import { newAuthority } from "../../support/certificates.ts";
 import { stopAllProcesses, eventually, textsOf } from "../../support/cli.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
 import { checkout, documentedCommand } from "../../support/documented.ts";
-import { ask } from "../../support/faces.ts";
+import { ask } from "../../support/listeners.ts";
 import { presentBearer } from "../support/presented.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });
@@ -21,7 +21,7 @@ vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });
 const UP = documentedCommand("operations/deploy.md", "docker compose up -d --wait");
 const AGAIN = documentedCommand("operations/deploy.md", "docker compose up -d");
 const FILES = ["docker-compose.yml", "deploy/second-space.yml", "deploy/public.yml"] as const;
-const TWO_SPACES = { COTAL_SPACES: "main,lab", COTAL_AUTH_FACE: "main=0.0.0.0:7480,lab=0.0.0.0:7481" } as const;
+const TWO_SPACES = { COTAL_SPACES: "main,lab", COTAL_AUTH_LOOPBACK: "main=0.0.0.0:7480,lab=0.0.0.0:7481" } as const;
 const CONTAINER_UID = 1000;
 const PATIENCE_MS = 120_000;
 

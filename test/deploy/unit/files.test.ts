@@ -25,8 +25,19 @@ const overlays = readdirSync(join(ROOT, "deploy")).filter((name) =>
 );
 const compose = [textOf("docker-compose.yml"), ...overlays.map((name) => textOf("deploy", name))].join("\n");
 
+/** The names that variables had in earlier releases. */
+const ALIASES: Readonly<Record<string, string>> = {
+  COTAL_AUTH_FACE: "COTAL_AUTH_LOOPBACK",
+  COTAL_FACE_PORTS: "COTAL_LOOPBACK_PORT",
+  COTAL_SECOND_FACE_PORTS: "COTAL_SECOND_LOOPBACK_PORT",
+};
+
+test.each(Object.entries(ALIASES))("%s is read if %s is unset", (alias, name) => {
+  expect(compose).toContain(`\${${name}:-\${${alias}:-`);
+});
+
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
-  const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose);
+  const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose).filter((name) => !(name in ALIASES));
   const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
   expect(overlays.length).toBe(8);
   expect(documented.toSorted()).toEqual(read.toSorted());

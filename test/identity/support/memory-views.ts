@@ -9,7 +9,7 @@ import { type Verdict, decideAdmission } from "../../../services/auth/edge/admis
 import { createConnectLimits } from "../../../services/auth/edge/connect-limits.ts";
 import type { ExchangeOptions } from "../../../services/auth/edge/exchange.ts";
 import { type IdpOptions, createDmReaderVerifier, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
-import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
+import type { RouteResponse } from "../../../services/auth/edge/refusals.ts";
 import type { Grant } from "../../../services/auth/authority/authority-type.ts";
 import {
   type Principal,
@@ -17,7 +17,7 @@ import {
   generateLifecycleUid,
   generateNonce,
 } from "../../../shared/core/contract/principals.ts";
-import { Face, Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind, Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import type { SessionRow } from "../../../shared/delegation/rows.ts";
@@ -60,10 +60,13 @@ export type MemoryViews = MemoryAuth & {
   /** Records a manager instance, ready by default, and returns its id. */
   readonly manager: (registered: Registered, instanceId?: string) => Promise<string>;
   readonly session: (row: Partial<SessionRow> & Pick<SessionRow, "holder" | "serving">) => SessionRow;
-  readonly ask: (body: object, face?: Face) => Promise<FaceResponse>;
+  readonly ask: (body: object, listener?: ListenerKind) => Promise<RouteResponse>;
   readonly askWith: (over: Partial<ExchangeOptions>) => MemoryViews["ask"];
   /** Returns the issued token. Throws if the exchange rejected the request. */
-  readonly bearer: (body: object, face?: Face) => Promise<{ readonly bearer: string; readonly claims: BearerClaims }>;
+  readonly bearer: (
+    body: object,
+    listener?: ListenerKind,
+  ) => Promise<{ readonly bearer: string; readonly claims: BearerClaims }>;
   readonly claimsOf: (bearer: string) => BearerClaims;
   /** What the callout decides about this bearer, now. */
   readonly connect: (bearer: string) => Promise<Verdict>;
@@ -105,7 +108,8 @@ export async function memoryViews(options: MemoryAuthOptions = {}): Promise<Memo
     });
   const askWith = (over: Partial<ExchangeOptions>): MemoryViews["ask"] => {
     const exchange = auth.exchangeWith({ dmReader, ...over });
-    return (body, face = Face.Loopback) => exchange({ space: auth.space, ...body }, { face, address: "192.0.2.7" });
+    return (body, listener = ListenerKind.Loopback) =>
+      exchange({ space: auth.space, ...body }, { listener, address: "192.0.2.7" });
   };
   const ask = askWith({});
   const claimsOf = (bearer: string): BearerClaims => {
@@ -164,8 +168,8 @@ export async function memoryViews(options: MemoryAuthOptions = {}): Promise<Memo
     },
     ask,
     askWith,
-    bearer: async (body, face) => {
-      const answer = await ask(body, face);
+    bearer: async (body, listener) => {
+      const answer = await ask(body, listener);
       if (answer.status !== 200) throw new Error(`${answer.status} ${JSON.stringify(answer.body)}`);
       const bearer = String(Reflect.get(answer.body, "bearer"));
       return { bearer, claims: claimsOf(bearer) };
@@ -221,7 +225,7 @@ export function deniedAs(verdict: Verdict): string {
   return verdict.kind === "allow" ? "let in" : `${verdict.denial.code}: ${verdict.denial.text}`;
 }
 
-export const reasonOf = ({ status, body }: FaceResponse): string => `${status} ${String(Reflect.get(body, "reason"))}`;
+export const reasonOf = ({ status, body }: RouteResponse): string => `${status} ${String(Reflect.get(body, "reason"))}`;
 
 /** A session's grant as its holder presents it. */
 export const grantOf = ({ endpoint, sessionId, serving, grantSig }: SessionRow) => ({

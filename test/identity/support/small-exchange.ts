@@ -83,7 +83,9 @@ export async function startSmallExchange(space: CalloutSpace): Promise<SmallExch
     app.post("/exchange", async (request, reply) => {
       exchange.requestTimes.push(Date.now());
       if (request.headers["x-cotal-capability"] !== capability) {
-        return reply.code(401).send({ code: "unauthenticated", error: "no capability", next: "use the face file" });
+        return reply
+          .code(401)
+          .send({ code: "unauthenticated", error: "no access secret", next: "use the exchange file" });
       }
       const { refusal } = exchange;
       if (refusal !== undefined)

@@ -85,7 +85,7 @@ describe.concurrent("A.07 rotation of signing keys", () => {
       await auth.restart();
     };
     const published = async () =>
-      createLocalJWKSet((await (await fetch(`${auth.face().url}/jwks`)).json()) as JSONWebKeySet);
+      createLocalJWKSet((await (await fetch(`${auth.exchangeFile().url}/jwks`)).json()) as JSONWebKeySet);
     const before = await auth.signIn("early");
     expect(await keys("rotate", people)).toMatchObject({ kind: "rotated", keys: 7 });
     await auth.connect(before);

@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { signInRoute } from "../../../services/auth/edge/sign-in.ts";
 import { SignInAnswer } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 
-const peer = { face: Face.Public, address: "192.0.2.1" } as const;
+const peer = { listener: ListenerKind.Public, address: "192.0.2.1" } as const;
 
 test("publishes the issuer, client id and scopes without authentication", async () => {
   const idp = { issuer: "https://login.example.com", audience: "cotal", scopes: ["openid"] };

@@ -13,7 +13,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { failure } from "../../support/refusal.ts";
 
 const SECRET = "c2VjcmV0.dG9rZW4.eA";
-const CAPABILITY = "capability-of-this-start";
+const ACCESS_SECRET = "capability-of-this-start";
 const request = { space: "main", idToken: SECRET, actor: "alice" };
 const good = {
   bearer: "h.b.s",
@@ -32,7 +32,7 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : 0;
-  at = { url: `http://127.0.0.1:${port}`, capability: CAPABILITY };
+  at = { url: `http://127.0.0.1:${port}`, capability: ACCESS_SECRET };
 });
 afterAll(() => {
   server.closeAllConnections();
@@ -62,7 +62,7 @@ function answeringWithWhatWasAsked(): Promise<string> {
 }
 
 describe("the request", () => {
-  test("posts JSON to /exchange with the capability in a header and the token in the body, not the URL", async () => {
+  test("posts JSON to /exchange with the access secret in a header and the token in the body, not the URL", async () => {
     let seen: { readonly url: string; readonly body: string; readonly headers: object } | undefined;
     handle = (incoming, outgoing) => {
       let body = "";
@@ -75,7 +75,7 @@ describe("the request", () => {
     await requestBearer({ ...at, url: `${at.url}/base/` }, { ...request, view: "admin" });
     expect(seen?.url).toBe("/base/exchange");
     expect(JSON.parse(seen?.body ?? "")).toEqual({ ...request, view: "admin" });
-    expect(seen?.headers).toMatchObject({ "content-type": "application/json", "x-cotal-capability": CAPABILITY });
+    expect(seen?.headers).toMatchObject({ "content-type": "application/json", "x-cotal-capability": ACCESS_SECRET });
     expect(seen?.headers).not.toHaveProperty("origin");
   });
 
@@ -164,7 +164,7 @@ describe("a response", () => {
 
 describe("a rejection", () => {
   test("keeps its code, message and next step, with secrets redacted", async () => {
-    answering(403, { code: "permission-denied", error: `no ${SECRET}\n${CAPABILITY}`, next: `ask for ${SECRET}` });
+    answering(403, { code: "permission-denied", error: `no ${SECRET}\n${ACCESS_SECRET}`, next: `ask for ${SECRET}` });
     const error = await failure(ask());
     expect(error).toMatchObject({ code: ErrorCode.PermissionDenied, next: "ask for ..." });
     expect(error.message).toBe("the exchange rejected the request: no ... ...");
@@ -197,7 +197,7 @@ describe("a rejection", () => {
   });
 
   test("an unreachable exchange is unavailable, with the address and no secret", async () => {
-    const error = await failure(requestBearer({ url: "http://127.0.0.1:1", capability: CAPABILITY }, request));
+    const error = await failure(requestBearer({ url: "http://127.0.0.1:1", capability: ACCESS_SECRET }, request));
     expect(error).toMatchObject({ code: ErrorCode.Unavailable });
     expect(error.message).toContain("127.0.0.1:1");
     const { message, next, stack } = error;

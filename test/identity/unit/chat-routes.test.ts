@@ -6,12 +6,12 @@ import { createConnectLimits } from "../../../services/auth/edge/connect-limits.
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { type IdentityProvider, ProofFault, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
 import { DEFAULT_PROBES, createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
-import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
+import type { RouteResponse } from "../../../services/auth/edge/refusals.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ChatOpenAnswer, ChatRetireAnswer, ChatSessionPath } from "../../../shared/identity/contract/chat-sessions.ts";
 import { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import { hashOf } from "../../support/chat-dependencies.ts";
@@ -22,12 +22,12 @@ import {
   bearerOf,
   memoryAuth,
 } from "../../support/memory-auth.ts";
-import { PLAIN_PUBLIC, ask, startFaces } from "../../support/faces.ts";
+import { PLAIN_PUBLIC, ask, startListeners } from "../../support/listeners.ts";
 import { type IdentityProvider as Provider, startIdentityProvider } from "../../support/identity-provider.ts";
 
 const { Open, Bearer, Retire } = ChatSessionPath;
 const PATHS = [Open, Bearer, Retire] as const;
-const PEER = { face: Face.Loopback, address: "127.0.0.1" } as const;
+const PEER = { listener: ListenerKind.Loopback, address: "127.0.0.1" } as const;
 const SECRET = "s".repeat(43);
 const ID_TOKEN = "subject:person";
 const OPEN = { space: "main", idToken: ID_TOKEN, holderHash: hashOf(SECRET) };
@@ -37,7 +37,7 @@ const bodyFor = (path: ChatSessionPath): object => (path === Open ? OPEN : HELD)
 type Routes = {
   readonly auth: MemoryAuth;
   readonly events: ChatEvent[];
-  readonly post: (path: ChatSessionPath, body?: unknown) => Promise<FaceResponse>;
+  readonly post: (path: ChatSessionPath, body?: unknown) => Promise<RouteResponse>;
 };
 
 /** Creates the routes and a user signed in as `cli`. */
@@ -73,10 +73,10 @@ function serving(auth: MemoryAuth, over: Partial<ChatRouteOptions> = {}): Omit<R
   };
 }
 
-const part = (answer: FaceResponse, field: string): unknown => Reflect.get(answer.body, field);
+const part = (answer: RouteResponse, field: string): unknown => Reflect.get(answer.body, field);
 
 /** Expects a rejection with an outcome, and no writes unless the operation had started. */
-function expectRefusal(answer: FaceResponse, status: number, reason: string, outcome = "not-executed"): void {
+function expectRefusal(answer: RouteResponse, status: number, reason: string, outcome = "not-executed"): void {
   expect([answer.status, part(answer, "reason"), part(answer, "outcome")]).toEqual([status, reason, outcome]);
   expect(answer.body).toMatchObject({ error: expect.any(String) as string, next: expect.any(String) as string });
 }
@@ -404,7 +404,7 @@ describe("W10.20 a purpose-bound token", () => {
   });
 });
 
-describe("W10.31 on both faces", () => {
+describe("W10.31 on both listeners", () => {
   let provider: Provider;
   beforeAll(async () => {
     provider = await startIdentityProvider();
@@ -413,46 +413,52 @@ describe("W10.31 on both faces", () => {
 
   const open = async () => {
     const idp = { issuer: provider.issuer, audience: "cotal", algorithms: ["RS256"], scopes: ["openid"] };
-    const faces = await startFaces({ idp, publicFace: PLAIN_PUBLIC });
-    onTestFinished(() => faces.close());
-    return faces;
+    const listeners = await startListeners({ idp, publicListener: PLAIN_PUBLIC });
+    onTestFinished(() => listeners.close());
+    return listeners;
   };
 
-  test.each([Face.Loopback, Face.Public])("W10.31 W10.25 the full flow works on the %s face", async (face) => {
-    const faces = await open();
-    const idToken = await provider.signIn("person");
-    const post = (path: string, body: object) => {
-      const headers = face === Face.Loopback ? { "x-cotal-capability": faces.capability() } : {};
-      return ask(`${faces.url(face)}${path}`, { headers, body: JSON.stringify({ space: "main", idToken, ...body }) });
-    };
-    expect((await post("/exchange", { actor: "cli" })).status).toBe(200);
-    const opened = await post(Open, { holderHash: hashOf(SECRET) });
-    expect(ChatOpenAnswer.safeParse(opened.json).success).toBe(true);
-    const bearer = await post(Bearer, { holderSecret: SECRET });
-    expect(bearer.json).toMatchObject({ actor: opened.json["actor"], lifecycleUid: opened.json["lifecycleUid"] });
-    const retired = await post(Retire, { holderSecret: SECRET });
-    expect([retired.status, retired.json["settled"]]).toEqual([200, true]);
-  });
+  test.each([ListenerKind.Loopback, ListenerKind.Public])(
+    "W10.31 W10.25 the full flow works on the %s listener",
+    async (listener) => {
+      const listeners = await open();
+      const idToken = await provider.signIn("person");
+      const post = (path: string, body: object) => {
+        const headers = listener === ListenerKind.Loopback ? { "x-cotal-capability": listeners.accessSecret() } : {};
+        return ask(`${listeners.url(listener)}${path}`, {
+          headers,
+          body: JSON.stringify({ space: "main", idToken, ...body }),
+        });
+      };
+      expect((await post("/exchange", { actor: "cli" })).status).toBe(200);
+      const opened = await post(Open, { holderHash: hashOf(SECRET) });
+      expect(ChatOpenAnswer.safeParse(opened.json).success).toBe(true);
+      const bearer = await post(Bearer, { holderSecret: SECRET });
+      expect(bearer.json).toMatchObject({ actor: opened.json["actor"], lifecycleUid: opened.json["lifecycleUid"] });
+      const retired = await post(Retire, { holderSecret: SECRET });
+      expect([retired.status, retired.json["settled"]]).toEqual([200, true]);
+    },
+  );
 
-  test("W10.31 every loopback route requires the capability, and early rejections report an outcome", async () => {
-    const faces = await open();
-    const capability = { "x-cotal-capability": faces.capability() };
+  test("W10.31 every loopback route requires the access secret, and early rejections report an outcome", async () => {
+    const listeners = await open();
+    const secret = { "x-cotal-capability": listeners.accessSecret() };
     for (const path of PATHS) {
-      const url = `${faces.url(Face.Loopback)}${path}`;
+      const url = `${listeners.url(ListenerKind.Loopback)}${path}`;
       const refused: [object, number, string][] = [
         [{ body: "{}" }, 401, "capability"],
         [{ body: "{}", headers: { "x-cotal-capability": "x".repeat(43) } }, 401, "capability"],
-        [{ body: "{}", headers: { ...capability, origin: "https://evil.test" } }, 403, "origin"],
-        [{ body: "{", headers: capability }, 400, "malformed"],
-        [{ body: "{}", headers: { ...capability, "content-type": "text/plain" } }, 415, "media-type"],
-        [{ body: `"${"x".repeat(MAX_BODY_BYTES)}"`, headers: capability }, 413, "too-large"],
-        [{ method: "GET", headers: capability }, 404, "no-route"],
+        [{ body: "{}", headers: { ...secret, origin: "https://evil.test" } }, 403, "origin"],
+        [{ body: "{", headers: secret }, 400, "malformed"],
+        [{ body: "{}", headers: { ...secret, "content-type": "text/plain" } }, 415, "media-type"],
+        [{ body: `"${"x".repeat(MAX_BODY_BYTES)}"`, headers: secret }, 413, "too-large"],
+        [{ method: "GET", headers: secret }, 404, "no-route"],
       ];
       for (const [asked, status, reason] of refused) {
         const { status: got, json } = await ask(url, asked);
         expect([got, json["reason"], json["outcome"]]).toEqual([status, reason, "not-executed"]);
       }
-      const query = await ask(`${url}?a=b`, { body: "{}", headers: capability });
+      const query = await ask(`${url}?a=b`, { body: "{}", headers: secret });
       expect([query.status, query.json["outcome"]]).toEqual([400, "not-executed"]);
     }
   });

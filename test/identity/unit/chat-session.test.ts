@@ -152,7 +152,7 @@ describe("untrusted responses", () => {
     expect(await failure(chat.retire())).toMatchObject({ code: ErrorCode.Internal });
   });
 
-  test("errors leak no token, secret or capability, even from the service or token source", async () => {
+  test("errors leak no token, secret or access secret, even from the service or token source", async () => {
     script = [OPENED];
     const chat = await open();
     script = [RETIRED];

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, test } from "vitest";
 import { authConfig } from "../../../services/auth/config.ts";
 import { type DevIssuer, createDevIssuer } from "../../../services/auth/dev-issuer.ts";
 import type { IdentityProvider } from "../../../services/auth/edge/idp.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-dev-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -60,7 +60,7 @@ describe("development tokens", () => {
   });
 });
 
-test("its key and user files are private, and its route requires the capability", async () => {
+test("its key and user files are private, and its route requires the access secret", async () => {
   const dev = await issuerOf("main");
   const files = readdirSync(join(folder, "main"));
   expect(files.toSorted()).toEqual(["dev-issuer.jwk", "dev-person"]);
@@ -69,7 +69,7 @@ test("its key and user files are private, and its route requires the capability"
     ["/dev/token", true],
     ["/dev/jwks", false],
   ]);
-  const jwks = await dev.routes[1]?.handle(undefined, { face: Face.Loopback, address: undefined });
+  const jwks = await dev.routes[1]?.handle(undefined, { listener: ListenerKind.Loopback, address: undefined });
   expect(JSON.stringify(jwks)).not.toContain('"d"');
 });
 

@@ -8,7 +8,7 @@ import { createHealth } from "../../../shared/daemon/process/health.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
 import { ChatSessionPath } from "../../../shared/identity/contract/chat-sessions.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 
 /** Uses the default log level. */
 function made(linesPerMinute = 10) {
@@ -24,6 +24,7 @@ function made(linesPerMinute = 10) {
   const sparing = { refusals: some(), faults: some() };
   const context = { values, metrics, log, health: createHealth() };
   return {
+    metrics,
     said: () => lines.map((line) => JSON.parse(line) as Record<string, unknown>),
     edge: edgeSettings(context as unknown as Parameters<typeof edgeSettings>[0], sparing)("main"),
     chat: chatTelemetry(context, sparing.faults)("main"),
@@ -35,12 +36,18 @@ const cause = new TypeError("a fault of ours");
 
 test("logs the cause of a failed exchange, but not rejections or successes", () => {
   const { edge, said } = made();
-  edge.onExchange({ ...event, result: "ok", face: Face.Public });
-  edge.onExchange({ ...event, result: "permission-denied", face: Face.Public });
+  edge.onExchange({ ...event, result: "ok", listener: ListenerKind.Public });
+  edge.onExchange({ ...event, result: "permission-denied", listener: ListenerKind.Public });
   expect(said()).toEqual([]);
-  edge.onExchange({ ...event, face: Face.Public, cause });
-  expect(said()).toEqual([expect.objectContaining({ level: "warn", space: "main", face: "public" })]);
+  edge.onExchange({ ...event, listener: ListenerKind.Public, cause });
+  expect(said()).toEqual([expect.objectContaining({ level: "warn", space: "main", listener: "public" })]);
   expect(JSON.stringify(said())).toContain("a fault of ours");
+});
+
+test("counts an exchange under the label listener and its alias face", async () => {
+  const { edge, metrics } = made();
+  edge.onExchange({ ...event, result: "ok", listener: ListenerKind.Public });
+  expect(await metrics.text()).toContain('exchanges_total{space="main",listener="public",face="public",result="ok"} 1');
 });
 
 test("logs the cause of a failed chat session request", () => {
@@ -57,11 +64,11 @@ test("a flood of rejections does not hide an internal error", () => {
   const denied = { kind: "denied", reason: "bad-bearer", line: "no", milliseconds: 1 } as const;
   for (let n = 0; n < 50; n += 1) {
     edge.onCallout({ ...denied, cause: undefined });
-    edge.onFace({ route: "/exchange", status: 503 });
+    edge.onResponse({ route: "/exchange", status: 503 });
   }
   edge.onCallout({ ...denied, reason: "internal", cause });
-  edge.onFace({ route: "/exchange", status: 500, cause });
-  edge.onExchange({ ...event, face: Face.Public, cause });
+  edge.onResponse({ route: "/exchange", status: 500, cause });
+  edge.onExchange({ ...event, listener: ListenerKind.Public, cause });
   expect(
     said()
       .slice(3)
@@ -72,7 +79,7 @@ test("a flood of rejections does not hide an internal error", () => {
 test("rate-limits error logs", () => {
   const { edge, chat, said } = made(3);
   for (let n = 0; n < 50; n += 1) {
-    edge.onExchange({ ...event, face: Face.Loopback, cause });
+    edge.onExchange({ ...event, listener: ListenerKind.Loopback, cause });
     chat.onChat({ ...event, route: ChatSessionPath.Retire, cause });
   }
   expect(said()).toHaveLength(3);

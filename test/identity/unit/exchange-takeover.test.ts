@@ -1,11 +1,11 @@
 /** An exchange that overlaps `cotal actor rotate` must not get a final error, which would end the client's session. */
 import { describe, expect, test } from "vitest";
 import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { bearerOf, memoryAuth } from "../../support/memory-auth.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
-const PEER = { face: Face.Loopback, address: "127.0.0.1" };
+const PEER = { listener: ListenerKind.Loopback, address: "127.0.0.1" };
 
 /** Wraps a ledger so that `before` runs ahead of each read and write. */
 const intercept = (store, before) => ({

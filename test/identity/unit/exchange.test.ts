@@ -4,20 +4,20 @@ import { createConnectLimits } from "../../../services/auth/edge/connect-limits.
 import type { Peer } from "../../../services/auth/edge/http.ts";
 import { createIdentityProvider } from "../../../services/auth/edge/idp.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
-import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
+import type { RouteResponse } from "../../../services/auth/edge/refusals.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { ExchangeAnswer, ExchangeRateLimitBody } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { type MemoryAuth, bearerOf, memoryAuth } from "../../support/memory-auth.ts";
 import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
 
-const PEER = { face: Face.Loopback, address: "127.0.0.1" } as const;
+const PEER = { listener: ListenerKind.Loopback, address: "127.0.0.1" } as const;
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
-const ask = (auth: MemoryAuth, over: object = {}, peer: Peer = PEER): Promise<FaceResponse> =>
+const ask = (auth: MemoryAuth, over: object = {}, peer: Peer = PEER): Promise<RouteResponse> =>
   auth.exchange({ ...BODY, ...over }, peer);
-const reasonOf = ({ body }: FaceResponse): unknown => Reflect.get(body, "reason");
+const reasonOf = ({ body }: RouteResponse): unknown => Reflect.get(body, "reason");
 
 function claimsOf(auth: MemoryAuth, bearer: string) {
   const verified = verifyBearer(bearer, {

@@ -5,41 +5,46 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { compactVerify, createLocalJWKSet } from "jose";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { facePath, newCapability, removeFaceFile, writeFaceFile } from "../../../services/auth/edge/face-file.ts";
 import {
-  type OpenFace,
-  type FaceRoute,
-  type FaceEvent,
-  type FaceOptions,
-  startFace,
+  exchangeFilePath,
+  newAccessSecret,
+  removeExchangeFile,
+  writeExchangeFile,
+} from "../../../services/auth/edge/exchange-file.ts";
+import {
+  type OpenListener,
+  type HttpRoute,
+  type ResponseEvent,
+  type ListenerOptions,
+  startListener,
 } from "../../../services/auth/edge/http.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { type MemoryAuth, memoryAuth } from "../../support/memory-auth.ts";
 import { seeded } from "../../support/seeded.ts";
 import { failure } from "../../support/refusal.ts";
 import { heapMiB } from "../../support/process-usage.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
-const capability = newCapability();
+const accessSecret = newAccessSecret();
 const state = { isReady: true };
-const events: FaceEvent[] = [];
+const events: ResponseEvent[] = [];
 let auth: MemoryAuth;
-let face: OpenFace;
+let listener: OpenListener;
 
-const exchangeRoute = (): FaceRoute => ({
+const exchangeRoute = (): HttpRoute => ({
   method: "POST",
   path: "/exchange",
   guarded: true,
   handle: auth.exchange,
 });
 
-const optionsOf = (over: Partial<FaceOptions> = {}): FaceOptions => ({
-  kind: { face: Face.Loopback, capability, reach: "machine" },
+const optionsOf = (over: Partial<ListenerOptions> = {}): ListenerOptions => ({
+  kind: { listener: ListenerKind.Loopback, accessSecret, reach: "machine" },
   host: "127.0.0.1",
   port: 0,
-  setting: "COTAL_AUTH_FACE_PORT",
+  setting: "COTAL_AUTH_LOOPBACK_PORT",
   routes: [exchangeRoute()],
   jwks: () => [auth.signer.jwk],
   isReady: () => state.isReady,
@@ -49,7 +54,7 @@ const optionsOf = (over: Partial<FaceOptions> = {}): FaceOptions => ({
 
 beforeAll(async () => {
   auth = memoryAuth();
-  face = await startFace(
+  listener = await startListener(
     optionsOf({
       routes: [
         exchangeRoute(),
@@ -64,7 +69,7 @@ beforeAll(async () => {
     }),
   );
 });
-afterAll(() => face.close());
+afterAll(() => listener.close());
 
 type Ask = {
   readonly path?: string;
@@ -74,9 +79,9 @@ type Ask = {
 };
 
 async function ask({ path = "/exchange", body = JSON.stringify(BODY), headers = {}, method = "POST" }: Ask = {}) {
-  const response = await fetch(`${face.url}${path}`, {
+  const response = await fetch(`${listener.url}${path}`, {
     method,
-    headers: { "content-type": "application/json", "x-cotal-capability": capability, ...headers },
+    headers: { "content-type": "application/json", "x-cotal-capability": accessSecret, ...headers },
     ...(method === "GET" || method === "HEAD" ? {} : { body }),
   });
   const text = await response.text();
@@ -118,8 +123,8 @@ describe("the exchange over HTTP", () => {
 });
 
 describe("access control", () => {
-  test("requires the current process's capability", async () => {
-    for (const given of ["", "x", newCapability(), `${capability}x`, capability.slice(1)]) {
+  test("requires the current process's access secret", async () => {
+    for (const given of ["", "x", newAccessSecret(), `${accessSecret}x`, accessSecret.slice(1)]) {
       await expectRefused({ headers: { "x-cotal-capability": given } }, 401, "capability");
     }
     await expectRefused({ path: "/more", headers: { "x-cotal-capability": "" } }, 401, "capability");
@@ -178,7 +183,7 @@ describe("malformed input", () => {
   /** Sends raw bytes and returns everything received until the socket closes. */
   const raw = (bytes: string | Uint8Array): Promise<string> =>
     new Promise((resolve, reject) => {
-      const socket = connect(face.port, "127.0.0.1", () => socket.end(bytes));
+      const socket = connect(listener.port, "127.0.0.1", () => socket.end(bytes));
       const heard: Buffer[] = [];
       socket.on("data", (chunk: Buffer) => heard.push(chunk));
       socket.once("error", reject);
@@ -221,57 +226,60 @@ describe("malformed input", () => {
     expect(new Set(events.map(({ route }) => route)).size).toBeLessThan(12);
   }, 60_000);
 
-  test("no event contains a capability, ID token or bearer token", async () => {
+  test("no event contains an access secret, ID token or bearer token", async () => {
     const { json } = await ask();
     const said = JSON.stringify([events, auth.events]);
-    expect(said).not.toContain(capability);
+    expect(said).not.toContain(accessSecret);
     expect(said).not.toContain("subject:person");
     expect(said).not.toContain(String(Reflect.get(json as object, "bearer")));
   });
 });
 
 describe("startup and shutdown", () => {
-  test("listens only on loopback and always requires a capability", async () => {
+  test("listens only on loopback and always requires an access secret", async () => {
     for (const host of ["0.0.0.0", "::", "10.0.0.1", "example.com"]) {
-      expect((await failure(startFace(optionsOf({ host })))).code).toBe("failed-precondition");
+      expect((await failure(startListener(optionsOf({ host })))).code).toBe("failed-precondition");
     }
     for (const reach of ["machine", "container"] as const) {
-      const short = { face: Face.Loopback, capability: "short", reach } as const;
-      expect((await failure(startFace(optionsOf({ kind: short })))).code).toBe("failed-precondition");
+      const short = { listener: ListenerKind.Loopback, accessSecret: "short", reach } as const;
+      expect((await failure(startListener(optionsOf({ kind: short })))).code).toBe("failed-precondition");
     }
-    expect(await failure(startFace(optionsOf({ port: face.port })))).toMatchObject({
+    expect(await failure(startListener(optionsOf({ port: listener.port })))).toMatchObject({
       code: "failed-precondition",
-      next: expect.stringContaining("COTAL_AUTH_FACE_PORT") as string,
+      next: expect.stringContaining("COTAL_AUTH_LOOPBACK_PORT") as string,
     });
   });
 
   test("writes its address to a private file and removes it on close", () => {
-    const folder = mkdtempSync(join(tmpdir(), "cotal-face-"));
+    const folder = mkdtempSync(join(tmpdir(), "cotal-listener-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
-    const path = facePath(join(folder, "exchange-{space}.json"), "main");
-    writeFaceFile(path, { url: face.url, capability });
+    const path = exchangeFilePath(join(folder, "exchange-{space}.json"), "main");
+    writeExchangeFile(path, { url: listener.url, capability: accessSecret });
     expect(path).toBe(join(folder, "exchange-main.json"));
-    expect(LocalExchangeFile.parse(JSON.parse(readFileSync(path, "utf8")))).toEqual({ url: face.url, capability });
+    expect(LocalExchangeFile.parse(JSON.parse(readFileSync(path, "utf8")))).toEqual({
+      url: listener.url,
+      capability: accessSecret,
+    });
     expect(statSync(path).mode & 0o777).toBe(0o600);
-    removeFaceFile(path, { capability });
-    removeFaceFile(path, { capability });
+    removeExchangeFile(path, { capability: accessSecret });
+    removeExchangeFile(path, { capability: accessSecret });
     expect(() => readFileSync(path)).toThrow(/ENOENT/);
   });
 
   test("closing preserves a successor's file", () => {
-    const folder = mkdtempSync(join(tmpdir(), "cotal-face-"));
+    const folder = mkdtempSync(join(tmpdir(), "cotal-listener-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
-    const path = facePath(join(folder, "exchange-{space}.json"), "main");
-    const old = { url: face.url, capability: newCapability() };
-    const fresh = { url: face.url, capability: newCapability() };
-    writeFaceFile(path, old);
-    writeFaceFile(path, fresh);
-    removeFaceFile(path, old);
+    const path = exchangeFilePath(join(folder, "exchange-{space}.json"), "main");
+    const old = { url: listener.url, capability: newAccessSecret() };
+    const fresh = { url: listener.url, capability: newAccessSecret() };
+    writeExchangeFile(path, old);
+    writeExchangeFile(path, fresh);
+    removeExchangeFile(path, old);
     expect(LocalExchangeFile.parse(JSON.parse(readFileSync(path, "utf8")))).toEqual(fresh);
   });
 
   test("closing drops open connections", async () => {
-    const other = await startFace(optionsOf());
+    const other = await startListener(optionsOf());
     const socket = connect(other.port, "127.0.0.1");
     const cut = new Promise((resolve) => socket.once("close", resolve));
     socket.on("error", () => undefined);

@@ -2,10 +2,10 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { managerInstances } from "../../../services/auth/edge/manager-instances.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
-import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
+import type { RouteResponse } from "../../../services/auth/edge/refusals.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { HOST, type MemoryViews, reasonOf, memoryViews } from "../support/memory-views.ts";
 
@@ -33,12 +33,12 @@ function listing(probes = 100) {
   const { space, authority, ownerSecret, idp, clock } = auth;
   const budget = createProbingBudget({ burst: probes, perMinute: 1 }, () => clock.now);
   const handle = managerInstances({ space, ownerSecret, idp, authority, budget });
-  return async (body: unknown, face: Face = Face.Loopback): Promise<FaceResponse> =>
-    handle(body, { face, address: "192.0.2.7" });
+  return async (body: unknown, listener: ListenerKind = ListenerKind.Loopback): Promise<RouteResponse> =>
+    handle(body, { listener, address: "192.0.2.7" });
 }
 
 const body = async (claims: object = {}) => ({ space: "main", idToken: await auth.token({ ...claims }) });
-const managersIn = (answer: FaceResponse) => ManagerInstancesAnswer.parse(answer.body).managers;
+const managersIn = (answer: RouteResponse) => ManagerInstancesAnswer.parse(answer.body).managers;
 
 describe("W10.15 listing", () => {
   test("W10.15 lists only the owner's managers, with readiness and reason", async () => {
@@ -49,8 +49,8 @@ describe("W10.15 listing", () => {
     });
     await auth.manager({ owner: OTHER });
     await auth.manager({ owner: HOST });
-    for (const face of [Face.Loopback, Face.Public]) {
-      const answer = await listing()(await body(), face);
+    for (const listener of [ListenerKind.Loopback, ListenerKind.Public]) {
+      const answer = await listing()(await body(), listener);
       expect(answer.status).toBe(200);
       const found = managersIn(answer).toSorted((a, b) => Number(b.ready) - Number(a.ready));
       expect(found).toEqual([

@@ -1,7 +1,7 @@
 /** Authentication at the route where a person registers a manager. */
 import { expect, test, vi } from "vitest";
 import { registrationRoutes } from "../../../services/auth/managers/routes.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { memoryViews, reasonOf } from "../support/memory-views.ts";
 
@@ -10,11 +10,16 @@ test("W10.20 /manager-service-authority forwards a request only if its ID token 
   await auth.grant("cli");
   const call = vi.fn<() => Promise<never>>().mockRejectedValue(new Error("no primary"));
   const options = { ...auth, ledger: memoryLedger().store(), budget: (answer) => answer, call };
-  const route = registrationRoutes(options, Face.Loopback).find(({ path }) => path === "/manager-service-authority");
+  const route = registrationRoutes(options, ListenerKind.Loopback).find(
+    ({ path }) => path === "/manager-service-authority",
+  );
   const request = { kind: "prepare", userKey: `U${"A".repeat(55)}` };
   const body = { space: "main", actor: "cli", installation: "i".repeat(26), name: "laptop", request };
   const register = async (claims) =>
-    route.handle({ ...body, idToken: await auth.token(claims) }, { face: Face.Loopback, address: "127.0.0.1" });
+    route.handle(
+      { ...body, idToken: await auth.token(claims) },
+      { listener: ListenerKind.Loopback, address: "127.0.0.1" },
+    );
 
   expect(reasonOf(await register({ purpose: "dm-reader" }))).toBe("401 proof-purpose");
   expect(call).not.toHaveBeenCalled();

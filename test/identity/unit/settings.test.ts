@@ -5,12 +5,12 @@ import { DEFAULT_LIMIT_SIZES } from "../../../services/auth/edge/connect-limits.
 import { DEFAULT_PROBES } from "../../../services/auth/edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "../../../services/auth/edge/selection-windows.ts";
 import { idpSettings } from "../../../services/auth/idp-settings.ts";
-import { operatorFaces } from "../../../services/auth/operator-face.ts";
-import { publicFaces } from "../../../services/auth/public-faces.ts";
+import { loopbackListeners } from "../../../services/auth/loopback-listeners.ts";
+import { publicListeners } from "../../../services/auth/public-listeners.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const read = (env: Record<string, string>) => authConfig.read({ env }).values;
-const facesOf = (env: Record<string, string>) => publicFaces(read({ COTAL_AUTH_PUBLIC_PLAIN: "true", ...env }));
+const listenersOf = (env: Record<string, string>) => publicListeners(read({ COTAL_AUTH_PUBLIC_PLAIN: "true", ...env }));
 const TLS = {
   COTAL_AUTH_PUBLIC_PLAIN: "",
   COTAL_AUTH_PUBLIC_TLS_CERT: "/tls/{space}.crt",
@@ -20,6 +20,16 @@ const TLS = {
 test("the role plane is an alias of primary", () => {
   expect(read({ COTAL_AUTH_ROLES: "plane" })).toEqual(read({ COTAL_AUTH_ROLES: "primary" }));
   expect(read({ COTAL_AUTH_ROLES: "plane" }).roles).toBe("primary");
+});
+
+test.each([
+  ["COTAL_AUTH_FACE", "COTAL_AUTH_LOOPBACK", "main=0.0.0.0:7480"],
+  ["COTAL_AUTH_FACE_PORT", "COTAL_AUTH_LOOPBACK_PORT", "8443"],
+  ["COTAL_AUTH_FACE_FILE", "COTAL_AUTH_LOOPBACK_FILE", "/tmp/exchange.json"],
+  ["COTAL_AUTH_FACE_CAPABILITY", "COTAL_AUTH_LOOPBACK_SECRET_FILE", "/keys/secret"],
+])("%s is an alias of %s", (alias, name, value) => {
+  expect(authConfig.read({ env: { [alias]: value } })).toEqual({ values: read({ [name]: value }), warnings: [] });
+  expect(read({ [alias]: value })).not.toEqual(read({}));
 });
 
 describe("identity providers", () => {
@@ -50,35 +60,35 @@ describe("identity providers", () => {
   });
 });
 
-describe("public faces", () => {
+describe("public listeners", () => {
   test("are disabled by default", () => {
-    expect(publicFaces(read({}))("main")).toBeUndefined();
-    expect(publicFaces(read({ ...TLS, COTAL_AUTH_PUBLIC_PROXIES: "10.0.0.0/8" }))("main")).toBeUndefined();
+    expect(publicListeners(read({}))("main")).toBeUndefined();
+    expect(publicListeners(read({ ...TLS, COTAL_AUTH_PUBLIC_PROXIES: "10.0.0.0/8" }))("main")).toBeUndefined();
   });
 
   test("W10.04 only named spaces get a listener, each with its own files", () => {
-    const faces = facesOf({
+    const listeners = listenersOf({
       COTAL_SPACES: "main,lab,third",
       COTAL_AUTH_PUBLIC: "main=0.0.0.0:8443, lab=[::1]:0",
       ...TLS,
     });
-    expect(faces("main")).toEqual({
+    expect(listeners("main")).toEqual({
       host: "0.0.0.0",
       port: 8443,
       tls: { cert: "/tls/main.crt", key: "/tls/main.key" },
       proxies: [],
     });
-    expect(faces("lab")).toMatchObject({ host: "::1", port: 0, tls: { cert: "/tls/lab.crt" } });
-    expect(faces("third")).toBeUndefined();
+    expect(listeners("lab")).toMatchObject({ host: "::1", port: 0, tls: { cert: "/tls/lab.crt" } });
+    expect(listeners("third")).toBeUndefined();
   });
 
   test.for(["lab", "lab,+"])("a bare address applies to the only space in %s", (spaces) => {
-    const faces = facesOf({ COTAL_SPACES: spaces, COTAL_AUTH_PUBLIC: "127.0.0.1:8443" });
-    expect([faces("lab"), faces("main")]).toEqual([{ host: "127.0.0.1", port: 8443, proxies: [] }, undefined]);
+    const listeners = listenersOf({ COTAL_SPACES: spaces, COTAL_AUTH_PUBLIC: "127.0.0.1:8443" });
+    expect([listeners("lab"), listeners("main")]).toEqual([{ host: "127.0.0.1", port: 8443, proxies: [] }, undefined]);
   });
 
   test("each space must be named when the set of spaces is not fixed", () => {
-    const later = facesOf({
+    const later = listenersOf({
       COTAL_SPACES: "*",
       COTAL_AUTH_PUBLIC: "later=127.0.0.1:1",
       COTAL_AUTH_PUBLIC_PROXIES: "::1,10.0.0.0/8",
@@ -115,7 +125,7 @@ describe("public faces", () => {
       /plain HTTP and a certificate/,
     ],
   ])("%s is refused", (_, env, message) => {
-    const error = refusal(() => facesOf(env));
+    const error = refusal(() => listenersOf(env));
     expect([error.code, error.message]).toEqual(["bad-request", expect.stringMatching(message)]);
     expect(error.next).toBeTruthy();
   });
@@ -158,37 +168,41 @@ test("W10.21 limits are configurable and have the documented defaults", () => {
 });
 
 describe("the loopback exchange in a container", () => {
-  const placesOf = (env: Record<string, string>) => operatorFaces(read({ COTAL_SPACES: "main,lab", ...env }));
+  const placesOf = (env: Record<string, string>) => loopbackListeners(read({ COTAL_SPACES: "main,lab", ...env }));
   const BOTH = {
-    COTAL_AUTH_FACE: "main=0.0.0.0:7480,lab=0.0.0.0:7481",
-    COTAL_AUTH_FACE_CAPABILITY: "/keys/{space}/face.capability",
+    COTAL_AUTH_LOOPBACK: "main=0.0.0.0:7480,lab=0.0.0.0:7481",
+    COTAL_AUTH_LOOPBACK_SECRET_FILE: "/keys/{space}/face.capability",
   };
 
   test("on a host it uses the loopback address and an optional port", () => {
     expect(placesOf({})("main")).toEqual({ kind: "machine", port: 0 });
-    expect(placesOf({ COTAL_SPACES: "main", COTAL_AUTH_FACE_PORT: "8443" })("main")).toEqual({
+    expect(placesOf({ COTAL_SPACES: "main", COTAL_AUTH_LOOPBACK_PORT: "8443" })("main")).toEqual({
       kind: "machine",
       port: 8443,
     });
   });
 
-  test("each named space has its own address and capability, and others stay on loopback", () => {
+  test("each named space has its own address and secret file, and others stay on loopback", () => {
     const places = placesOf({ ...BOTH, COTAL_SPACES: "main,lab,third" });
     expect(places("lab")).toEqual({
       kind: "container",
       host: "0.0.0.0",
       port: 7481,
-      capability: "/keys/lab/face.capability",
+      secretFile: "/keys/lab/face.capability",
     });
     expect(places("third")).toEqual({ kind: "machine", port: 0 });
   });
 
   test.each([
-    ["an address without a capability", { COTAL_AUTH_FACE_CAPABILITY: "" }, /must be set together/],
-    ["a capability without an address", { COTAL_AUTH_FACE: "" }, /must be set together/],
-    ["two addresses for one space", { COTAL_AUTH_FACE: "main=0.0.0.0:1,main=0.0.0.0:2" }, /COTAL_AUTH_FACE .*twice/],
-    ["a space that is not served", { COTAL_AUTH_FACE: "other=0.0.0.0:1" }, /COTAL_AUTH_FACE .*other/],
-    ["an address without a space name", { COTAL_AUTH_FACE: "0.0.0.0:1" }, /has no space name/],
+    ["an address without a secret file", { COTAL_AUTH_LOOPBACK_SECRET_FILE: "" }, /must be set together/],
+    ["a secret file without an address", { COTAL_AUTH_LOOPBACK: "" }, /must be set together/],
+    [
+      "two addresses for one space",
+      { COTAL_AUTH_LOOPBACK: "main=0.0.0.0:1,main=0.0.0.0:2" },
+      /COTAL_AUTH_LOOPBACK .*twice/,
+    ],
+    ["a space that is not served", { COTAL_AUTH_LOOPBACK: "other=0.0.0.0:1" }, /COTAL_AUTH_LOOPBACK .*other/],
+    ["an address without a space name", { COTAL_AUTH_LOOPBACK: "0.0.0.0:1" }, /has no space name/],
   ])("refused when the process starts: %s", (_, env, message) => {
     expect(refusal(() => placesOf({ ...BOTH, ...env }))).toMatchObject({
       code: "bad-request",

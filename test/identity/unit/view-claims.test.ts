@@ -5,7 +5,7 @@ import { createProbingBudget } from "../../../services/auth/edge/probing-budget.
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { BearerAct, MAX_BEARER_SECONDS, signBearer } from "../../../shared/identity/keys/bearer.ts";
 import { STRANGER } from "../../support/authority-dependencies.ts";
 import {
@@ -46,7 +46,7 @@ describe("W10.16 session-caller", () => {
 
   test("a valid grant gives a token and connection for that session only", async () => {
     const { auth, session, body } = await opened();
-    const { bearer, claims } = await auth.bearer(await body(), Face.Public);
+    const { bearer, claims } = await auth.bearer(await body(), ListenerKind.Public);
     expect(claims.act).toMatchObject({
       view: "session-caller",
       session: { endpoint: "manager", sessionId: session.sessionId, epoch: 4, exp: session.exp },
@@ -245,11 +245,11 @@ describe("W10.18 transfer-writer", () => {
     transferWriter: { ...transferWriter, ...over },
   });
 
-  test("writes the chunks and the record of the one object that its claim names, on either face", async () => {
+  test("writes the chunks and the record of the one object that its claim names, on either listener", async () => {
     const auth = await memoryViews();
     await auth.grant("cli", { capabilities: ["admin"] });
-    for (const face of [Face.Loopback, Face.Public]) {
-      const { bearer, claims } = await auth.bearer(await body(auth), face);
+    for (const listener of [ListenerKind.Loopback, ListenerKind.Public]) {
+      const { bearer, claims } = await auth.bearer(await body(auth), listener);
       expect(claims.act).toMatchObject({ view: "transfer-writer", transferWriter });
       const jwt = minted(await auth.connect(bearer));
       expect([jwt.profile, jwt.sub.length]).toEqual(["transfer-writer", 1]);
@@ -290,10 +290,10 @@ describe("W10.19 dm-reader", () => {
     const auth = await memoryViews(over);
     // No scope is asked for.
     const { lifecycleUid } = await auth.grant("cli", { capabilities: [] });
-    const ask = async (claims: object = {}, body: object = {}, face: Face = Face.Loopback) =>
+    const ask = async (claims: object = {}, body: object = {}, listener: ListenerKind = ListenerKind.Loopback) =>
       auth.ask(
         { actor: "cli", idToken: await auth.dmToken("cli", lifecycleUid, { ...claims }), view: "dm-reader", ...body },
-        face,
+        listener,
       );
     return { auth, lifecycleUid, ask };
   }
@@ -382,10 +382,10 @@ describe("W10.19 dm-reader", () => {
     expect(reasonOf(await auth.ask({ actor: "cli", idToken, view: "dm-reader" }))).toBe("401 proof-wrong-audience");
   });
 
-  test("is never issued on the public face", async () => {
+  test("is never issued on the public listener", async () => {
     const { auth, ask } = await reader();
     const writes = auth.ledger.writes.length;
-    expect(reasonOf(await ask({}, {}, Face.Public))).toBe("403 view-face");
+    expect(reasonOf(await ask({}, {}, ListenerKind.Public))).toBe("403 view-face");
     expect(auth.ledger.writes.length).toBe(writes);
   });
 
@@ -415,7 +415,7 @@ describe("W10.19 dm-reader", () => {
   test("is disabled unless its audience is configured", async () => {
     const { auth, lifecycleUid } = await reader();
     const idToken = await auth.dmToken("cli", lifecycleUid);
-    const peer = { face: Face.Loopback, address: "192.0.2.7" };
+    const peer = { listener: ListenerKind.Loopback, address: "192.0.2.7" };
     const answer = await auth.exchangeWith({})({ space: "main", actor: "cli", idToken, view: "dm-reader" }, peer);
     expect(reasonOf(answer)).toBe("501 view-unissued");
   });

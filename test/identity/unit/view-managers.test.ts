@@ -1,11 +1,11 @@
 /** Manager selection and rejection rate limits for the `manager-caller` view (§10). */
 import { describe, expect, test } from "vitest";
-import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
+import type { RouteResponse } from "../../../services/auth/edge/refusals.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
 import { createSelectionWindows } from "../../../services/auth/edge/selection-windows.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { STRANGER } from "../../support/authority-dependencies.ts";
 import {
@@ -18,7 +18,7 @@ import {
   memoryViews,
 } from "../support/memory-views.ts";
 
-const { Loopback, Public } = Face;
+const { Loopback, Public } = ListenerKind;
 const VIEW = "manager-caller";
 const id = (letter: string): string => letter.repeat(26);
 
@@ -36,8 +36,8 @@ async function ready(over: Parameters<typeof memoryViews>[0] = {}): Promise<Memo
 }
 
 /** Returns the selected manager or the rejection reason. */
-async function sent(auth: MemoryViews, over: object = {}, face: Face = Loopback): Promise<string> {
-  const answer = await auth.ask(await person(auth, over), face);
+async function sent(auth: MemoryViews, over: object = {}, listener: ListenerKind = Loopback): Promise<string> {
+  const answer = await auth.ask(await person(auth, over), listener);
   if (answer.status !== 200) return reasonOf(answer);
   const { act } = auth.claimsOf(String(Reflect.get(answer.body, "bearer")));
   return act.view === VIEW ? act.managerInstanceId : `another view: ${String(act.view)}`;
@@ -196,7 +196,7 @@ describe("W10.11 a named manager must be eligible at the exchange and every conn
   });
 });
 
-describe("W10.12 windows of the public face", () => {
+describe("W10.12 windows of the public listener", () => {
   const window = { refusals: 3, seconds: 100 };
   async function bounded(over: Parameters<typeof memoryViews>[0] = {}) {
     const auth = await ready(over);
@@ -209,12 +209,12 @@ describe("W10.12 windows of the public face", () => {
         return budget(answer, peer, known);
       },
     });
-    const unpinned = async (face: Face = Public) => ask(await person(auth), face);
-    const pinned = async (managerInstanceId: string, face: Face = Public) =>
-      ask(await person(auth, { managerInstanceId }), face);
+    const unpinned = async (listener: ListenerKind = Public) => ask(await person(auth), listener);
+    const pinned = async (managerInstanceId: string, listener: ListenerKind = Public) =>
+      ask(await person(auth, { managerInstanceId }), listener);
     return { auth, ask, unpinned, pinned, probes };
   }
-  const times = async (count: number, one: () => Promise<FaceResponse>): Promise<string[]> => {
+  const times = async (count: number, one: () => Promise<RouteResponse>): Promise<string[]> => {
     const said: string[] = [];
     for (let n = 0; n < count; n += 1) said.push(reasonOf(await one()));
     return said;
@@ -349,7 +349,7 @@ describe("W10.12 windows of the public face", () => {
     expect((await unpinned()).status).toBe(200);
   });
 
-  test("W10.13 rejections on the loopback face are not rate-limited", async () => {
+  test("W10.13 rejections on the loopback listener are not rate-limited", async () => {
     const { auth, unpinned, pinned, probes } = await bounded();
     const again = await times(100, () => unpinned(Loopback));
     expect(new Set(again)).toEqual(new Set(["401 no-manager"]));
@@ -357,7 +357,7 @@ describe("W10.12 windows of the public face", () => {
     expect(new Set(await times(100, () => unpinned(Loopback)))).toEqual(new Set(["401 ambiguous-manager"]));
     expect(new Set(await times(20, () => pinned(id("z"), Loopback)))).toEqual(new Set(["401 manager-not-live"]));
     expect(probes).toEqual([]);
-    // And none of it was counted on the public face either.
+    // And none of it was counted on the public listener either.
     expect(reasonOf(await unpinned())).toBe("401 ambiguous-manager");
   });
 });

@@ -1,7 +1,7 @@
-/** Views (§10): eligibility by face and credential, required request fields, and rechecks at connect. */
+/** Views (§10): eligibility by listener and credential, required request fields, and rechecks at connect. */
 import { describe, expect, test } from "vitest";
 import { BearerAct, BearerFault, signBearer, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
-import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
@@ -17,7 +17,7 @@ import {
   memoryViews,
 } from "../support/memory-views.ts";
 
-const { Loopback, Public } = Face;
+const { Loopback, Public } = ListenerKind;
 const INSTANCE = "m".repeat(26);
 const TRANSFER = { instanceId: INSTANCE, hex: "ab".repeat(32) };
 
@@ -38,12 +38,12 @@ async function everything() {
     agent: async () => ({ actor: "robot", owner: robot.owner, secret }),
     "dm-reader": async () => ({ actor: "cli", idToken: await auth.dmToken("cli", person.lifecycleUid) }),
   };
-  const asked = async (view: string | undefined, face: Face, proof: keyof typeof proofs) =>
-    auth.ask({ ...(await proofs[proof]()), ...(view === undefined ? {} : { view, ...parts[view] }) }, face);
+  const asked = async (view: string | undefined, listener: ListenerKind, proof: keyof typeof proofs) =>
+    auth.ask({ ...(await proofs[proof]()), ...(view === undefined ? {} : { view, ...parts[view] }) }, listener);
   return { auth, person, robot, secret, session, asked };
 }
 
-/** Expected results from §10 for each view, by caller (user, managed agent, `dm-reader` token) and face. */
+/** Expected results from §10 for each view, by caller (user, managed agent, `dm-reader` token) and listener. */
 const NEVER = ["400 view-unknown", "400 view-unknown", "400 view-unknown"] as const;
 const PERSON_HERE = [
   ["200 undefined", "403 view-proof", "401 proof-wrong-audience"],
@@ -97,15 +97,15 @@ const MATRIX: readonly (readonly [
   ["Admin", [NEVER, NEVER]],
 ];
 
-describe("W10.10 W10.33 every combination of view, face and credential", () => {
+describe("W10.10 W10.33 every combination of view, listener and credential", () => {
   test.each(MATRIX)("%s", async (view, expected) => {
     const { auth, asked } = await everything();
     const answers: string[][] = [];
-    for (const face of [Loopback, Public]) {
+    for (const listener of [Loopback, Public]) {
       const row: string[] = [];
       for (const proof of ["person", "agent", "dm-reader"] as const) {
         const writes = auth.ledger.writes.length;
-        const answer = await asked(view, face, proof);
+        const answer = await asked(view, listener, proof);
         row.push(reasonOf(answer));
         expect(answer.status === 200 || auth.ledger.writes.length === writes).toBe(true);
         expect("bearer" in answer.body).toBe(answer.status === 200);
@@ -310,11 +310,11 @@ describe("W10.33 a managed agent, by its secret", () => {
     return { row, secret, body: { actor: "robot", owner: row.owner, secret } };
   }
 
-  test("gets its own identity and lists on either face", async () => {
+  test("gets its own identity and lists on either listener", async () => {
     const auth = await memoryViews();
     const { row, body } = await withAgent(auth);
-    for (const face of [Loopback, Public]) {
-      const { bearer, claims } = await auth.bearer(body, face);
+    for (const listener of [Loopback, Public]) {
+      const { bearer, claims } = await auth.bearer(body, listener);
       expect(claims.act).toMatchObject({ owner: row.owner, actor: "robot", lifecycleUid: row.lifecycleUid });
       expect(minted(await auth.connect(bearer)).profile).toBe("agent");
     }

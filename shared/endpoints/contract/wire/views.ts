@@ -14,8 +14,8 @@ import { ID_TOKEN, LIFECYCLE_UID } from "../../../core/contract/grammar.ts";
 import { isEndpointName } from "./grammar.ts";
 
 /** The exchange's listeners: loopback for local programs, and public. */
-export const Face = { Loopback: "loopback", Public: "public" } as const;
-export type Face = (typeof Face)[keyof typeof Face];
+export const ListenerKind = { Loopback: "loopback", Public: "public" } as const;
+export type ListenerKind = (typeof ListenerKind)[keyof typeof ListenerKind];
 
 /** How a caller authenticated: a person's ID token, an agent's secret, or a single-purpose reader token. */
 export const AuthenticationKind = { Person: "person", Agent: "agent", DmReader: "dm-reader" } as const;
@@ -53,7 +53,7 @@ export type Scope = (typeof Scope)[keyof typeof Scope];
 
 export type ViewRule = {
   /** The listeners on which the view may be requested. `proof` lists how the caller may authenticate. */
-  readonly faces: readonly Face[];
+  readonly listeners: readonly ListenerKind[];
   readonly proof: readonly AuthenticationKind[];
   /** The capability required at the exchange and at every connect. */
   readonly scope?: Scope;
@@ -61,21 +61,21 @@ export type ViewRule = {
   readonly unissued?: true;
 };
 
-const anywhere = [Face.Loopback, Face.Public];
-const loopbackOnly = [Face.Loopback];
+const anywhere = [ListenerKind.Loopback, ListenerKind.Public];
+const loopbackOnly = [ListenerKind.Loopback];
 const person = [AuthenticationKind.Person];
 
 export const VIEWS: Readonly<Record<View, ViewRule>> = {
-  [View.Admin]: { faces: loopbackOnly, proof: person, scope: Scope.Admin },
-  [View.Purger]: { faces: loopbackOnly, proof: person, scope: Scope.Admin },
-  [View.ChannelWriter]: { faces: anywhere, proof: person, scope: Scope.Channels },
-  [View.ChannelPurger]: { faces: anywhere, proof: person, scope: Scope.Purge },
-  [View.Deployer]: { faces: loopbackOnly, proof: person, scope: Scope.Deploy },
-  [View.ManagerCaller]: { faces: anywhere, proof: [AuthenticationKind.Person, AuthenticationKind.Agent] },
-  [View.SessionCaller]: { faces: anywhere, proof: person },
-  [View.TransferWriter]: { faces: anywhere, proof: person, scope: Scope.Admin },
-  [View.DmReader]: { faces: loopbackOnly, proof: [AuthenticationKind.DmReader] },
-  [View.ManagerService]: { faces: loopbackOnly, proof: person, scope: Scope.Supervise, unissued: true },
+  [View.Admin]: { listeners: loopbackOnly, proof: person, scope: Scope.Admin },
+  [View.Purger]: { listeners: loopbackOnly, proof: person, scope: Scope.Admin },
+  [View.ChannelWriter]: { listeners: anywhere, proof: person, scope: Scope.Channels },
+  [View.ChannelPurger]: { listeners: anywhere, proof: person, scope: Scope.Purge },
+  [View.Deployer]: { listeners: loopbackOnly, proof: person, scope: Scope.Deploy },
+  [View.ManagerCaller]: { listeners: anywhere, proof: [AuthenticationKind.Person, AuthenticationKind.Agent] },
+  [View.SessionCaller]: { listeners: anywhere, proof: person },
+  [View.TransferWriter]: { listeners: anywhere, proof: person, scope: Scope.Admin },
+  [View.DmReader]: { listeners: loopbackOnly, proof: [AuthenticationKind.DmReader] },
+  [View.ManagerService]: { listeners: loopbackOnly, proof: person, scope: Scope.Supervise, unissued: true },
 };
 
 /** Views that need no parameters in the bearer token. */

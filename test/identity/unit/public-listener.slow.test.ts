@@ -6,29 +6,29 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type PeerCertificate, connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { newCapability } from "../../../services/auth/edge/face-file.ts";
+import { newAccessSecret } from "../../../services/auth/edge/exchange-file.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { DevToken, ExchangeHeader, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
-import { Face, VIEWS, View } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind, VIEWS, View } from "../../../shared/endpoints/contract/wire/views.ts";
 import { type Authority, type Certificate, newAuthority } from "../../support/certificates.ts";
 import {
-  type FaceResponse,
-  type FaceRequest,
+  type TestResponse,
+  type TestRequest,
   PLAIN_PUBLIC,
-  type TestFaces,
-  type TestFacesOptions,
+  type TestListeners,
+  type TestListenersOptions,
   ask,
-  startFaces,
-} from "../../support/faces.ts";
+  startListeners,
+} from "../../support/listeners.ts";
 import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
 import { freePort } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
-const BOTH = [Face.Loopback, Face.Public] as const;
+const BOTH = [ListenerKind.Loopback, ListenerKind.Public] as const;
 const folder = mkdtempSync(join(tmpdir(), "cotal-tls-"));
 const authority: Authority = newAuthority();
 let idp: IdentityProvider;
-let trusted: NonNullable<TestFacesOptions["idp"]>;
+let trusted: NonNullable<TestListenersOptions["idp"]>;
 
 beforeAll(async () => {
   idp = await startIdentityProvider();
@@ -47,19 +47,24 @@ function filesOf({ cert, key }: Certificate, name: string) {
   return files;
 }
 
-async function open(options: TestFacesOptions = {}): Promise<TestFaces> {
-  const faces = await startFaces({ idp: trusted, publicFace: PLAIN_PUBLIC, ...options });
-  onTestFinished(() => faces.close());
-  return faces;
+async function open(options: TestListenersOptions = {}): Promise<TestListeners> {
+  const listeners = await startListeners({ idp: trusted, publicListener: PLAIN_PUBLIC, ...options });
+  onTestFinished(() => listeners.close());
+  return listeners;
 }
 
 const bodyOf = (idToken: string, over: object = {}): string =>
   JSON.stringify({ space: "main", idToken, actor: "alice", ...over });
 
-/** Sends a request as a client of that face would. */
-function askAs(faces: TestFaces, face: Face, path: string, asked: FaceRequest = {}): Promise<FaceResponse> {
-  const capability = face === Face.Loopback ? { "x-cotal-capability": faces.capability() } : {};
-  return ask(`${faces.url(face)}${path}`, { ...asked, headers: { ...capability, ...asked.headers } });
+/** Sends a request as a client of that listener would. */
+function askAs(
+  listeners: TestListeners,
+  listener: ListenerKind,
+  path: string,
+  asked: TestRequest = {},
+): Promise<TestResponse> {
+  const secret = listener === ListenerKind.Loopback ? { "x-cotal-capability": listeners.accessSecret() } : {};
+  return ask(`${listeners.url(listener)}${path}`, { ...asked, headers: { ...secret, ...asked.headers } });
 }
 
 describe("routes", () => {
@@ -79,56 +84,60 @@ describe("routes", () => {
     ["GET", "/metrics", 404, 404],
   ];
 
-  test("W10.15 each route on each face; the development issuer's on the loopback face alone", async () => {
-    const faces = await open({ devIssuer: true });
+  test("W10.15 each route on each listener; the development issuer's on the loopback listener alone", async () => {
+    const listeners = await open({ devIssuer: true });
     const idToken = await idp.signIn("person");
     for (const [method, path, loopback, everybody] of ROUTES) {
-      const asked: FaceRequest = method === "GET" ? { method } : { method, body: bodyOf(idToken) };
-      const seen = await Promise.all(BOTH.map(async (face) => (await askAs(faces, face, path, asked)).status));
+      const asked: TestRequest = method === "GET" ? { method } : { method, body: bodyOf(idToken) };
+      const seen = await Promise.all(
+        BOTH.map(async (listener) => (await askAs(listeners, listener, path, asked)).status),
+      );
       expect([path, ...seen]).toEqual([path, loopback, everybody]);
     }
   });
 
-  test.each(BOTH)("W131S.21 the route of the optional service host answers 404: %s", async (face) => {
-    const faces = await open();
+  test.each(BOTH)("W131S.21 the route of the optional service host answers 404: %s", async (listener) => {
+    const listeners = await open();
     for (const request of [{ method: "GET" }, { body: "{}" }]) {
-      expect((await askAs(faces, face, "/service-endpoint-authority", request)).status).toBe(404);
+      expect((await askAs(listeners, listener, "/service-endpoint-authority", request)).status).toBe(404);
     }
   });
 
-  test("only the loopback face requires a capability, on every action route", async () => {
-    const faces = await open({ devIssuer: true });
+  test("only the loopback listener requires an access secret, on every action route", async () => {
+    const listeners = await open({ devIssuer: true });
     const body = bodyOf(await idp.signIn("person"));
     for (const [method, path] of ROUTES) {
       if (method === "GET") continue;
-      const bare = await ask(`${faces.url(Face.Loopback)}${path}`, { body });
+      const bare = await ask(`${listeners.url(ListenerKind.Loopback)}${path}`, { body });
       expect([bare.status, bare.json["reason"]]).toEqual([401, "capability"]);
     }
     const given = { "x-cotal-capability": "anything" };
-    expect((await ask(`${faces.url(Face.Public)}/exchange`, { body, headers: given })).status).toBe(200);
+    expect((await ask(`${listeners.url(ListenerKind.Public)}/exchange`, { body, headers: given })).status).toBe(200);
   });
 
-  test.each(BOTH)("W10.31 serves chat session routes and marks rejections not-executed: %s", async (face) => {
-    const faces = await open();
+  test.each(BOTH)("W10.31 serves chat session routes and marks rejections not-executed: %s", async (listener) => {
+    const listeners = await open();
     for (const door of ["open", "bearer", "retire"]) {
-      const answer = await askAs(faces, face, `/chat-session/${door}`, { body: bodyOf(await idp.signIn("person")) });
+      const answer = await askAs(listeners, listener, `/chat-session/${door}`, {
+        body: bodyOf(await idp.signIn("person")),
+      });
       expect([answer.status, answer.json["outcome"]]).toEqual([400, "not-executed"]);
     }
   });
 
-  test("both faces use the same owner and signing key", async () => {
-    const faces = await open();
+  test("both listeners use the same owner and signing key", async () => {
+    const listeners = await open();
     const body = bodyOf(await idp.signIn("person"));
-    const [here, there] = await Promise.all(BOTH.map((face) => askAs(faces, face, "/exchange", { body })));
+    const [here, there] = await Promise.all(BOTH.map((listener) => askAs(listeners, listener, "/exchange", { body })));
     expect(here?.json).toMatchObject({ owner: there?.json["owner"], lifecycleUid: there?.json["lifecycleUid"] });
-    const keys = await Promise.all(BOTH.map((face) => askAs(faces, face, "/jwks", { method: "GET" })));
+    const keys = await Promise.all(BOTH.map((listener) => askAs(listeners, listener, "/jwks", { method: "GET" })));
     expect(keys[0]?.json).toEqual(keys[1]?.json);
   });
 
-  test.each(BOTH)("no web page, no query, JSON of 64 KiB at most: %s", async (face) => {
-    const faces = await open();
+  test.each(BOTH)("no web page, no query, JSON of 64 KiB at most: %s", async (listener) => {
+    const listeners = await open();
     const body = bodyOf(await idp.signIn("person"));
-    const refused: readonly [asked: FaceRequest & { readonly path?: string }, status: number, reason: string][] = [
+    const refused: readonly [asked: TestRequest & { readonly path?: string }, status: number, reason: string][] = [
       [{ body, headers: { origin: "https://console.example" } }, 403, "origin"],
       [{ body, headers: { origin: "null" } }, 403, "origin"],
       [{ body, path: "/exchange?actor=alice" }, 400, "query"],
@@ -137,54 +146,57 @@ describe("routes", () => {
       [{ body: "{" }, 400, "malformed"],
     ];
     for (const [{ path = "/exchange", ...asked }, status, reason] of refused) {
-      const answer = await askAs(faces, face, path, asked);
+      const answer = await askAs(listeners, listener, path, asked);
       expect([answer.status, answer.json["reason"]]).toEqual([status, reason]);
     }
-    expect(faces.service.ledger.writes).toEqual([]);
-    expect((await askAs(faces, face, "/exchange", { body })).status).toBe(200);
+    expect(listeners.service.ledger.writes).toEqual([]);
+    expect((await askAs(listeners, listener, "/exchange", { body })).status).toBe(200);
   });
 });
 
-describe("W10.10 views by face, over HTTP", () => {
+describe("W10.10 views by listener, over HTTP", () => {
   const parts: Readonly<Partial<Record<View, object>>> = {
     [View.SessionCaller]: { sessionGrant: { endpoint: "manager", sessionId: "s", epoch: 1, sig: "x" } },
     [View.TransferWriter]: { transferWriter: { instanceId: "m".repeat(26), hex: "a".repeat(64) } },
   };
 
-  test.each(Object.values(View))("W10.10 %s is accepted only on the faces that may issue it", async (view) => {
-    const faces = await open();
+  test.each(Object.values(View))("W10.10 %s is accepted only on the listeners that may issue it", async (view) => {
+    const listeners = await open();
     const idToken = await idp.signIn("person");
-    // dm-reader needs a purpose-bound token, so this one is rejected before the face is checked.
-    const expected = view === View.DmReader ? [false, false] : BOTH.map((face) => !VIEWS[view].faces.includes(face));
-    const refusedForFace: boolean[] = [];
-    for (const face of BOTH) {
+    // dm-reader needs a purpose-bound token, so this one is rejected before the listener is checked.
+    const expected =
+      view === View.DmReader ? [false, false] : BOTH.map((listener) => !VIEWS[view].listeners.includes(listener));
+    const refusedForListener: boolean[] = [];
+    for (const listener of BOTH) {
       const body = bodyOf(idToken, { view, ...parts[view] });
-      const answer = await askAs(faces, face, "/exchange", { body });
+      const answer = await askAs(listeners, listener, "/exchange", { body });
       expect(answer.status).not.toBe(200);
-      refusedForFace.push(answer.json["reason"] === "view-face");
+      refusedForListener.push(answer.json["reason"] === "view-face");
     }
-    expect(refusedForFace).toEqual(expected);
+    expect(refusedForListener).toEqual(expected);
   });
 });
 
 describe("the development issuer", () => {
-  test("its tokens are rejected on the public face without writes", async () => {
-    const faces = await open({ devIssuer: true });
-    const { idToken } = DevToken.parse((await askAs(faces, Face.Loopback, "/dev/token", { body: "{}" })).json);
-    const answer = await askAs(faces, Face.Public, "/exchange", { body: bodyOf(idToken) });
+  test("its tokens are rejected on the public listener without writes", async () => {
+    const listeners = await open({ devIssuer: true });
+    const { idToken } = DevToken.parse(
+      (await askAs(listeners, ListenerKind.Loopback, "/dev/token", { body: "{}" })).json,
+    );
+    const answer = await askAs(listeners, ListenerKind.Public, "/exchange", { body: bodyOf(idToken) });
     expect([answer.status, answer.json["reason"]]).toEqual([401, "proof-unknown-key"]);
-    expect(faces.service.ledger.writes).toEqual([]);
-    expect((await askAs(faces, Face.Loopback, "/exchange", { body: bodyOf(idToken) })).status).toBe(200);
-    expect(faces.devNotices()).toBe(1);
+    expect(listeners.service.ledger.writes).toEqual([]);
+    expect((await askAs(listeners, ListenerKind.Loopback, "/exchange", { body: bodyOf(idToken) })).status).toBe(200);
+    expect(listeners.devNotices()).toBe(1);
   });
 
-  test("a public face refuses to start with only this issuer and leaves nothing open", async () => {
-    const error = await failure(startFaces({ devIssuer: true, publicFace: PLAIN_PUBLIC }));
+  test("a public listener refuses to start with only this issuer and leaves nothing open", async () => {
+    const error = await failure(startListeners({ devIssuer: true, publicListener: PLAIN_PUBLIC }));
     expect(error).toMatchObject({
       code: "failed-precondition",
       next: expect.stringContaining("COTAL_IDP_ISSUER") as string,
     });
-    const without = await failure(startFaces({ publicFace: undefined }));
+    const without = await failure(startListeners({ publicListener: undefined }));
     expect(without).toMatchObject({ code: "failed-precondition" });
   });
 
@@ -198,20 +210,20 @@ describe("two spaces in one process", () => {
   test("W10.04 each listener rejects the other space's requests and tokens", async () => {
     const [main, lab] = [await open(), await open({ space: "lab" })];
     const idToken = await idp.signIn("person");
-    const mine = await askAs(main, Face.Public, "/exchange", { body: bodyOf(idToken) });
+    const mine = await askAs(main, ListenerKind.Public, "/exchange", { body: bodyOf(idToken) });
     expect(mine.status).toBe(200);
-    for (const face of BOTH) {
-      const answer = await askAs(lab, face, "/exchange", { body: bodyOf(idToken) });
+    for (const listener of BOTH) {
+      const answer = await askAs(lab, listener, "/exchange", { body: bodyOf(idToken) });
       expect([answer.status, answer.json["reason"]]).toEqual([400, "other-space"]);
-      const asProof = await askAs(lab, face, "/exchange", {
+      const asProof = await askAs(lab, listener, "/exchange", {
         body: bodyOf(String(mine.json["bearer"]), { space: "lab" }),
       });
       expect([asProof.status, asProof.json["code"]]).toEqual([401, "unauthenticated"]);
     }
     expect(lab.service.ledger.writes).toEqual([]);
-    const keys = await Promise.all([main, lab].map((of) => askAs(of, Face.Public, "/jwks", { method: "GET" })));
+    const keys = await Promise.all([main, lab].map((of) => askAs(of, ListenerKind.Public, "/jwks", { method: "GET" })));
     expect(keys[0]?.json).not.toEqual(keys[1]?.json);
-    const own = await askAs(lab, Face.Public, "/exchange", { body: bodyOf(idToken, { space: "lab" }) });
+    const own = await askAs(lab, ListenerKind.Public, "/exchange", { body: bodyOf(idToken, { space: "lab" }) });
     expect([own.status, own.json["owner"] === mine.json["owner"]]).toEqual([200, false]);
   });
 });
@@ -226,13 +238,13 @@ describe("TLS", () => {
       });
       socket.once("error", reject);
     });
-  const portOf = (faces: TestFaces): number => Number(new URL(faces.url(Face.Public)).port);
+  const portOf = (listeners: TestListeners): number => Number(new URL(listeners.url(ListenerKind.Public)).port);
   const secure = (tls: { readonly cert: string; readonly key: string; readonly pollMs?: number }) =>
-    open({ publicFace: { ...PLAIN_PUBLIC, tls } });
+    open({ publicListener: { ...PLAIN_PUBLIC, tls } });
 
   test("serves only TLS clients that trust the CA", async () => {
-    const faces = await secure(filesOf(authority.issue(), "first"));
-    const url = `${faces.url(Face.Public)}/exchange`;
+    const listeners = await secure(filesOf(authority.issue(), "first"));
+    const url = `${listeners.url(ListenerKind.Public)}/exchange`;
     expect(url).toMatch(/^https:/);
     const body = bodyOf(await idp.signIn("person"));
     expect((await ask(url, { body, ca: authority.ca })).status).toBe(200);
@@ -242,11 +254,11 @@ describe("TLS", () => {
   });
 
   test("nothing older than TLS 1.2", async () => {
-    const faces = await secure(filesOf(authority.issue(), "old"));
+    const listeners = await secure(filesOf(authority.issue(), "old"));
     const dial = (maxVersion: "TLSv1.1" | "TLSv1.2"): Promise<string | null> =>
       new Promise((resolve, reject) => {
         const old = { minVersion: "TLSv1" as const, maxVersion, ciphers: "DEFAULT@SECLEVEL=0" };
-        const socket = connectTls({ host: "127.0.0.1", port: portOf(faces), ca: authority.ca, ...old }, () => {
+        const socket = connectTls({ host: "127.0.0.1", port: portOf(listeners), ca: authority.ca, ...old }, () => {
           const protocol = socket.getProtocol();
           socket.destroy();
           resolve(protocol);
@@ -260,26 +272,26 @@ describe("TLS", () => {
   test("reloads a renewed certificate, and reports and ignores an unusable one", async () => {
     const [first, second, third] = [authority.issue(), authority.issue(), authority.issue()];
     const files = filesOf(first, "renewed");
-    const faces = await secure(files);
-    expect(await fingerprintAt(portOf(faces))).toBe(first.fingerprint);
+    const listeners = await secure(files);
+    expect(await fingerprintAt(portOf(listeners))).toBe(first.fingerprint);
     // A partial renewal: the certificate arrives before its key.
     writeFileSync(files.cert, second.cert);
     await expect
-      .poll(() => faces.tlsEvents.map(({ kind }) => kind), { timeout: 10_000 })
+      .poll(() => listeners.tlsEvents.map(({ kind }) => kind), { timeout: 10_000 })
       .toEqual(["expiry", "reload-failed"]);
-    expect(await fingerprintAt(portOf(faces))).toBe(first.fingerprint);
+    expect(await fingerprintAt(portOf(listeners))).toBe(first.fingerprint);
     writeFileSync(files.key, second.key);
-    await expect.poll(() => fingerprintAt(portOf(faces)), { timeout: 10_000 }).toBe(second.fingerprint);
+    await expect.poll(() => fingerprintAt(portOf(listeners)), { timeout: 10_000 }).toBe(second.fingerprint);
     rmSync(files.key);
-    await expect.poll(() => faces.tlsEvents.at(-1)?.kind, { timeout: 10_000 }).toBe("reload-failed");
-    expect(await fingerprintAt(portOf(faces))).toBe(second.fingerprint);
+    await expect.poll(() => listeners.tlsEvents.at(-1)?.kind, { timeout: 10_000 }).toBe("reload-failed");
+    expect(await fingerprintAt(portOf(listeners))).toBe(second.fingerprint);
     filesOf(third, "renewed");
-    await expect.poll(() => fingerprintAt(portOf(faces)), { timeout: 10_000 }).toBe(third.fingerprint);
+    await expect.poll(() => fingerprintAt(portOf(listeners)), { timeout: 10_000 }).toBe(third.fingerprint);
     // Each loaded certificate reports its expiry.
-    expect(faces.tlsEvents.filter(({ kind }) => kind === "expiry")).toEqual(
+    expect(listeners.tlsEvents.filter(({ kind }) => kind === "expiry")).toEqual(
       [first, second, third].map(({ cert }) => ({ kind: "expiry", at: Date.parse(new X509Certificate(cert).validTo) })),
     );
-    expect(JSON.stringify(faces.tlsEvents)).not.toContain("PRIVATE");
+    expect(JSON.stringify(listeners.tlsEvents)).not.toContain("PRIVATE");
   });
 
   test("warns about a key that others can read", async () => {
@@ -291,8 +303,8 @@ describe("TLS", () => {
     const fit = authority.issue();
     writeFileSync(files.cert, fit.cert);
     writeFileSync(files.key, fit.key);
-    const faces = await secure(files);
-    expect(faces.tlsEvents.at(-1)).toMatchObject({
+    const listeners = await secure(files);
+    expect(listeners.tlsEvents.at(-1)).toMatchObject({
       kind: "exposed",
       warning: expect.stringContaining("0644") as string,
     });
@@ -317,50 +329,50 @@ describe("TLS", () => {
   });
 
   test("closing aborts a pending handshake", async () => {
-    const faces = await secure(filesOf(authority.issue(), "end"));
-    const socket = connect(portOf(faces), "127.0.0.1");
+    const listeners = await secure(filesOf(authority.issue(), "end"));
+    const socket = connect(portOf(listeners), "127.0.0.1");
     socket.on("error", () => undefined);
     const cut = new Promise((resolve) => socket.once("close", resolve));
     await new Promise((resolve) => socket.once("connect", resolve));
-    await faces.close();
+    await listeners.close();
     await cut;
-    expect(existsSync(faces.file)).toBe(false);
+    expect(existsSync(listeners.file)).toBe(false);
   }, 6_000);
 });
 
 describe("client addresses", () => {
   /** Sends invalid tokens until throttled. Returns the number of rejections before that. */
-  async function told(faces: TestFaces, headers: Record<string, string>): Promise<number> {
+  async function told(listeners: TestListeners, headers: Record<string, string>): Promise<number> {
     for (let n = 0; n < 10; n += 1) {
-      const { status } = await askAs(faces, Face.Public, "/exchange", { body: bodyOf("a.b.c"), headers });
+      const { status } = await askAs(listeners, ListenerKind.Public, "/exchange", { body: bodyOf("a.b.c"), headers });
       if (status === 429) return n;
     }
     return Number.POSITIVE_INFINITY;
   }
   const behind = (proxies: readonly string[]) =>
-    open({ probes: { burst: 3, perMinute: 1 }, publicFace: { ...PLAIN_PUBLIC, proxies } });
+    open({ probes: { burst: 3, perMinute: 1 }, publicListener: { ...PLAIN_PUBLIC, proxies } });
   const from = (address: string): Record<string, string> => ({ "x-forwarded-for": address });
 
   test("behind a trusted proxy each client has a budget of its own", async () => {
-    const faces = await behind(["127.0.0.0/8"]);
-    expect(await told(faces, from("198.51.100.1"))).toBe(3);
-    expect(await told(faces, from("198.51.100.2"))).toBe(3);
-    expect(await told(faces, from("198.51.100.1"))).toBe(0);
+    const listeners = await behind(["127.0.0.0/8"]);
+    expect(await told(listeners, from("198.51.100.1"))).toBe(3);
+    expect(await told(listeners, from("198.51.100.2"))).toBe(3);
+    expect(await told(listeners, from("198.51.100.1"))).toBe(0);
   });
 
   test("ignores forwarded addresses supplied by the client", async () => {
-    const faces = await behind(["127.0.0.1"]);
-    expect(await told(faces, from("203.0.113.1, 198.51.100.1"))).toBe(3);
-    expect(await told(faces, from("203.0.113.2, 198.51.100.1"))).toBe(0);
-    expect(await told(faces, from("junk, 198.51.100.1"))).toBe(0);
+    const listeners = await behind(["127.0.0.1"]);
+    expect(await told(listeners, from("203.0.113.1, 198.51.100.1"))).toBe(3);
+    expect(await told(listeners, from("203.0.113.2, 198.51.100.1"))).toBe(0);
+    expect(await told(listeners, from("junk, 198.51.100.1"))).toBe(0);
   });
 
-  test("ignores the header from untrusted peers on both faces", async () => {
+  test("ignores the header from untrusted peers on both listeners", async () => {
     for (const proxies of [[], ["192.0.2.1"]]) {
-      const faces = await behind(proxies);
-      expect(await told(faces, from("198.51.100.1"))).toBe(3);
-      expect(await told(faces, from("198.51.100.2"))).toBe(0);
-      expect((await askAs(faces, Face.Loopback, "/exchange", { body: bodyOf("a.b.c") })).status).toBe(401);
+      const listeners = await behind(proxies);
+      expect(await told(listeners, from("198.51.100.1"))).toBe(3);
+      expect(await told(listeners, from("198.51.100.2"))).toBe(0);
+      expect((await askAs(listeners, ListenerKind.Loopback, "/exchange", { body: bodyOf("a.b.c") })).status).toBe(401);
     }
   });
 });
@@ -384,11 +396,11 @@ describe("slow clients", () => {
     });
   }
 
-  test("both faces time out idle sockets and stalled handshakes, headers and bodies while serving others", async () => {
+  test("both listeners time out idle sockets and stalled handshakes, headers and bodies while serving others", async () => {
     const plain = await open();
-    const secured = await open({ publicFace: { ...PLAIN_PUBLIC, tls: filesOf(authority.issue(), "slow") } });
-    const [loopback, everybody] = BOTH.map((face) => Number(new URL(plain.url(face)).port));
-    const tls = Number(new URL(secured.url(Face.Public)).port);
+    const secured = await open({ publicListener: { ...PLAIN_PUBLIC, tls: filesOf(authority.issue(), "slow") } });
+    const [loopback, everybody] = BOTH.map((listener) => Number(new URL(plain.url(listener)).port));
+    const tls = Number(new URL(secured.url(ListenerKind.Public)).port);
     const headers = `POST /exchange HTTP/1.1\r\nhost: x\r\n${"x: y\r\n".repeat(50)}`;
     const body = `POST /exchange HTTP/1.1\r\nhost: x\r\ncontent-length: 900\r\n\r\n${"x".repeat(900)}`;
     const slow = [loopback, everybody].flatMap((port) =>
@@ -396,49 +408,52 @@ describe("slow clients", () => {
     );
     const handshakes = ["", "\u0016\u0003\u0001\u0002\u0000"].map((text) => dribble(tls, text));
     const idToken = await idp.signIn("person");
-    for (const face of BOTH)
-      expect((await askAs(plain, face, "/exchange", { body: bodyOf(idToken) })).status).toBe(200);
+    for (const listener of BOTH)
+      expect((await askAs(plain, listener, "/exchange", { body: bodyOf(idToken) })).status).toBe(200);
     const asked = { body: bodyOf(idToken), ca: authority.ca };
-    expect((await ask(`${secured.url(Face.Public)}/exchange`, asked)).status).toBe(200);
+    expect((await ask(`${secured.url(ListenerKind.Public)}/exchange`, asked)).status).toBe(200);
     await Promise.all([...slow, ...handshakes]);
-    expect((await ask(`${secured.url(Face.Public)}/exchange`, asked)).status).toBe(200);
+    expect((await ask(`${secured.url(ListenerKind.Public)}/exchange`, asked)).status).toBe(200);
   }, 25_000);
 });
 
 test("an address in use is reported with its setting", async () => {
   const port = await freePort();
-  await open({ publicFace: { ...PLAIN_PUBLIC, port } });
-  const taken = await failure(startFaces({ idp: trusted, publicFace: { ...PLAIN_PUBLIC, port } }));
+  await open({ publicListener: { ...PLAIN_PUBLIC, port } });
+  const taken = await failure(startListeners({ idp: trusted, publicListener: { ...PLAIN_PUBLIC, port } }));
   expect(taken).toMatchObject({
     code: "failed-precondition",
     message: expect.stringContaining(`127.0.0.1:${port} (EADDRINUSE)`) as string,
     next: expect.stringContaining("COTAL_AUTH_PUBLIC ") as string,
   });
-  const own = await open({ operatorFace: { kind: "machine", port: await freePort() } });
-  const ownPort = Number(new URL(own.url(Face.Loopback)).port);
-  const other = await failure(startFaces({ idp: trusted, operatorFace: { kind: "machine", port: ownPort } }));
-  expect(other).toMatchObject({ next: expect.stringContaining("COTAL_AUTH_FACE_PORT") as string });
+  const own = await open({ loopbackListener: { kind: "machine", port: await freePort() } });
+  const ownPort = Number(new URL(own.url(ListenerKind.Loopback)).port);
+  const other = await failure(startListeners({ idp: trusted, loopbackListener: { kind: "machine", port: ownPort } }));
+  expect(other).toMatchObject({ next: expect.stringContaining("COTAL_AUTH_LOOPBACK_PORT") as string });
 });
 
-test("two container instances share a capability file and reject other capabilities", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "cotal-capability-"));
+test("two container instances share a secret file and reject other secrets", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "cotal-secret-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, "face.capability");
-  const operatorFace = { kind: "container", host: "0.0.0.0", port: 0, capability: file } as const;
+  const loopbackListener = { kind: "container", host: "0.0.0.0", port: 0, secretFile: file } as const;
   for (const text of [undefined, "", "short", `${"a".repeat(42)} `]) {
     if (text !== undefined) writeFileSync(file, text);
-    expect(await failure(startFaces({ devIssuer: true, operatorFace }))).toMatchObject({
+    expect(await failure(startListeners({ devIssuer: true, loopbackListener }))).toMatchObject({
       code: "failed-precondition",
-      message: `${file} does not hold a capability`,
+      message: `${file} does not hold an access secret`,
     });
   }
-  const capability = newCapability();
-  writeFileSync(file, `${capability}\n`);
-  for (const face of [await open({ devIssuer: true, operatorFace }), await open({ devIssuer: true, operatorFace })]) {
-    const url = face.url(Face.Loopback).replace("0.0.0.0", "127.0.0.1");
+  const secret = newAccessSecret();
+  writeFileSync(file, `${secret}\n`);
+  for (const listener of [
+    await open({ devIssuer: true, loopbackListener }),
+    await open({ devIssuer: true, loopbackListener }),
+  ]) {
+    const url = listener.url(ListenerKind.Loopback).replace("0.0.0.0", "127.0.0.1");
     const tokenFor = (given: string) =>
-      ask(`${url}${ExchangePath.DevToken}`, { headers: { [ExchangeHeader.Capability]: given }, body: "{}" });
-    expect((await tokenFor(capability)).status).toBe(200);
-    expect((await tokenFor(newCapability())).status).toBe(401);
+      ask(`${url}${ExchangePath.DevToken}`, { headers: { [ExchangeHeader.AccessSecret]: given }, body: "{}" });
+    expect((await tokenFor(secret)).status).toBe(200);
+    expect((await tokenFor(newAccessSecret())).status).toBe(401);
   }
 });

@@ -10,35 +10,35 @@ import { DEFAULT_MAX_EXCHANGES } from "../../services/auth/edge/exchange.ts";
 import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 import { DEFAULT_PROBES } from "../../services/auth/edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "../../services/auth/edge/selection-windows.ts";
-import { type FaceSettings, openFaces } from "../../services/auth/open-faces.ts";
-import type { PublicFace } from "../../services/auth/public-faces.ts";
+import { type ListenerSettings, openListeners } from "../../services/auth/open-listeners.ts";
+import type { PublicListener } from "../../services/auth/public-listeners.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
-import type { Face } from "../../shared/endpoints/contract/wire/views.ts";
+import type { ListenerKind } from "../../shared/endpoints/contract/wire/views.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { type MemoryAuth, memoryAuth } from "./memory-auth.ts";
 
-export type TestFaces = {
+export type TestListeners = {
   readonly service: MemoryAuth;
-  readonly url: (face: Face) => string;
-  readonly capability: () => string;
+  readonly url: (listener: ListenerKind) => string;
+  readonly accessSecret: () => string;
   readonly file: string;
   readonly tlsEvents: TlsEvent[];
   readonly devNotices: () => number;
   readonly close: () => Promise<void>;
 };
 
-export type TestFacesOptions = Partial<FaceSettings> & { readonly space?: string };
+export type TestListenersOptions = Partial<ListenerSettings> & { readonly space?: string };
 
-export const PLAIN_PUBLIC: PublicFace = { host: "127.0.0.1", port: 0, proxies: [] };
+export const PLAIN_PUBLIC: PublicListener = { host: "127.0.0.1", port: 0, proxies: [] };
 
-export async function startFaces(options: TestFacesOptions = {}): Promise<TestFaces> {
+export async function startListeners(options: TestListenersOptions = {}): Promise<TestListeners> {
   const { space = "main", ...settings } = options;
-  const folder = mkdtempSync(join(tmpdir(), "cotal-faces-"));
+  const folder = mkdtempSync(join(tmpdir(), "cotal-listeners-"));
   const account = newKey("account");
   const service = memoryAuth({ space, authAccount: account.publicKey });
   const tlsEvents: TlsEvent[] = [];
   let notices = 0;
-  const faces = await openFaces({
+  const listeners = await openListeners({
     space,
     keys: {
       folder,
@@ -55,9 +55,9 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
     isReady: () => true,
     idp: undefined,
     devIssuer: false,
-    faceFile: join(folder, "exchange-{space}.json"),
-    operatorFace: { kind: "machine", port: 0 },
-    publicFace: undefined,
+    exchangeFile: join(folder, "exchange-{space}.json"),
+    loopbackListener: { kind: "machine", port: 0 },
+    publicListener: undefined,
     clientServers: undefined,
     probes: DEFAULT_PROBES,
     exchanges: DEFAULT_MAX_EXCHANGES,
@@ -65,7 +65,7 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
     chatProofSeconds: 300,
     onExchange: () => undefined,
     onChat: () => undefined,
-    onFace: () => undefined,
+    onResponse: () => undefined,
     onTls: (event) => tlsEvents.push(event),
     onDevIssuer: () => {
       notices += 1;
@@ -78,19 +78,19 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
   const file = join(folder, `exchange-${space}.json`);
   return {
     service,
-    url: (face) => faces.urls[face] ?? "",
-    capability: () => LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8"))).capability,
+    url: (listener) => listeners.urls[listener] ?? "",
+    accessSecret: () => LocalExchangeFile.parse(JSON.parse(readFileSync(file, "utf8"))).capability,
     file,
     tlsEvents,
     devNotices: () => notices,
     close: async () => {
-      await faces.close();
+      await listeners.close();
       rmSync(folder, { recursive: true, force: true });
     },
   };
 }
 
-export type FaceRequest = {
+export type TestRequest = {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -98,14 +98,14 @@ export type FaceRequest = {
   readonly ca?: string;
 };
 
-export type FaceResponse = {
+export type TestResponse = {
   readonly status: number;
   readonly headers: IncomingMessage["headers"];
   readonly json: Record<string, unknown>;
 };
 
 /** One request on a connection of its own. */
-export function ask(url: string, { method = "POST", headers = {}, body, ca }: FaceRequest = {}): Promise<FaceResponse> {
+export function ask(url: string, { method = "POST", headers = {}, body, ca }: TestRequest = {}): Promise<TestResponse> {
   return new Promise((resolve, reject) => {
     const options = { method, headers: { "content-type": "application/json", ...headers }, agent: false };
     const answered = (response: IncomingMessage): void => {

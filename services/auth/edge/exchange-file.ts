@@ -1,6 +1,6 @@
 /**
- * The file that tells local programs the URL of a space's loopback face and its access secret, called `capability` here
- * (§10). It has mode 0600 and lives in the run directory.
+ * The file that tells local programs the URL of a space's loopback listener and its access secret, in the field
+ * `capability` (§10). It has mode 0600 and lives in the run directory.
  *
  * Invariants
  * 1. The file is replaced atomically at each start, and earlier generated secrets stop working.
@@ -14,24 +14,24 @@ import type { LocalExchangeFile } from "../../../shared/identity/contract/exchan
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 
 /** Generates 256 random bits, encoded for use in an HTTP header. */
-export function newCapability(): string {
+export function newAccessSecret(): string {
   return randomBytes(32).toString("base64url");
 }
 
-export function facePath(pattern: string, space: string): string {
+export function exchangeFilePath(pattern: string, space: string): string {
   return pattern.replaceAll("{space}", space);
 }
 
-export function writeFaceFile(path: string, face: Pick<LocalExchangeFile, "url" | "capability">): void {
-  writePrivateInSharedFolder(path, JSON.stringify(face));
+export function writeExchangeFile(path: string, contents: Pick<LocalExchangeFile, "url" | "capability">): void {
+  writePrivateInSharedFolder(path, JSON.stringify(contents));
 }
 
 /** Removes the file unless another process has replaced it. */
-export function removeFaceFile(path: string, { capability }: Pick<LocalExchangeFile, "capability">): void {
-  if (readCapability(path) === capability) rmSync(path, { force: true });
+export function removeExchangeFile(path: string, { capability }: Pick<LocalExchangeFile, "capability">): void {
+  if (readAccessSecret(path) === capability) rmSync(path, { force: true });
 }
 
-function readCapability(path: string): unknown {
+function readAccessSecret(path: string): unknown {
   const found = parseJson(tryReadFile(path) ?? "");
   return isObject(found) ? found["capability"] : undefined;
 }

@@ -1,17 +1,17 @@
 /**
- * Starts one space's faces: the HTTP listeners that exchange an ID token for a bearer token (§10). There is always a
- * loopback face, and optionally a public one.
+ * Starts one space's listeners: the HTTP listeners that exchange an ID token for a bearer token (§10). There is always a
+ * loopback listener, and optionally a public one.
  *
  * Invariants
  * 1. A listener serves one space, with that space's keys, ledger and rate limits.
- * 2. Each face limits concurrent and failed requests separately, so abuse of the public one does not affect the other.
- * 3. The development issuer's routes and tokens work only on the loopback face.
- * 4. If any face fails to start, all are closed.
+ * 2. Each listener limits concurrent and failed requests separately, so abuse of the public one does not affect the other.
+ * 3. The development issuer's routes and tokens work only on the loopback listener.
+ * 4. If any listener fails to start, all are closed.
  */
 import { randomBytes } from "node:crypto";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { ExchangePath } from "../../shared/identity/contract/exchange.ts";
-import { Face } from "../../shared/endpoints/contract/wire/views.ts";
+import { ListenerKind } from "../../shared/endpoints/contract/wire/views.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { sentinelUser } from "../../shared/identity/keys/sentinel.ts";
 import { createDevIssuer } from "./dev-issuer.ts";
@@ -20,9 +20,15 @@ import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
 import { type ChatEvent, chatRoutes } from "./edge/chat-routes.ts";
 import type { ConnectLimits } from "./edge/connect-limits.ts";
 import { type ExchangeEvent, createExchange } from "./edge/exchange.ts";
-import { facePath, newCapability, removeFaceFile, writeFaceFile } from "./edge/face-file.ts";
+import { exchangeFilePath, newAccessSecret, removeExchangeFile, writeExchangeFile } from "./edge/exchange-file.ts";
 import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
-import { type FaceEvent, type FaceOptions, type FaceRoute, type OpenFace, startFace } from "./edge/http.ts";
+import {
+  type ResponseEvent,
+  type ListenerOptions,
+  type HttpRoute,
+  type OpenListener,
+  startListener,
+} from "./edge/http.ts";
 import {
   type DmReaderVerifier,
   type IdentityProvider,
@@ -38,13 +44,13 @@ import { type SignInSource, signInRoute } from "./edge/sign-in.ts";
 import type { AuthKeys } from "./keys.ts";
 import type { ActorAdministration, Authority } from "./authority/authority-type.ts";
 import type { Chat } from "./authority/chat/chat.ts";
-import { type OperatorFace, readCapabilityFile } from "./operator-face.ts";
-import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
+import { type LoopbackListener, readSecretFile } from "./loopback-listeners.ts";
+import { LISTENER_SETTING, type PublicListener } from "./public-listeners.ts";
 import { publishedKeys } from "../../shared/identity/keys/bearer.ts";
 import { type RegistrationRouteOptions, registrationRoutes } from "./managers/routes.ts";
 import type { FullStore } from "./edge/full-store.ts";
 
-export type FaceSettings = {
+export type ListenerSettings = {
   readonly idp:
     | (Omit<IdpOptions, "now"> &
         SignInSource & {
@@ -53,34 +59,34 @@ export type FaceSettings = {
         })
     | undefined;
   readonly devIssuer: boolean;
-  /** Path of the file that gives local programs the URL and access secret of the loopback face (`operatorFace`). */
-  readonly faceFile: string;
-  readonly operatorFace: OperatorFace;
-  readonly publicFace: PublicFace | undefined;
+  /** Path of the file that gives local programs the URL and access secret of the loopback listener. */
+  readonly exchangeFile: string;
+  readonly loopbackListener: LoopbackListener;
+  readonly publicListener: PublicListener | undefined;
   /** The broker addresses returned to clients when they sign in. */
   readonly clientServers: readonly string[] | undefined;
-  /** Limits failed unauthenticated requests per address and face. */
+  /** Limits failed unauthenticated requests per address and listener. */
   readonly probes: Rate;
-  /** Maximum concurrent exchanges per face. */
+  /** Maximum concurrent exchanges per listener. */
   readonly exchanges: number;
-  /** Limits how often a caller of the public face may ask for a manager that cannot be found. */
+  /** Limits how often a caller of the public listener may ask for a manager that cannot be found. */
   readonly selection: WindowSize;
   /** Maximum age of an ID token that opens a chat session. */
   readonly chatProofSeconds: number;
-  readonly onExchange: (event: ExchangeEvent & { readonly face: Face }) => void;
+  readonly onExchange: (event: ExchangeEvent & { readonly listener: ListenerKind }) => void;
   readonly onChat: (event: ChatEvent) => void;
-  readonly onFace: (event: FaceEvent) => void;
+  readonly onResponse: (event: ResponseEvent) => void;
   readonly onTls: (event: TlsEvent) => void;
   readonly onDevIssuer: () => void;
 };
 
-type FaceKeys = Pick<AuthKeys, "folder" | "authSigner" | "bearer" | "bearerKeys" | "ownerSecret"> & {
+type ListenerKeys = Pick<AuthKeys, "folder" | "authSigner" | "bearer" | "bearerKeys" | "ownerSecret"> & {
   readonly file: Pick<AuthKeys["file"], "auth">;
 };
 
-export type FaceSource = FaceSettings & {
+export type ListenerSource = ListenerSettings & {
   readonly space: string;
-  readonly keys: FaceKeys;
+  readonly keys: ListenerKeys;
   readonly authority: Authority & Pick<ActorAdministration, "retireRevoked">;
   readonly chat: Chat;
   /** Without it, managers cannot register. */
@@ -92,48 +98,52 @@ export type FaceSource = FaceSettings & {
   readonly isReady: () => boolean;
 };
 
-export type OpenFaces = {
-  readonly urls: { readonly [Face.Loopback]: string; readonly [Face.Public]?: string };
+export type OpenListeners = {
+  readonly urls: { readonly [ListenerKind.Loopback]: string; readonly [ListenerKind.Public]?: string };
   /** Idempotent. */
   readonly close: () => Promise<void>;
 };
 
-/** Both faces return the same sentinel. */
-type Source = FaceSource & { readonly sentinel: string; readonly dmReader: DmReaderVerifier | undefined };
+/** Both listeners return the same sentinel. */
+type Source = ListenerSource & { readonly sentinel: string; readonly dmReader: DmReaderVerifier | undefined };
 
-export async function openFaces(options: FaceSource): Promise<OpenFaces> {
+export async function openListeners(options: ListenerSource): Promise<OpenListeners> {
   const source: Source = { ...options, sentinel: newSentinel(options.keys), dmReader: dmReaderVerifier(options) };
-  const { publicFace } = source;
+  const { publicListener } = source;
   const providers = await createProviders(source);
-  const opened: OpenFace[] = [];
+  const opened: OpenListener[] = [];
   let closing: Promise<void> | undefined;
-  let faceFileContents: Parameters<typeof writeFaceFile>[1] | undefined;
-  const path = facePath(source.faceFile, source.space);
+  let fileContents: Parameters<typeof writeExchangeFile>[1] | undefined;
+  const path = exchangeFilePath(source.exchangeFile, source.space);
   const close = (): Promise<void> =>
     (closing ??= (async () => {
-      if (faceFileContents !== undefined) removeFaceFile(path, faceFileContents);
-      await Promise.all(opened.map((face) => face.close()));
+      if (fileContents !== undefined) removeExchangeFile(path, fileContents);
+      await Promise.all(opened.map((listener) => listener.close()));
     })());
-  const open = async (listen: ListenOptions, routes: readonly FaceRoute[]): Promise<string> => {
-    const face = await startFace({ ...commonOptions(source), ...listen, routes });
-    opened.push(face);
-    return face.url;
+  const open = async (listen: ListenOptions, routes: readonly HttpRoute[]): Promise<string> => {
+    const listener = await startListener({ ...commonOptions(source), ...listen, routes });
+    opened.push(listener);
+    return listener.url;
   };
   try {
     const publicUrl =
-      publicFace === undefined
+      publicListener === undefined
         ? undefined
-        : await open(publicOptions(publicFace, source), routesOf(source, Face.Public, providers.forPublic()));
-    const { operatorFace } = source;
-    const capability = operatorFace.kind === "machine" ? newCapability() : readCapabilityFile(operatorFace.capability);
-    const url = await open(loopbackOptions(source, capability), [
-      ...routesOf(source, Face.Loopback, providers.forLoopback()),
+        : await open(
+            publicOptions(publicListener, source),
+            routesOf(source, ListenerKind.Public, providers.forPublic()),
+          );
+    const { loopbackListener } = source;
+    const secret =
+      loopbackListener.kind === "machine" ? newAccessSecret() : readSecretFile(loopbackListener.secretFile);
+    const url = await open(loopbackOptions(source, secret), [
+      ...routesOf(source, ListenerKind.Loopback, providers.forLoopback()),
       retireLifecycleRoute(source),
       ...providers.routes,
     ]);
-    // Written last, so that every face is ready once the file exists.
-    faceFileContents = { url, capability };
-    writeFace(path, faceFileContents);
+    // Written last, so that every listener is ready once the file exists.
+    fileContents = { url, capability: secret };
+    writeFileOrExplain(path, fileContents);
     return { urls: { loopback: url, ...(publicUrl === undefined ? {} : { public: publicUrl }) }, close };
   } catch (error) {
     await close();
@@ -141,7 +151,7 @@ export async function openFaces(options: FaceSource): Promise<OpenFaces> {
   }
 }
 
-function newSentinel({ file, authSigner }: FaceKeys): string {
+function newSentinel({ file, authSigner }: ListenerKeys): string {
   return sentinelUser({
     account: file.auth,
     signer: authSigner,
@@ -150,31 +160,31 @@ function newSentinel({ file, authSigner }: FaceKeys): string {
   });
 }
 
-type ListenOptions = Pick<FaceOptions, "kind" | "host" | "port" | "setting">;
+type ListenOptions = Pick<ListenerOptions, "kind" | "host" | "port" | "setting">;
 
-function commonOptions({ keys, isReady, onFace }: FaceSource) {
-  return { jwks: () => publishedKeys(keys.bearerKeys, Date.now() / 1000), isReady, onEvent: onFace } as const;
+function commonOptions({ keys, isReady, onResponse }: ListenerSource) {
+  return { jwks: () => publishedKeys(keys.bearerKeys, Date.now() / 1000), isReady, onEvent: onResponse } as const;
 }
 
-function loopbackOptions({ operatorFace: listener }: FaceSource, capability: string): ListenOptions {
-  const kind = { face: Face.Loopback, capability, reach: listener.kind } as const;
+function loopbackOptions({ loopbackListener: listener }: ListenerSource, accessSecret: string): ListenOptions {
+  const kind = { listener: ListenerKind.Loopback, accessSecret, reach: listener.kind } as const;
   return listener.kind === "machine"
-    ? { kind, host: "127.0.0.1", port: listener.port, setting: FACE_SETTING.port }
-    : { kind, host: listener.host, port: listener.port, setting: FACE_SETTING.face };
+    ? { kind, host: "127.0.0.1", port: listener.port, setting: LISTENER_SETTING.port }
+    : { kind, host: listener.host, port: listener.port, setting: LISTENER_SETTING.loopback };
 }
 
-function publicOptions({ host, port, ...transport }: PublicFace, { onTls }: FaceSource): ListenOptions {
-  return { kind: { face: Face.Public, onTls, ...transport }, host, port, setting: FACE_SETTING.public };
+function publicOptions({ host, port, ...transport }: PublicListener, { onTls }: ListenerSource): ListenOptions {
+  return { kind: { listener: ListenerKind.Public, onTls, ...transport }, host, port, setting: LISTENER_SETTING.public };
 }
 
 const clock = (): number => performance.now();
 
 /**
- * The routes that both faces serve. Each route applies its own per-face rules (§10). On the loopback face, a `guarded`
+ * The routes that both listeners serve. Each route applies its own per-listener rules (§10). On the loopback listener, a `guarded`
  * route requires the access secret.
  */
-function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly FaceRoute[] {
-  // Shared by all routes of a face, so that switching routes gains no extra attempts.
+function routesOf(source: Source, listener: ListenerKind, idp: IdentityProvider): readonly HttpRoute[] {
+  // Shared by all routes of a listener, so that switching routes gains no extra attempts.
   const budget = createProbingBudget(source.probes, clock);
   const { space, keys, authority, limits, scope, sentinel, clientServers, exchanges, dmReader, primary } = source;
   const { ownerSecret } = keys;
@@ -195,7 +205,7 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
     now: Date.now,
     clock,
     random: randomBytes,
-    onEvent: (event) => source.onExchange({ ...event, face }),
+    onEvent: (event) => source.onExchange({ ...event, listener }),
   });
   const managers = managerInstances({ space, ownerSecret, idp, authority, budget });
   return [
@@ -218,8 +228,8 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
     }),
     ...(primary === undefined
       ? []
-      : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...primary }, face)),
-    signInRoute(source.idp, face === Face.Loopback),
+      : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...primary }, listener)),
+    signInRoute(source.idp, listener === ListenerKind.Loopback),
   ];
 }
 
@@ -228,11 +238,11 @@ type Providers = {
   readonly forLoopback: () => IdentityProvider;
   /** Accepts only the configured identity provider. */
   readonly forPublic: () => IdentityProvider;
-  /** The development issuer's routes, for the loopback face. */
-  readonly routes: readonly FaceRoute[];
+  /** The development issuer's routes, for the loopback listener. */
+  readonly routes: readonly HttpRoute[];
 };
 
-async function createProviders({ idp, devIssuer, keys, space, onDevIssuer }: FaceSource): Promise<Providers> {
+async function createProviders({ idp, devIssuer, keys, space, onDevIssuer }: ListenerSource): Promise<Providers> {
   const configured = idp === undefined ? undefined : createIdentityProvider({ ...idp, now: Date.now });
   const forPublic = (): IdentityProvider => configured ?? throwNoProvider(devIssuer);
   if (!devIssuer) return { forLoopback: forPublic, forPublic, routes: [] };
@@ -241,7 +251,7 @@ async function createProviders({ idp, devIssuer, keys, space, onDevIssuer }: Fac
   return { forLoopback: () => dev.withFallback(configured), forPublic, routes: dev.routes };
 }
 
-function dmReaderVerifier({ idp }: FaceSettings): DmReaderVerifier | undefined {
+function dmReaderVerifier({ idp }: ListenerSettings): DmReaderVerifier | undefined {
   const dmReaderAudience = idp?.dmReaderAudience;
   if (idp === undefined || dmReaderAudience === undefined) return undefined;
   if (dmReaderAudience === idp.audience) {
@@ -258,19 +268,19 @@ function throwNoProvider(devIssuer: boolean): never {
     ? "the public exchange cannot use the development issuer, and there is no identity provider"
     : "cannot authenticate users: there is no identity provider";
   throw new CotalError(ErrorCode.FailedPrecondition, why, {
-    next: `set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE; for local development, ${devIssuer ? `unset ${FACE_SETTING.public}` : "set COTAL_AUTH_DEV_ISSUER=true"}`,
+    next: `set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE; for local development, ${devIssuer ? `unset ${LISTENER_SETTING.public}` : "set COTAL_AUTH_DEV_ISSUER=true"}`,
   });
 }
 
 const DISK_FULL_ADVICE = "free some disk space; this is retried automatically";
 
-function writeFace(path: string, face: Parameters<typeof writeFaceFile>[1]): void {
+function writeFileOrExplain(path: string, contents: Parameters<typeof writeExchangeFile>[1]): void {
   try {
-    writeFaceFile(path, face);
+    writeExchangeFile(path, contents);
   } catch (cause) {
     const { code = "" } = cause as NodeJS.ErrnoException;
     throw new CotalError(ErrorCode.FailedPrecondition, `cannot write ${path} (${code})`, {
-      next: code === "ENOSPC" ? DISK_FULL_ADVICE : "set COTAL_AUTH_FACE_FILE to a path that this process can write",
+      next: code === "ENOSPC" ? DISK_FULL_ADVICE : "set COTAL_AUTH_LOOPBACK_FILE to a path that this process can write",
       cause,
     });
   }

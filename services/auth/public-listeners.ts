@@ -12,18 +12,18 @@ import { EVERY_SPACE } from "../../shared/daemon/spaces.ts";
 import { badRequest } from "../../shared/core/contract/errors.ts";
 import { SPACE_TOKEN } from "../../shared/core/contract/grammar.ts";
 import type { TlsFiles } from "../../shared/daemon/http/tls.ts";
-import { TLS_SETTING } from "./edge/face-tls.ts";
+import { TLS_SETTING } from "./edge/tls-settings.ts";
 import { ADDED_SPACES, withAddedSpaces } from "../../shared/identity/keys/added-spaces.ts";
 
-/** `port`, `face` (its addresses) and `capability` (its access secret's file) configure the loopback exchange. */
-export const FACE_SETTING = {
-  port: "COTAL_AUTH_FACE_PORT",
-  face: "COTAL_AUTH_FACE",
-  capability: "COTAL_AUTH_FACE_CAPABILITY",
+/** `port`, `loopback` and `secretFile` configure the loopback exchange. */
+export const LISTENER_SETTING = {
+  port: "COTAL_AUTH_LOOPBACK_PORT",
+  loopback: "COTAL_AUTH_LOOPBACK",
+  secretFile: "COTAL_AUTH_LOOPBACK_SECRET_FILE",
   public: "COTAL_AUTH_PUBLIC",
 } as const;
 
-export type PublicFace = {
+export type PublicListener = {
   readonly host: string;
   readonly port: number;
   readonly tls?: TlsFiles;
@@ -75,13 +75,13 @@ export type PublicSettings = {
 };
 
 /** Throws `bad-request` if the settings conflict. */
-export function publicFaces(settings: PublicSettings): (space: string) => PublicFace | undefined {
+export function publicListeners(settings: PublicSettings): (space: string) => PublicListener | undefined {
   const { public: entries = [], publicProxies: proxies = [] } = settings;
   if (entries.length === 0) return () => undefined;
   const files = tlsFiles(settings);
-  const faces = listenersBySpace(FACE_SETTING.public, settings, entries);
+  const listeners = listenersBySpace(LISTENER_SETTING.public, settings, entries);
   return (space) => {
-    const listener = faces.get(space);
+    const listener = listeners.get(space);
     if (listener === undefined) return undefined;
     const expand = (pattern: string): string => pattern.replaceAll("{space}", space);
     const tls = files === undefined ? {} : { tls: { cert: expand(files.cert), key: expand(files.key) } };
@@ -94,8 +94,8 @@ export function listenersBySpace(
   setting: string,
   { spaces, keys }: Pick<PublicSettings, "spaces" | "keys">,
   entries: readonly PublicEntry[],
-): ReadonlyMap<string, Pick<PublicFace, "host" | "port">> {
-  const listeners = new Map<string, Pick<PublicFace, "host" | "port">>();
+): ReadonlyMap<string, Pick<PublicListener, "host" | "port">> {
+  const listeners = new Map<string, Pick<PublicListener, "host" | "port">>();
   const invalid = (why: string, next: string): Error => invalidSetting(why, next, setting);
   for (const { host, port, space = onlySpace(spaces, invalid) } of entries) {
     if (!withAddedSpaces("auth", keys, spaces).includes(space) && !spaces.includes(EVERY_SPACE)) {
@@ -125,6 +125,6 @@ function tlsFiles({ publicTlsCert: cert, publicTlsKey: key, publicPlain }: Publi
   );
 }
 
-function invalidSetting(why: string, next: string, setting: string = FACE_SETTING.public): Error {
+function invalidSetting(why: string, next: string, setting: string = LISTENER_SETTING.public): Error {
   return badRequest(`${setting} is invalid: ${why}`, next);
 }

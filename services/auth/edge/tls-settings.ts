@@ -1,4 +1,4 @@
-/** The settings that hold the public face's certificate. */
+/** The settings that hold the public listener's certificate. */
 export const TLS_SETTING = {
   name: "public exchange",
   cert: "COTAL_AUTH_PUBLIC_TLS_CERT",
