@@ -194,6 +194,7 @@ services:
     environment:
       <<: *auth
       COTAL_AUTH_ROLES: edge
+      # These are the earlier names of COTAL_AUTH_LOOPBACK*, so that an override file can set either.
       COTAL_AUTH_FACE: ${COTAL_AUTH_LOOPBACK:-${COTAL_AUTH_FACE:-0.0.0.0:7480}}
       COTAL_AUTH_FACE_CAPABILITY: /keys/{space}/face.capability
       COTAL_AUTH_FACE_FILE: /tmp/exchange-{space}.json

@@ -1,5 +1,5 @@
 /**
- * An HTTP listener of the auth service (a "face" in §10). It serves one space's token exchange, bearer verification keys
+ * An HTTP listener of the auth service (§10). It serves one space's token exchange, bearer verification keys
  * and health, using only that space's keys and ledger. Process-wide health and metrics are served separately.
  *
  * Invariants

@@ -56,11 +56,11 @@ describe("files and folders", () => {
     mkdirSync(join(root, "run"));
     chmodSync(join(root, "run"), 0o755);
     for (const [path, expected] of [
-      [join(root, "run", "face.json"), "755"],
-      [join(root, "new", "face.json"), "700"],
+      [join(root, "run", "exchange.json"), "755"],
+      [join(root, "new", "exchange.json"), "700"],
     ] as const) {
       writePrivateInSharedFolder(path, "secret");
-      expect([mode(path), mode(dirname(path)), readdirSync(dirname(path))]).toEqual(["600", expected, ["face.json"]]);
+      expect([mode(path), mode(dirname(path)), readdirSync(dirname(path))]).toEqual(["600", expected, ["exchange.json"]]);
     }
   });
 
