@@ -8,7 +8,7 @@ import { type CalloutSetup, type Crowd, openCalloutSetup } from "./callout-setup
 import type { Taken } from "./callout-load.ts";
 import type { SideName } from "./jobs.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
-import { type Both, inTurn } from "./rounds.ts";
+import { type Both, inTurn, sized } from "./rounds.ts";
 
 export type CalloutSizes = {
   readonly rounds: number;
@@ -19,9 +19,9 @@ export type CalloutSizes = {
 };
 
 export const CALLOUT_SIZES: CalloutSizes = {
-  rounds: 5,
+  rounds: sized(3, 5),
   crowd: { people: 10, actors: 10 },
-  connects: 4000,
+  connects: sized(1500, 4000),
   latency: 400,
   exchanges: 500,
 };

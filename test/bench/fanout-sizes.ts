@@ -1,4 +1,6 @@
 /** Workload sizes of the `fanout` benchmark, for full runs and for tests. */
+import { sized } from "./rounds.ts";
+
 export type FanoutSizes = {
   /** Rounds that each median is taken over. */
   readonly rounds: number;
@@ -20,13 +22,13 @@ export type FanoutSizes = {
 
 export const FANOUT_SIZES: FanoutSizes = {
   rounds: 3,
-  copies: 60_000,
+  copies: sized(20_000, 60_000),
   members: [10, 100, 1000],
   channels: [1, 10, 100, 1000],
   latency: 300,
-  away: 100_000,
-  returns: 7,
-  backlog: [100_000, 1_000_000],
+  away: sized(20_000, 100_000),
+  returns: sized(3, 7),
+  backlog: sized([100_000], [100_000, 1_000_000]),
 };
 
 export const BENCH = "fanout";

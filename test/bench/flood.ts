@@ -13,6 +13,7 @@ import { ask, endChild } from "./child.ts";
 import type { FloodOrder } from "./flood-member.ts";
 import { pipelined } from "./jobs.ts";
 import { type Report, benchLine, percentile } from "./line.ts";
+import { printRound } from "./rounds.ts";
 
 const FLOOD_SIZES = { rounds: 3, onsetMs: 3000, measureMs: 5000 };
 const INTERVAL_MS = 10;
@@ -50,6 +51,9 @@ export async function flood(report: Report, sizes = FLOOD_SIZES): Promise<void> 
           flooded: await sample(member, sizes.measureMs),
         });
         await stop();
+        const { read: reads, send } = rounds.at(-1).flooded;
+        const p99 = { read: percentile(reads, 0.99), send: percentile(send, 0.99) };
+        printRound(rounds.length, sizes.rounds, { [kind]: p99 });
         // The flood's waiting requests must not slow the next baseline.
         await sample(member, sizes.measureMs);
       }

@@ -8,9 +8,9 @@ import { freePort } from "../support/nats-server.ts";
 import { pause } from "./jobs.ts";
 import { type Report, benchLine } from "./line.ts";
 import { BASELINE, buildPackages } from "./packages.ts";
-import { inTurn } from "./rounds.ts";
+import { inTurn, sized } from "./rounds.ts";
 
-const ROUNDS = 3;
+const ROUNDS = sized(1, 3);
 /** Long enough for the daemons to write their code caches. */
 const WARM_UP_MS = 7000;
 /** V8 collects the garbage of start-up in this time. */

@@ -15,8 +15,9 @@ import { LAUNCHER_ENV } from "../support/retained-memory.ts";
 import { OWNER } from "../support/authority-dependencies.ts";
 import type { TestSpace } from "../support/space.ts";
 import { type Report, benchLine, percentile } from "./line.ts";
+import { sized } from "./rounds.ts";
 
-const SIZES = [100, 100_000, 1_000_000] as const;
+const SIZES = sized([100, 100_000], [100, 100_000, 1_000_000]);
 const ROWS_OF_ONE = 100;
 const UNCONFIRMED = 2048;
 /** Connects per sample. An extra warm-up sample is discarded. */

@@ -1,13 +1,14 @@
-/** `load-idle`: the cost of 5,000 agents that each send once a minute, with 500 such agents as the baseline. */
+/** `load-idle`: the cost of many agents that each send once a minute, with a tenth of them as the baseline. */
 import { type Metric, type Report, benchLine } from "./line.ts";
 import { LOAD_SIZES, type Measured, failedSends, measure, medianReceipt } from "./load.ts";
+import { sized } from "./rounds.ts";
 import { countOf } from "./spread.ts";
 
 const MEMBERS = 25;
 /** With the default expiry, 5,000 idle agents would renew 5,000 pulls a second. */
 const LIMITS = { pullExpiresMs: 20_000 };
 
-export async function loadIdle(report: Report, agents = 5000, seconds = 60): Promise<void> {
+export async function loadIdle(report: Report, agents = sized(1000, 5000), seconds = 60): Promise<void> {
   const run = (count: number): Promise<Measured> =>
     measure("ours", {
       ...LOAD_SIZES,

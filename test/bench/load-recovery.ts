@@ -1,16 +1,17 @@
 /**
  * `load-recovery`: the agents of `load`, on a machine where another program keeps one core busy. Half of each channel's
- * members are offline for a minute, and then catch up while everyone keeps sending.
+ * members are offline for a while, and then catch up while everyone keeps sending.
  */
 import { spawn } from "node:child_process";
 import { startSpace } from "../support/space.ts";
 import { type Metric, type Report, benchLine } from "./line.ts";
 import type { Shift } from "./load-crew.ts";
 import { LOAD_SIZES, crowd } from "./load.ts";
+import { sized } from "./rounds.ts";
 import { countOf, merged, shareOf } from "./spread.ts";
 
-const OUTAGE = { from: 10, until: 70, channels: LOAD_SIZES.channels };
-const SECONDS = 180;
+const OUTAGE = { from: 10, until: sized(40, 70), channels: LOAD_SIZES.channels };
+const SECONDS = sized(120, 180);
 /** Stops by itself if the benchmark is killed. */
 const BUSY_LOOP = `for (const end = Date.now() + ${2 * SECONDS * 1000}; Date.now() < end; );`;
 

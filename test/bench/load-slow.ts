@@ -3,8 +3,15 @@
  * handled live still arrive in time. In `load-copies` they take five, so the delivery service has to write copies.
  */
 import { type Metric, type Report, benchLine } from "./line.ts";
-import { FAILED_AT_START, LOAD_SIZES, byQuarter, failedSends, measure, medianReceipt } from "./load.ts";
-import { countOf } from "./spread.ts";
+import {
+  FAILED_AT_START,
+  LOAD_SIZES,
+  byQuarter,
+  failedSends,
+  measure,
+  medianReceipt,
+  missingMessages,
+} from "./load.ts";
 
 const HANDLER_MS = { "load-slow": 1000, "load-copies": 5000 };
 
@@ -13,8 +20,6 @@ export async function loadSlow(report: Report, bench: keyof typeof HANDLER_MS): 
   const measured = await measure("ours", sizes);
   const { shifts, samples, seconds } = measured;
   const single = (about: Metric, value: number): void => report(benchLine(bench, about, [value]), about);
-  const sum = (of: (shift: (typeof shifts)[number]) => number): number => shifts.reduce((all, one) => all + of(one), 0);
-  const readers = sizes.agents / sizes.channels - 1;
   const copies = (samples.at(-1)?.written ?? 0) - (samples[0]?.written ?? 0);
   single({ metric: "receipt_p50", unit: "ms" }, medianReceipt(measured));
   single({ metric: "copies_rate", unit: "1/s", note: "written by the delivery service" }, copies / seconds);
@@ -27,8 +32,5 @@ export async function loadSlow(report: Report, bench: keyof typeof HANDLER_MS): 
   }
   single({ metric: "failed", unit: "", aim: "0" }, failedSends(shifts));
   single(FAILED_AT_START, failedSends(measured.warmUp));
-  single(
-    { metric: "missing", unit: "", aim: "0" },
-    sum(({ posted, written, shown }) => posted * readers + written - countOf(shown)),
-  );
+  single({ metric: "missing", unit: "", aim: "0" }, missingMessages("ours", sizes, shifts));
 }

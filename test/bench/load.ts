@@ -1,5 +1,5 @@
 /**
- * `load`: runs 500 agents on one machine. Each sends once per second (40% posts, 60% direct messages) and reads its
+ * `load --full`: runs 500 agents on one machine. Each sends once per second (40% posts, 60% direct messages) and reads its
  * inbox.
  *
  * The baseline uses plain nats.js with one stream, an in-memory consumer per agent and single pulls. It has no copies,
@@ -298,10 +298,11 @@ function reportTraffic(report: Report, sizes: LoadSizes, ours: Measured, bare: M
   });
   compare(METRICS.failed, ({ shifts }) => failedSends(shifts));
   compare(FAILED_AT_START, ({ warmUp }) => failedSends(warmUp));
+  compare(METRICS.missing, (side) => missingMessages(side === ours ? "ours" : "bare", sizes, side.shifts));
+}
+
+export function missingMessages(side: SideName, { agents, channels }: LoadSizes, shifts: readonly Shift[]): number {
   // A session does not show its own posts.
-  const readers = sizes.agents / sizes.channels;
-  compare(METRICS.missing, (side) => {
-    const expected = sum(side, ({ posted, written }) => posted * (side === ours ? readers - 1 : readers) + written);
-    return expected - countOf(all(side, ({ shown }) => shown));
-  });
+  const readers = agents / channels - (side === "ours" ? 1 : 0);
+  return shifts.reduce((sum, { posted, written, shown }) => sum + posted * readers + written - countOf(shown), 0);
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { execa } from "execa";
 
 export const BASELINE = "3b646858";
+type Option = "--js-only" | "--console";
 const ROOT = join(import.meta.dirname, "..", "..");
 
 /**
@@ -12,7 +13,15 @@ const ROOT = join(import.meta.dirname, "..", "..");
  * use this checkout's dependencies. With `--js-only` they are built much faster, but lack the console and the SDK.
  * `--console` then adds the console.
  */
-export async function buildPackages(cleanup: AsyncDisposableStack, ...options: ("--js-only" | "--console")[]) {
+export async function buildPackages(cleanup: AsyncDisposableStack, ...options: Option[]) {
+  return {
+    ours: await buildPackage(cleanup, undefined, options),
+    bare: await buildPackage(cleanup, BASELINE, options),
+  };
+}
+
+/** Builds one commit, or else this checkout. */
+export async function buildPackage(cleanup: AsyncDisposableStack, commit: string | undefined, options: Option[]) {
   const buildArgs = options.filter((option) => option !== "--console");
   const scratch = mkdtempSync(join(tmpdir(), "cotal-packages-"));
   cleanup.defer(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
@@ -32,7 +41,8 @@ export async function buildPackages(cleanup: AsyncDisposableStack, ...options: (
     }
     return join(root, "cli", "bin.js");
   };
+  if (commit === undefined) return build(ROOT, "checkout");
   const release = withDependencies("release-source");
-  await execa({ cwd: ROOT, buffer: false })`git archive ${BASELINE}`.pipe`tar -x -C ${release}`;
-  return { ours: await build(ROOT, "checkout"), bare: await build(release, "release") };
+  await execa({ cwd: ROOT, buffer: false })`git archive ${commit}`.pipe`tar -x -C ${release}`;
+  return build(release, "release");
 }

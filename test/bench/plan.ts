@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { scriptedTask, startPlanProject } from "../workflows/support/plans.ts";
 import { type Report, benchLine } from "./line.ts";
+import { sized } from "./rounds.ts";
 
 const size = (name: string, usual: number): number => Number(process.env[`PLAN_${name}`] ?? usual);
 
@@ -14,8 +15,10 @@ async function secondsWith(
   jobs: number,
   round: number,
 ): Promise<number> {
-  const ids = Array.from({ length: size("TASKS", 12) }, (_, n) => `t${round}-${n}`);
-  const tasks = ids.map((id) => scriptedTask(id, [], `sleep ${size("SECONDS", 20)}; echo ${id} > ${id}.txt`));
+  const ids = Array.from({ length: size("TASKS", sized(8, 12)) }, (_, n) => `t${round}-${n}`);
+  const tasks = ids.map((id) =>
+    scriptedTask(id, [], `sleep ${size("SECONDS", sized(10, 20))}; echo ${id} > ${id}.txt`),
+  );
   const { runId, question } = await project.start(tasks, "--jobs", String(jobs));
   await question("Start this plan?");
   const [runs, start] = [runsOf(project.session), performance.now()];

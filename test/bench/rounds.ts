@@ -3,15 +3,32 @@ import { type BenchLine, type Metric, type Report, benchLine } from "./line.ts";
 
 export type Both<T> = { readonly ours: readonly T[]; readonly bare: readonly T[] };
 
+export const isFull = process.argv.includes("--full");
+
+/** Chooses between the size of a default run, which must end within five minutes, and that of a run with `--full`. */
+export const sized = <T>(usual: T, full: T): T => (isFull ? full : usual);
+
+const shorten = (_: string, value: unknown): unknown => {
+  if (typeof value === "number") return Number(value.toPrecision(4));
+  return Array.isArray(value) && value.length > 10 ? `${value.length} samples` : value;
+};
+
+/** Prints a finished round on standard error. Round 0 is the warm-up. */
+export function printRound(round: number, rounds: number, result: unknown): void {
+  console.error(`${round === 0 ? "warm-up" : `round ${round} of ${rounds}`}: ${JSON.stringify(result, shorten)}`);
+}
+
 /** Runs each side `rounds` times after a discarded warm-up round, alternating which goes first. */
 export async function inTurn<T>(rounds: number, ours: () => Promise<T>, bare: () => Promise<T>): Promise<Both<T>> {
   const results = { ours: [] as T[], bare: [] as T[] };
   for (let round = 0; round <= rounds; round += 1) {
     const order = round % 2 === 0 ? (["ours", "bare"] as const) : (["bare", "ours"] as const);
+    const taken: Record<string, T> = {};
     for (const side of order) {
-      const result = await (side === "ours" ? ours() : bare());
-      if (round > 0) results[side].push(result);
+      taken[side] = await (side === "ours" ? ours() : bare());
+      if (round > 0) results[side].push(taken[side]);
     }
+    printRound(round, rounds, taken);
   }
   return results;
 }
@@ -25,6 +42,7 @@ export async function repeated(
   const results = new Map<string, { readonly about: Metric; readonly lines: BenchLine[] }>();
   for (let round = 0; round < rounds; round += 1) {
     await bench((line, about) => {
+      if (rounds > 1) printRound(round + 1, rounds, { [line.metric]: line.value, bare: line.bare ?? undefined });
       const earlier = results.get(line.metric);
       const note = [earlier?.about.note, about.note].filter((text, at, all) => text && all.indexOf(text) === at);
       results.set(line.metric, {

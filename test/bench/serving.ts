@@ -14,10 +14,10 @@ import { enrolCaller, publishJobs } from "../support/serving/published.ts";
 import { ask, endChild } from "./child.ts";
 import { type Report, benchLine, median } from "./line.ts";
 import { residentMiB } from "./resident.ts";
-import { inTurn } from "./rounds.ts";
+import { inTurn, sized } from "./rounds.ts";
 import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
-const LARGE = Number(process.env["COTAL_BENCH_OPERATIONS"] ?? 100_000);
+const LARGE = Number(process.env["COTAL_BENCH_OPERATIONS"] ?? sized(20_000, 100_000));
 const SMALL = LARGE / 10;
 const PER_ROUND = LARGE / 40;
 const READS = LARGE / 100;

@@ -13,8 +13,9 @@ import { until } from "../support/until.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
 import { type Report, benchLine } from "./line.ts";
 import { residentMiB } from "./resident.ts";
+import { sized } from "./rounds.ts";
 
-const RUNS = Number(process.env["BENCH_RUNS"] ?? 20_000);
+const RUNS = Number(process.env["BENCH_RUNS"] ?? sized(2000, 20_000));
 const RETENTION = "30s";
 const CONCURRENCY = 32;
 /** Lets retirements finish, and the broker drop the markers of removed rows. */

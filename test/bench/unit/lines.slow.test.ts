@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { benchLine, median, percentile, tableRow } from "../line.ts";
+import { searchCapacity } from "../load-capacity.ts";
 import { inTurn } from "../rounds.ts";
 
 const RATE = { metric: "publish_rate", unit: "1/s", aim: ">= 0.65", note: "beside one account" };
@@ -71,7 +72,16 @@ test.each([[[]], [["nothing"]], [["live", "more"]], [["toString"]]])(
     const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], { encoding: "utf8" });
     expect({ status, stdout }).toEqual({ status: 2, stdout: "" });
     expect(stderr).toContain(
-      "usage: npm run bench -- live | idle | callout | call | actions | pool | fanout | flood | ends | recovery | load | load-idle | load-recovery | load-slow | load-copies | manager | land | plan | prepare | cli | console | workflow | workflow-replay | workflow-memory | workflow-stall | serving | storage | storage-run [--json]",
+      "usage: npm run bench -- live | idle | callout | call | actions | pool | fanout | flood | ends | recovery | load | load-idle | load-recovery | load-slow | load-copies | manager | do | land | plan | prepare | cli | console | workflow | workflow-replay | workflow-memory | workflow-stall | serving | storage | storage-run [--json] [--full]",
     );
   },
 );
+
+test.each([
+  [0, { most: 0, tooMany: 1 }],
+  [11, { most: 11, tooMany: 12 }],
+  [40, { most: 40, tooMany: 44 }],
+  [9999, { most: 512, tooMany: Infinity }],
+])("six probes of a capacity of %d report only counts that they tried", async (capacity, expected) => {
+  expect(await searchCapacity(16, 6, async (count) => count <= capacity)).toEqual(expected);
+});

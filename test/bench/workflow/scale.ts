@@ -8,11 +8,12 @@ import { withDaemons } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import { type Metric, type Report, benchLine } from "../line.ts";
 import { peakMiB } from "../resident.ts";
+import { sized } from "../rounds.ts";
 import { withCotal } from "./cotal.ts";
 import { replayMs } from "./engine.ts";
 import { startLocalSpace } from "../../support/local-space.ts";
 
-const SLEEPING_RUNS = 10_000;
+const SLEEPING_RUNS = sized(3000, 10_000);
 
 export async function workflowReplay(report: Report): Promise<void> {
   await withCotal("default", async (engine) => {

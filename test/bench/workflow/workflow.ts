@@ -1,11 +1,12 @@
 /**
  * `workflow`: durable steps that return 256 bytes, beside Restate. A metric's suffix says what it compares.
  *
- * Only `_http` and `_action` compare equal work. A plain call is durable only for its caller, like `ctx.run` around an
+ * Only `_http` and `_action` compare equal work, so the others need `--full`. A plain call is durable only for its caller, like `ctx.run` around an
  * HTTP request. An action is durable for its receiver too, like Restate's service call.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Report, benchLine } from "../line.ts";
+import { isFull, printRound, sized } from "../rounds.ts";
 import { withCotal } from "./cotal.ts";
 import { type Engine, replayMs, stepMs, stepsRate } from "./engine.ts";
 import { RESTATE_VERSION, withRestate } from "./restate.ts";
@@ -14,7 +15,7 @@ const ROUNDS = 3;
 const AT_ONCE = 50;
 /** Each side keeps working in the background after its turn. */
 const SETTLE_MS = 5000;
-/** Steps in a long run. The slower kinds of step get fewer, so that the benchmark takes about five minutes. */
+/** Steps in a long run. The slower kinds of step get fewer. */
 const LONG_RUN = { plain: 200, durable: 100 };
 
 const MEASURES = {
@@ -36,22 +37,30 @@ const AIMS: Readonly<Record<string, string>> = {
 };
 
 /** One kind of step on one side, and its results so far. */
-type Series = { readonly round: () => Promise<void>; readonly values: ReadonlyMap<Measure, number[]> };
+type Series = {
+  readonly name: string;
+  readonly round: () => Promise<void>;
+  readonly values: ReadonlyMap<Measure, number[]>;
+};
 
-async function warmUp(engine: Engine, steps: number, measures: readonly Measure[]): Promise<Series> {
+async function warmUp(name: string, engine: Engine, steps: number, measures: readonly Measure[]): Promise<Series> {
   await stepsRate(engine, 20, 10, steps / 2);
   const values = new Map(measures.map((measure): [Measure, number[]] => [measure, []]));
   const round = async (): Promise<void> => {
     for (const [measure, taken] of values) taken.push(await MEASURES[measure].take(engine, steps));
   };
-  return { round, values };
+  return { name, round, values };
 }
 
 async function alternate(...sides: (readonly Series[])[]): Promise<void> {
   for (let round = 0; round < ROUNDS; round += 1) {
     for (const side of sides) {
       if (sides.length > 1) await sleep(SETTLE_MS);
-      for (const series of side) await series.round();
+      for (const { name, round: take, values } of side) {
+        await take();
+        const taken = [...values].map(([measure, all]) => [measure, all.at(-1)]);
+        printRound(round + 1, ROUNDS, { [name]: Object.fromEntries(taken) });
+      }
     }
   }
 }
@@ -67,21 +76,24 @@ export async function workflow(report: Report): Promise<void> {
   };
   const restate = await withRestate((engines) =>
     withCotal("default", async (callEngine, actionEngine) => {
-      const calls = await warmUp(callEngine, LONG_RUN.plain, ALL);
-      const actions = await warmUp(actionEngine, LONG_RUN.durable, LIVE);
-      const http = await warmUp(engines.http, LONG_RUN.plain, LIVE);
-      const inProcess = await warmUp(engines.inProcess, LONG_RUN.plain, ALL);
-      const service = await warmUp(engines.service, LONG_RUN.durable, ALL);
-      await alternate([calls, actions], [http, inProcess, service]);
+      const calls = await warmUp("calls", callEngine, LONG_RUN.plain, sized(LIVE, ALL));
+      const actions = await warmUp("actions", actionEngine, LONG_RUN.durable, LIVE);
+      const http = await warmUp("Restate, HTTP", engines.http, LONG_RUN.plain, LIVE);
+      const service = await warmUp("Restate, service calls", engines.service, LONG_RUN.durable, sized(LIVE, ALL));
+      const inProcess = isFull ? [await warmUp("Restate, ctx.run", engines.inProcess, LONG_RUN.plain, ALL)] : [];
+      await alternate([calls, actions], [http, ...inProcess, service]);
       compare(calls, http, "_http", `plain calls; bare: ctx.run around HTTP, on Restate ${RESTATE_VERSION}`);
       compare(actions, service, "_action", "actions; bare: Restate's service calls");
-      compare(calls, service, "", "plain calls; bare: Restate's service calls, which do more");
-      compare(calls, inProcess, "_ctx_run", "plain calls; bare: ctx.run without a request, which does less");
+      for (const series of inProcess) {
+        compare(calls, service, "", "plain calls; bare: Restate's service calls, which do more");
+        compare(calls, series, "_ctx_run", "plain calls; bare: ctx.run without a request, which does less");
+      }
       return { http, service };
     }),
   );
+  if (!isFull) return;
   await withCotal("always", async (engine) => {
-    const synced = await warmUp(engine, LONG_RUN.plain, ["step_p50", "steps_rate"]);
+    const synced = await warmUp("synced calls", engine, LONG_RUN.plain, ["step_p50", "steps_rate"]);
     await alternate([synced]);
     compare(synced, restate.http, "_sync_http", "as _http, with sync_interval: always");
     compare(synced, restate.service, "_sync", "as without a suffix, with sync_interval: always");
