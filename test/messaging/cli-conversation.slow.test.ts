@@ -5,6 +5,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, s
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
 import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
@@ -442,7 +443,8 @@ describe("scripting", () => {
 
   test("A.08: doctor finds nothing in a healthy space", async () => {
     const ran = await space.run("doctor", "--json");
-    expect(ran.items()).toEqual([{ kind: "doctor", findings: 0, checked: including("daemons", "space") }]);
+    const { version } = manifest;
+    expect(ran.items()).toEqual([{ kind: "doctor", findings: 0, checked: including("daemons", "space"), version }]);
     expect(ran.code).toBe(0);
   });
 

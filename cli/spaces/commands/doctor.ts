@@ -1,5 +1,6 @@
 /** `cotal doctor`: checks every part of a space and prints the findings. */
 import type { Command } from "commander";
+import manifest from "../../../package.json" with { type: "json" };
 import { type Diagnosis, asFinding, diagnose } from "../doctor/diagnosis.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { printFinding } from "../doctor/findings.ts";
@@ -25,7 +26,8 @@ async function doctor(invocation: Invocation<object>): Promise<Exit> {
     findings.length === 0
       ? `No problems found${notes.length === 0 ? "" : `, but see the ${plural(notes.length, "note")}`}. Checked: ${checked.join(", ")}.`
       : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ") || "nothing"}.`;
-  out.item({ kind: "doctor", findings: findings.length, checked }, summary);
+  const { version } = manifest;
+  out.item({ kind: "doctor", findings: findings.length, checked, version }, `${summary} CLI version: ${version}.`);
   return findings.length === 0 ? Exit.Done : Exit.Findings;
 }
 
