@@ -1,31 +1,33 @@
 /**
- * Runs the code blocks of each introductory page and guide, in order, against a new space. Only the broker's port is changed.
+ * Runs the code blocks of the pages in pages.ts, in order, against a new space. Only ports and agent programs are changed.
  *
- * - `sh` must exit with code 0. If it ends in `# keeps running`, it must print `Ready` and exit cleanly on Ctrl-C.
+ * - `sh` must exit with code 0. If it ends in `# keeps running`, it must print `Ready` or mention Ctrl-C, and then
+ *   exit cleanly on Ctrl-C.
  *   If it ends in `# waits for your answer`, it must start a run that reaches a checkpoint. `RUN` is that run's id.
- *   If it ends in `# press y`, it runs on a terminal, where that key answers its question.
+ *   If it ends in `# press y`, it runs on a terminal, where that key answers its question, or with
+ *   `# press y at each question` all of them. `ID` is the id of the one open approval.
  * - `js` is saved under the name in its first line, and a later `sh` block must run it.
  * - `text` lists lines that the preceding block must print. `…` matches anything.
- * - `json` and `markdown` (a persona) illustrate a format and must parse.
+ * - `json` and `markdown` (a persona or a plan) illustrate a format and must parse.
+ * - A block after `<!-- not run: REASON -->` is skipped.
  */
-import { globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
+import { parseChecklist } from "../../cli/workflows/plan/checklist.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
+import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { codeBlocks, commandsOf } from "../support/documented.ts";
 import { freePort } from "../support/nats-server.ts";
 import { printed } from "../support/printed.ts";
 import { programFile } from "../support/programs.ts";
 import { startTerminal } from "../support/terminal.ts";
 import { localSpaceAt } from "../support/local-space.ts";
-
-const ROOT = join(import.meta.dirname, "..", "..");
-const PAGES = globSync(["README.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT }).filter(
-  (page) => codeBlocks(page).length > 0,
-);
+import { until } from "../support/until.ts";
+import { PAGES_BY_SPACE, ROOT, blocksOf, readPage } from "./pages.ts";
 
 /** Commands that cannot run here, by prefix, with the reason. */
 const NOT_RUN = {
@@ -45,6 +47,8 @@ const runnable = (block: string): string =>
 
 /** In the guides, replaces `npx cotal` with the test build, which avoids npm's start-up time for each command. */
 const NPX = 'npx() { [ "$1" = cotal ] && shift && node "$CLI" "$@"; }';
+
+const ADD_REMOTE = 'git clone --bare . .git/origin.git && git remote add origin "$PWD/.git/origin.git"';
 
 /** Creates an empty project that depends on this checkout, with its own state directory and port. */
 async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
@@ -73,12 +77,17 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
     npm_config_update_notifier: "false",
   };
 
-  function shell(script: string, cwd = directory) {
-    const commands = script
+  const adapt = (script: string): string =>
+    script
       .replaceAll("cotal up", `cotal up --port ${space.port}`)
+      .replaceAll("npm start", `npm start -- --port ${space.port}`)
+      .replaceAll("trigger serve", "trigger serve --port 0")
       // Never start a developer's real agent.
       .replaceAll("cotal init", "cotal init --agent scripted")
-      .replaceAll("npm start", `npm start -- --port ${space.port}`);
+      .replaceAll(/(?:cotal|trigger) do (?!.*--coder)/g, "$&--coder scripted ");
+
+  function shell(script: string, cwd = directory) {
+    const commands = adapt(script);
     const child = execa("bash", ["-eo", "pipefail", "-c", `${NPX}\n${commands}`], {
       cwd,
       env,
@@ -95,17 +104,28 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
     return {
       output: () => output,
       interrupt: () => child.kill("SIGINT"),
-      expectOutput: (text: string) => expect.poll(() => output, { timeout: 60_000 }).toContain(text),
+      expectOutput: (text: string | RegExp) => expect.poll(() => output, { timeout: 60_000 }).toMatch(text),
       expectSuccess: async () => expect((await child).exitCode, `${commands}\n${output}`).toBe(0),
     };
   }
 
   async function pressY(script: string): Promise<string> {
     const options = { cwd: directory, env: { ...process.env, ...env, COTAL_SERVER: "" } };
-    const terminal = startTerminal(["bash", "-c", `${NPX}\n${script}`], options);
+    const terminal = startTerminal(["bash", "-c", `${NPX}\n${adapt(script)}\necho "[exit $?]"`], options);
     onTestFinished(terminal.kill);
-    await terminal.answer("y");
-    expect([await terminal.exitCode(), terminal.screen()]).toEqual([0, expect.anything()]);
+    const maxAnswers = script.endsWith("at each question") ? Infinity : 1;
+    let answers = 0;
+    await until(
+      "the command exits",
+      () => {
+        const questions = terminal.screen().split("[l] later: ").length - 1;
+        for (; answers < Math.min(questions, maxAnswers); answers += 1) terminal.type("y");
+        return /\[exit \d+\]/.test(terminal.screen()) || terminal.screen();
+      },
+      180_000,
+    );
+    expect(answers).toBeGreaterThan(0);
+    expect(terminal.screen()).toContain("[exit 0]");
     return terminal.screen();
   }
   return { directory, space, shell, pressY };
@@ -118,14 +138,26 @@ function expectLines(output: string, expected: string): void {
   }
 }
 
-test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) => {
-  const blocks = codeBlocks(page);
+const RUNS_HERE: Record<string, boolean> = {
+  "docs/guides/sandbox.md": TESTS_SANDBOX,
+  // A plan takes 20 CPU seconds, so only test:long runs it.
+  "docs/guides/plans.md": Boolean(process.env["COTAL_TEST_THOROUGH"]),
+};
+
+const SPACES = PAGES_BY_SPACE.map((pages) => [pages.join(", "), pages] as const);
+
+test.each(SPACES)("the examples in %s work", { timeout: 300_000 }, async (_title, pages) => {
+  const blocks = pages
+    .filter((page) => RUNS_HERE[page] ?? true)
+    .flatMap((page) => blocksOf(readPage(page)))
+    .filter(({ mark }) => mark === undefined);
   const scripts = blocks.flatMap(({ language, text }) => (language === "sh" ? [runnable(text)] : []));
   expect(scripts.join("")).not.toBe("");
   const { directory, space, shell, pressY } = await createProject(
-    page === "README.md",
-    /cotal (?:do|init|spawn|run|serving|pool|console)/.test(scripts.join("\n")),
+    pages.includes("README.md"),
+    /cotal (?:do|init|spawn|run|serving|pool|console)\b/.test(scripts.join("\n")),
   );
+  if (scripts.some((script) => script.includes(" --pr"))) await shell(ADD_REMOTE).expectSuccess();
   if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
 
   const background: ReturnType<typeof shell>[] = [];
@@ -139,11 +171,15 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
       return launcher.expectOutput("Ctrl-C");
     }
     if (script.endsWith("# keeps running")) {
-      const program = shell(`exec ${script.replace(/^npx cotal/, 'node "$CLI"')}`);
+      // The test build has no web console.
+      const cli = script.includes("cotal console") ? join(ROOT, "cli/main.ts") : "$CLI";
+      const program = shell(`exec ${script.replace(/^npx cotal/, () => `node "${cli}"`)}`);
       background.push(program);
-      return program.expectOutput("Ready");
+      await program.expectOutput(/Ready|Ctrl-C/);
+      output = program.output();
+      return;
     }
-    if (script.endsWith("# press y")) {
+    if (script.includes("# press y")) {
       output = await pressY(script);
       return;
     }
@@ -158,7 +194,10 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
       await space.json("down");
       await launcher.expectSuccess();
     }
-    const commands = shell(script.replaceAll(/\bRUN\b/g, runId));
+    const [approval] = script.includes("approve ID") ? await space.json("approvals") : [];
+    const commands = shell(
+      script.replaceAll(/\bRUN\b/g, runId).replace("approve ID", `approve ${String(approval?.["id"])}`),
+    );
     await commands.expectSuccess();
     output = commands.output();
   }
@@ -174,7 +213,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
     else if (language === "js") saveProgram(text);
     else if (language === "text") expectLines(output, text);
     else if (language === "json") JSON.parse(text);
-    else if (language === "markdown") parsePersona(text, "example.md");
+    else if (language === "markdown") (text.startsWith("---") ? parsePersona : parseChecklist)(text, "example.md");
     else throw new Error(`cannot run a block of language "${language}"`);
   }
   for (const program of background) {
@@ -184,7 +223,9 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
 });
 
 test.each(Object.entries(NOT_RUN))("`%s` is documented but not run: it %s", (prefix) => {
-  const commands = PAGES.flatMap(codeBlocks).flatMap(({ text }) => commandsOf(text));
+  const commands = PAGES_BY_SPACE.flat()
+    .flatMap(codeBlocks)
+    .flatMap(({ text }) => commandsOf(text));
   expect(commands.filter((command) => command.startsWith(prefix))).toHaveLength(1);
 });
 

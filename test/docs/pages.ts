@@ -1,0 +1,38 @@
+/** The pages whose commands `manual.slow.test.ts` runs, and the comments that say which blocks it does not. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { CodeBlock } from "../support/documented.ts";
+
+export const ROOT = join(import.meta.dirname, "..", "..");
+
+/** Starting a space costs more than most pages' commands, so the pages of each list run in one space, in order. */
+const SHARED_SPACES = [
+  ["docs/guides/changes.md", "docs/guides/sandbox.md", "docs/guides/plans.md", "docs/guides/console.md"],
+  ["docs/guides/approvals.md", "docs/guides/endpoints.md", "docs/guides/handles.md"],
+  ["docs/guides/notifications.md", "docs/guides/records.md"],
+  ["docs/guides/actions.md", "docs/guides/receipts.md"],
+  ["docs/guides/triggers.md", "docs/operations/storage.md"],
+  ["docs/operations/local.md", "docs/operations/doctor.md", "docs/guides/messaging.md", "docs/operations/anchors.md"],
+];
+
+/** The pages to run, as one list for each space. */
+export const PAGES_BY_SPACE = [
+  ...SHARED_SPACES,
+  ...globSync(["README.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT })
+    .filter((page) => !SHARED_SPACES.flat().includes(page))
+    .map((page) => [page]),
+];
+
+export const readPage = (page: string): string => readFileSync(join(ROOT, page), "utf8");
+
+/** `mark` is the comment on the line before the block: `not run: REASON` or `run by FILE`. */
+export type MarkedBlock = CodeBlock & { readonly mark: string | undefined };
+
+const BLOCK = /^(?: *<!-- ((?:not run:|run by) .+) -->\n)? *```(\w*)\n([^]*?)\n *```$/gm;
+
+export const blocksOf = (markdown: string): MarkedBlock[] =>
+  [...markdown.matchAll(BLOCK)].map(([, mark, language = "", text = ""]) => ({ mark, language, text }));
+
+/** Returns the first line of each indented code block. No test sees those. */
+export const indentedBlocksOf = (markdown: string): string[] =>
+  markdown.replaceAll(BLOCK, "").match(/(?<=\n\n)(?: {4}|\t).*/g) ?? [];

@@ -1,0 +1,41 @@
+/** Every shell block of the manual is run by a test, or is marked as not run. See "Documentation" in CONTRIBUTING.md. */
+import { globSync } from "node:fs";
+import { expect, test } from "vitest";
+import { PAGES_BY_SPACE, ROOT, blocksOf, indentedBlocksOf, readPage } from "../pages.ts";
+
+const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
+const BLOCKS = PAGES.flatMap((page) => blocksOf(readPage(page)).map((block) => ({ page, ...block })));
+
+test("marks and indented blocks are recognised", () => {
+  const page = "Text\n\n    ls\n\n<!-- not run: slow -->\n```sh\na\n\n    b\n```\n\n```sh\nc\n```\n";
+  expect(blocksOf(page).map(({ mark }) => mark)).toEqual(["not run: slow", undefined]);
+  expect(indentedBlocksOf(page)).toEqual(["    ls"]);
+});
+
+test("code blocks are fenced, and shell blocks have the language sh", () => {
+  const indented = PAGES.flatMap((page) => indentedBlocksOf(readPage(page)).map((line) => `${page}: ${line}`));
+  expect(indented).toEqual([]);
+  expect(BLOCKS.filter(({ language }) => ["", "bash", "shell", "console"].includes(language))).toEqual([]);
+});
+
+test("a shell block that the manual's test does not run has a `not run: REASON` or `run by FILE` comment", () => {
+  const run = PAGES_BY_SPACE.flat();
+  const unmarked = BLOCKS.filter(({ language, mark }) => language === "sh" && mark === undefined);
+  expect(unmarked.filter(({ page }) => !run.includes(page))).toEqual([]);
+});
+
+test("the file that a `run by` comment names reads that page", () => {
+  const wrong = BLOCKS.filter(
+    ({ page, mark }) => mark?.startsWith("run by ") && !readPage(mark.slice(7)).includes(page.replace("docs/", "")),
+  );
+  expect(wrong).toEqual([]);
+});
+
+test("each guide has an example that is run in its first 30 lines", () => {
+  const late = globSync("docs/guides/*.md", { cwd: ROOT }).filter((page) => {
+    const text = readPage(page);
+    const first = blocksOf(text).find(({ language, mark }) => ["sh", "js"].includes(language) && mark === undefined);
+    return first === undefined || text.slice(0, text.indexOf(first.text)).split("\n").length > 30;
+  });
+  expect(late).toEqual([]);
+});
