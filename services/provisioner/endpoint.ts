@@ -36,7 +36,7 @@ const namesOf = (...clusters: BuiltinCluster[]): string[] =>
 const OPERATOR_COMMANDS = servedCommands(EndpointName.Provisioner, "provisioner-desk");
 const DAEMON_COMMANDS = ["daemon-enter", "daemon-credential", ...namesOf(RETENTION_CLUSTER)];
 const STATE_COMMANDS = namesOf(STATE_CLUSTER);
-const OWN_LANES = namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER);
+const OWN_LANES = ["target-check", ...namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER)];
 
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
 export function provisionerLane(command: string): string {

@@ -16,6 +16,7 @@ import { limitsPreview, limitsSet, limitsShow } from "./messaging/limits.ts";
 import { mint } from "./identity/mint.ts";
 import { channelPurge, historyPurge } from "./messaging/purge.ts";
 import { register } from "./endpoints/register.ts";
+import { targetCheck } from "./endpoints/target-check.ts";
 import { endpointAssign } from "./endpoints/assign.ts";
 
 type ProvisionerHandlers = Handlers<typeof PROVISIONER_CLUSTER>;
@@ -36,6 +37,7 @@ export function provisionerHandlers(context: SpaceContext, instanceId: string): 
     "groups-set": (args) => groupsSet(context, args),
     check: singleFlight(() => check(context)),
     "caller-view": (args, { caller }) => callerView(context, caller, args),
+    "target-check": (args, { caller }) => targetCheck(context, caller, args),
     register: (args, { caller }) => register(context, caller, args),
     "daemon-credential": (args, { caller }) =>
       issueDaemonCredential({ ...staticAuthority(context), space: context.space }, caller, args),

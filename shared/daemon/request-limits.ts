@@ -15,6 +15,7 @@ const SMALL_COMMANDS: ReadonlySet<string> = new Set([
   DESCRIBE,
   "space",
   "caller-view",
+  "target-check",
   "anchors",
   "handle-list",
   "session-close",

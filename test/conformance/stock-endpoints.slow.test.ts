@@ -3,6 +3,7 @@
  * this one static credentials.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import {
   defineAction,
@@ -17,7 +18,8 @@ import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { reservedSchemas } from "../../services/provisioner/endpoints/reserved-schemas.ts";
 import { textPool } from "../support/pool-endpoint.ts";
 import { createProber, tap } from "../support/probe.ts";
-import { expectViewsSeparated } from "./support/manager-view.ts";
+import { failure } from "../support/refusal.ts";
+import { expectViewsSeparated, postAs } from "./support/manager-view.ts";
 import { startMembers } from "./support/members.ts";
 import { frontRoot } from "../support/holders.ts";
 import { api } from "../support/raw-jetstream.ts";
@@ -32,6 +34,7 @@ const [order, price] = ["order", "price"].map((name) => defineRecord({ name, spe
 const [sold, audited] = ["sold", "audited"].map((name) => ({ name, schema: z.string() }));
 const { action: _, ...note } = defineAction({ name: "note", input: z.string() });
 const echo = { name: "echo", class: "ephemeral", effect: "read", ...text };
+const poke = { ...echo, name: "poke", effect: "write", modes: ["owner"] };
 const pack = textPool("pack", { leaseMs: 600_000 });
 const clustersOf = (endpoint, commands, more) => [
   defineCluster({ urn: `${endpoint}.v1`, revision: 1, commands, ...more }),
@@ -39,12 +42,13 @@ const clustersOf = (endpoint, commands, more) => [
 
 /** `rival` has the same owner and capabilities as `ann`. `narrow` may only work, and read one event and one kind. */
 let space, service, hosts, ann, rival, narrow, outsider;
-const shipped = [];
+const [shipped, poked] = [[], []];
 beforeAll(async () => {
   space = await startMembers({ auth: cluster ? "user" : "static", cluster });
   service = { servers: [space.url], credentials: await space.sdkCredentials("shop", { capabilities: ["serve"] }) };
   for (const endpoint of [SHOP, QUEUE]) await space.call("endpoint-assign", { endpoint, owner: space.owner });
-  const clusters = clustersOf(SHOP, [echo, note, pack, defineAction({ name: "ship", ...text })], {
+  const actions = [defineAction({ name: "ship", ...text }), defineAction({ name: "visit", ...text, modes: ["owner"] })];
+  const clusters = clustersOf(SHOP, [echo, note, pack, poke, ...actions], {
     attributes: [order, price],
     events: [sold, audited],
   });
@@ -53,7 +57,8 @@ beforeAll(async () => {
     if (what === "ask") await checkpoint("sure", { timeoutMs: 600_000 });
     return `shipped ${what}`;
   };
-  const handlers = { echo: async (said) => said, note: async () => undefined, ship };
+  const aimed = async (what) => (poked.push(what), what);
+  const handlers = { echo: async (said) => said, note: async () => undefined, ship, poke: aimed, visit: aimed };
   hosts = [];
   while (hosts.length < 2) hosts.push(await hostEndpoint(service, { endpoint: SHOP, clusters, handlers }));
   for (const host of hosts) space.defer(host.drain);
@@ -260,6 +265,59 @@ test("W135.01 a capability allows a call to one instance, only as oneself", asyn
     }));
     expect(await createProber(client.nc).refused(probes)).toEqual(probes);
   }
+});
+
+test("W131.04 W132.09 a command runs only for a target whose lifecycle is current", async () => {
+  const session = await space.sdk("aimer", { capabilities: [SHOP] });
+  const { owner } = session.me.principal;
+  const [actor, heads] = ["aimed", new Bucket(await space.store(), "cotal_records_main")];
+  const head = `lifecycle.${owner}.${actor}`;
+  const activate = async () => {
+    const credentials = await space.sdkCredentials(actor);
+    // The first sign-in starts a lifecycle. Not the fixture's, whose audit expects a row that retention removes below.
+    if (cluster) await postAs(credentials, "/exchange", { actor });
+    return { mode: "owner", owner, actor, lifecycleUid: (await heads.get(head)).value.lifecycleUid };
+  };
+  const call = (target, what = "refused") => session.endpoints.call(SHOP, "poke", what, { target });
+  const submit = async (target, what = "refused") => (await session.submit(SHOP, "visit", what, { target })).result();
+  const expectExpired = async (target, kinds) => {
+    const { code, outcome, details } = await failure(call(target));
+    expect([code, outcome, details.map(({ kind }) => kind)]).toEqual(["expired", "not-executed", kinds]);
+    expect(await failure(submit(target))).toMatchObject({ code: "expired", outcome: "not-executed" });
+  };
+  const unmapped = ["ai.cotal.ep.target-unmapped"];
+  const target = await activate();
+  const { revision } = await heads.get(head);
+  expect(await submit({ ...target, mappingRevision: revision }, "pinned")).toBe("pinned");
+  expect((await call({ ...target, mappingRevision: revision }, "pinned")).data).toBe("pinned");
+  await expectExpired({ ...target, mappingRevision: revision + 1 }, []);
+  await expectExpired({ ...target, lifecycleUid: "z".repeat(26) }, []);
+  await expectExpired({ ...target, actor: "nobody" }, unmapped);
+
+  if (cluster) await space.call("actor-revoke", { owner, actor }, { endpoint: "auth", deadlineMs: 45_000 });
+  else {
+    const { opId } = await space.call("deprovision", { owner, actor });
+    // The lifecycle is `retiring` until the next call.
+    await expectExpired(target, unmapped);
+    await space.call("deprovision-complete", { owner, actor, uid: target.lifecycleUid, opId });
+  }
+  await expectExpired(target, unmapped);
+  const successor = await activate();
+  await expectExpired(target, []);
+  expect((await call(successor, "successor")).data).toBe("successor");
+  expect(poked).toEqual(["pinned", "pinned", "successor"]);
+}, 90_000);
+
+test("W132.09 only an actor that may host the endpoint can check a target, and only as itself", async () => {
+  const [owner, actor] = ann.id.split(".");
+  const target = { owner, actor, lifecycleUid: ann.uid };
+  const check = (client, endpoint) => client.call("provisioner", "target-check", { endpoint, target });
+  const host = await space.stock("checker", { capabilities: ["serve"] });
+  expect((await check(host, SHOP)).data).toEqual({ state: "current" });
+  for (const refused of [await check(rival, SHOP), await check(host, "com.example.other")])
+    expect(refused).toMatchObject({ ok: false, error: { code: "permission-denied" } });
+  const subject = `cotal.main.ep.one.provisioner.target-check.${host.caller}.${"n".repeat(22)}`;
+  expect(await createProber(rival.nc).isRefused({ op: "pub", subject })).toBe(true);
 });
 
 test("W133.02 reserved commands are described with published schemas, and a wrong digest is refused", async () => {

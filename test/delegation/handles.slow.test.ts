@@ -77,7 +77,6 @@ beforeAll(async () => {
     endpoint: ECHO,
     clusters: [cluster],
     handlers,
-    checkTarget: async () => undefined,
   });
   alice = await open("alice", ECHO);
 }, 120_000);

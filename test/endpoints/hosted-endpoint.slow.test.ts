@@ -10,6 +10,7 @@ import {
   hostEndpoint,
 } from "../../shared/sdk/endpoint/index.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import type { CallTarget } from "../../shared/endpoints/client/call-target.ts";
 import { eventually, matching } from "../support/cli.ts";
 import { startHosted } from "./support/hosted-process.ts";
 import { failure } from "../support/refusal.ts";
@@ -37,7 +38,7 @@ const ECHO = defineCluster({
       name: "note",
       class: "ephemeral",
       effect: "write",
-      modes: ["self"],
+      modes: ["self", "owner"],
       input: z.strictObject({ text: z.string() }),
       output: z.strictObject({ about: z.string() }),
     },
@@ -72,6 +73,8 @@ function start(by: string, more: Partial<HostedEndpoint> = {}, file = served): P
 }
 
 const say = async (text: string) => (await caller.endpoints.call(ENDPOINT, "say", { text })).data;
+const aimAt = ({ me }: TestSession) => ({ mode: "owner", ...me.principal, lifecycleUid: me.uid }) as const;
+const note = (target: CallTarget, by = caller) => by.endpoints.call(ENDPOINT, "note", { text: "x" }, { target });
 
 beforeAll(async () => {
   space = await startSpace({ env: { COTAL_PROVISIONER_SERVE_SECONDS: String(SERVE_SECONDS) } });
@@ -178,6 +181,32 @@ test("W133.08 PI.07 a guard runs just before the handler, and its rejections are
   const bad = caller.endpoints.call(ENDPOINT, "say", { text: "y".repeat(101) });
   expect(await failure(bad)).toMatchObject({ code: ErrorCode.BadRequest });
   expect(asked).toHaveLength(1);
+});
+
+describe("targets", () => {
+  test("more calls at once than the provisioner checks for one actor all run", async () => {
+    await hosting("a");
+    const callers = await Promise.all(
+      ["a", "b", "c", "d", "e"].map((actor) => sessions.minted({ actor, owner: "many", capabilities: [ENDPOINT] })),
+    );
+    const calls = callers.flatMap((one) => Array.from({ length: 12 }, () => note(aimAt(one), one)));
+    await expect(Promise.all(calls)).resolves.toHaveLength(60);
+  });
+
+  test("a host's own check replaces the default", async () => {
+    await hosting("a", {
+      checkTarget: async ({ actor }) => {
+        if (actor !== "known") throw new CotalError(ErrorCode.NotFound, "no such actor");
+      },
+    });
+    await expect(note({ ...aimAt(caller), actor: "known" })).resolves.toBeDefined();
+    expect((await failure(note(aimAt(caller)))).code).toBe(ErrorCode.NotFound);
+  });
+
+  test.each(["child", "ledger"] as const)("the mode %s still needs a host's own check", async (mode) => {
+    const clusters = [{ ...ECHO, commands: ECHO.commands.map((command) => ({ ...command, modes: [mode] })) }];
+    expect((await failure(start("a", { clusters }))).message).toContain("requires checkTarget");
+  });
 });
 
 describe("W132.13 a call that is bound to one incarnation", () => {
@@ -301,6 +330,7 @@ describe("in an open space", () => {
     const one = await host("one");
     const bob = await people.open("bob");
     expect(await bob.endpoints.call(ENDPOINT, "say", { text: "x" })).toMatchObject({ data: { by: "one" }, epoch: 1 });
+    await expect(note(aimAt(bob), bob)).resolves.toBeDefined();
     await one.drain();
     const two = await host("two", one.instanceId);
     expect(two).toMatchObject({ instanceId: one.instanceId, epoch: 2 });

@@ -77,7 +77,7 @@ export async function jobsEndpoint(space: TestSpace, name: string): Promise<Jobs
     endpoint,
     service,
     host: async (job, options) => {
-      const hosted = { endpoint, clusters: [JOBS], handlers: jobHandlers(job), checkTarget: () => Promise.resolve() };
+      const hosted = { endpoint, clusters: [JOBS], handlers: jobHandlers(job) };
       const host = await hostEndpoint(login(service), { ...hosted, ...options });
       closers.push(host.drain);
       return host;

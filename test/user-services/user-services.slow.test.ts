@@ -8,6 +8,8 @@ import { type Session, type SessionOptions, connect } from "../../shared/sdk/ind
 import { callService } from "../../shared/user-services/client.ts";
 import * as sdk from "../../shared/sdk/endpoint/index.ts";
 import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { callBuiltin } from "../../shared/endpoints/client/caller.ts";
+import { PROVISIONER_CLUSTER } from "../../shared/spaces/contract/provisioner.ts";
 import { RegisterAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
@@ -166,6 +168,39 @@ test("W131S.10 W131S.20 W131S.23 a proposal needs its owner's name and only ordi
     expect(await codeOf(propose(ben, own, [unsupported]))).toBe("unimplemented");
   }
   expect(await sdk.servicesOf(ben).list()).toEqual([]);
+});
+
+test("W132.09 a service checks its targets, and refuses calls while it cannot", async () => {
+  const endpoint = await assigned("aimed");
+  let runs = 0;
+  const troubles: unknown[] = [];
+  const host = await sdk.hostEndpoint(login("ann", "aimed"), {
+    endpoint,
+    clusters: [clusterOf([{ ...command("read"), modes: ["self", "owner"] }])],
+    handlers: { read: async () => String((runs += 1)) },
+    service: { onProposal: ({ approval = "" }) => void approvalsOf(ann).approve(approval) },
+    onTrouble: (error) => troubles.push(error),
+  });
+  onTestFinished(host.drain);
+  await sdk.servicesOf(ann).allow(endpoint, (await open("ben", "aimer")).me.id);
+  const caller = await open("ben", "aimer");
+  const target = { ...ben.me.principal, lifecycleUid: ben.me.uid };
+  const read = (actor = target.actor) =>
+    caller.endpoints.call(endpoint, "read", undefined, { target: { mode: "owner", ...target, actor } });
+  expect((await read()).data).toBe("1");
+  expect(await codeOf(read("nobody"))).toBe("expired");
+  for (const other of [ben, await open("ann", "bystander")])
+    expect(await codeOf(callBuiltin(other.call, PROVISIONER_CLUSTER, "target-check", { endpoint, target }))).toBe(
+      DENIED,
+    );
+
+  await space.provisioner.kill();
+  const refused = await failure(read());
+  await space.provisioner.restart();
+  expect(refused).toMatchObject({ code: "unavailable", outcome: "not-executed" });
+  expect(refused.message).toContain("cannot check the target");
+  expect([runs, troubles.length > 0]).toEqual([1, true]);
+  await expect.poll(() => read().then(({ data }) => data, String), WAIT).toBe("2");
 });
 
 /** Registers without the SDK's host, so that the test has the instance's key. */

@@ -28,6 +28,12 @@ const keyOf = (ref: SubmissionRef, target: BodyTarget): string =>
 export const retiredTarget = (target?: BodyTarget) =>
   notExecuted(ErrorCode.Expired, `${target ? dotForm(target) : "the target"} is not active under this lifecycle`);
 
+/** Returns the revision of the target's head, or `undefined` if it is not active or not at the revision that it names. */
+export async function targetRevision(ledger: LedgerStore, target: BodyTarget): Promise<number | undefined> {
+  const revision = await activeHeadRevision(ledger, target, target.lifecycleUid);
+  return revision === (target.mappingRevision ?? revision) ? revision : undefined;
+}
+
 /**
  * Records the obligation and returns the revision of the target's head, or `undefined` if the target is not active.
  * Submissions with the same id share the row, as they share the decision.
@@ -38,7 +44,7 @@ export async function admitSubmission(
   target: BodyTarget,
   { fingerprint, sourceSeq, route }: AcceptanceFact,
 ): Promise<number | undefined> {
-  const mappingRevision = await activeHeadRevision(ledger, target, target.lifecycleUid);
+  const mappingRevision = await targetRevision(ledger, target);
   if (mappingRevision === undefined) return undefined;
   // `epf` means that the decision is stored in the endpoint facts stream.
   const row = { v: 1, state: "provisional", decision: "epf", opId: ref.id, fingerprint, sourceSeq, route } as const;

@@ -23,6 +23,7 @@ import {
 } from "../contract/wire/envelope.ts";
 import { BUSY_DETAIL } from "../contract/wire/error-codes.ts";
 import { DESCRIBE, type EndpointRequestSubject, type Incarnation } from "../contract/wire/grammar.ts";
+import type { AuthzMode } from "../contract/wire/modes.ts";
 import { DispatchStage, responderOutcome } from "../contract/wire/outcome.ts";
 import { readRequest } from "../contract/wire/read-envelope.ts";
 import type { Contract } from "../contract/schema/contract.ts";
@@ -47,7 +48,7 @@ export type Responder = {
   /** Looks up which commands a caller may use; `undefined` if the lookup fails. */
   readonly view: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Called just before the arguments are parsed. */
-  readonly checkTarget: (target: BodyTarget, caller: Caller) => Promise<void>;
+  readonly checkTarget: (target: BodyTarget, caller: Caller, mode?: AuthzMode) => Promise<void>;
   /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
   readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
   /** A local check before every handler. */
@@ -87,7 +88,7 @@ export async function handleEndpointRequest(
     const data =
       command === undefined || isDescribe
         ? await describeEndpoint(responder, checked.caller)
-        : await run(responder, command, checked, progress);
+        : await run(responder, command, checked, subject.target?.mode, progress);
     return toResult(id, replyExpected, data);
   } catch (thrown) {
     const error = responder.callerErrorOf?.(thrown, subject.command, id) ?? toCotalError(thrown);
@@ -144,12 +145,13 @@ async function run(
   responder: Responder,
   { compiled, handle }: ServedCommand,
   checked: CheckedRequest,
+  mode: AuthzMode | undefined,
   progress: Progress,
 ): Promise<unknown> {
   const { request, caller, target } = checked;
   const end = performance.now() + (request.deadlineMs ?? DEFAULT_DEADLINE_MS);
   if (target !== undefined) {
-    await responder.checkTarget(target, caller);
+    await responder.checkTarget(target, caller, mode);
     if (performance.now() >= end) throw deadlinePassed();
   }
   const args = await parseArgs(compiled, request.args);

@@ -18,7 +18,6 @@ import { hasProvenance } from "../../core/contract/headers.ts";
 import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../contract/schema/contract.ts";
 import type { TrustedView } from "../contract/schema/descriptor.ts";
-import type { BodyTarget } from "../contract/wire/envelope.ts";
 import {
   DESCRIBE,
   type EndpointRequestSubject,
@@ -84,7 +83,7 @@ export type ServeOptions = {
   /** Looks up which commands `describe` may list for a caller; `undefined` if the lookup fails. */
   readonly view?: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
-  readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
+  readonly checkTarget?: Responder["checkTarget"];
   /** A local check that runs before every handler. */
   readonly guard?: Guard;
   readonly checkHandle?: Responder["checkHandle"];

@@ -37,6 +37,7 @@ import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts"
 import { activeTracer, startTracing } from "../../core/tracing/tracer.ts";
 import { newKey } from "../../core/keys/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
+import { assertDefaultCheckSuffices, defaultTargetCheck } from "./target-check.ts";
 import { trustedView } from "./trusted-view.ts";
 import { type Checkpoints, createCheckpoints } from "../../checkpoints/client/checkpoints.ts";
 import { compileUserContract } from "../../endpoints/server/user-schema/contract.ts";
@@ -64,7 +65,10 @@ export type HostedEndpoint = ReceiptOptions & {
   readonly instanceId?: string;
   /** Shows the whole contract to every caller. By default callers see only the commands they may call. */
   readonly publicDescriptor?: boolean;
-  /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
+  /**
+   * Throws to reject a target. It replaces the default check of calls, which asks the provisioner whether the target's
+   * lifecycle is current. The modes `child` and `ledger` require it.
+   */
   readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
   /** Runs before every handler, with parsed arguments. Throw to reject the request. */
   readonly guard?: Guard;
@@ -119,6 +123,7 @@ const BACKOFF = { baseMs: 500, capMs: 5000, jitter: 0.5 };
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);
   assertEnforceable(contract, hosted);
+  if (hosted.checkTarget === undefined) assertDefaultCheckSuffices(contract);
   await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
   const session = await connect({ presence: false, ...options });
   try {
@@ -165,6 +170,8 @@ async function registerAndServe(
   const executor = createExecutor({
     ...hosted,
     handlers,
+    // The provisioner checks the target of a submission before it lets the work start.
+    checkTarget: hosted.checkTarget ?? (() => Promise.resolve()),
     callerErrorOf,
     signReceipt,
     space,
@@ -202,7 +209,7 @@ async function registerAndServe(
         publicDescriptor: hosted.publicDescriptor ?? false,
         checkHandle: handleCheck(session.call, instanceId),
         view: trustedView({ call: session.call, endpoint, contract, ...faultHandler(hosted) }),
-        ...(hosted.checkTarget === undefined ? {} : { checkTarget: hosted.checkTarget }),
+        checkTarget: hosted.checkTarget ?? defaultTargetCheck(session, endpoint, onFault),
         ...(hosted.guard === undefined ? {} : { guard: hosted.guard }),
         ...service?.checks,
         concurrency: hosted.concurrency ?? DEFAULTS.concurrency,

@@ -5,6 +5,7 @@ import { DaemonEnterAnswer, DaemonEnterArgs } from "../../identity/contract/shap
 import { DaemonCredentialAnswer, DaemonCredentialArgs } from "../../identity/contract/managed-identities.ts";
 import { SpaceAnswer } from "../../core/contract/space-settings.ts";
 import * as view from "../../endpoints/contract/caller-view.ts";
+import { TargetCheckAnswer, TargetCheckArgs } from "../../endpoints/contract/target-check.ts";
 import * as shape from "./provisioner-shapes.ts";
 
 // Administrative commands have their own connection, so that members cannot starve the operator.
@@ -13,7 +14,7 @@ const admin = { servedBy: "provisioner-desk" } as const;
 export const PROVISIONER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.provisioner.v2",
-  revision: 1,
+  revision: 2,
   commands: [
     read("space", shape.NoArgs, SpaceAnswer, { callers: ["agent", "observer", "admin", "operator", "deployer"] }),
     write("mint", shape.MintArgs, shape.MintAnswer, { callers: ["operator"], ...admin }),
@@ -35,6 +36,8 @@ export const PROVISIONER_CLUSTER = defineBuiltinCluster({
     read("check", shape.NoArgs, shape.CheckAnswer, { callers: ["operator", "deployer", "probe"], ...admin }),
     // Lets an endpoint look up a caller's capabilities.
     read("caller-view", view.CallerViewArgs, view.CallerViewAnswer, { callers: ["cap:serve"] }),
+    // Any agent may host a user-owned service, so the handler decides who may ask.
+    read("target-check", TargetCheckArgs, TargetCheckAnswer, { callers: ["agent"] }),
     // Records a starting daemon's credentials in the ledger.
     write("daemon-enter", DaemonEnterArgs, DaemonEnterAnswer, { callers: ["daemon-entrant"] }),
     write("daemon-credential", DaemonCredentialArgs, DaemonCredentialAnswer, { callers: ["credential-requester"] }),

@@ -48,7 +48,7 @@ export function agent(who: Who): Expected[] {
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
         ...callsOf("auth", who, "handle-issue", "handle-redeem", "handle-revoke", "handle-list"),
         ...pub(`cotal.${s}.handled.${caller(who)}`),
-        ...calls(who, "space", "anchors", "service"),
+        ...calls(who, "space", "anchors", "service", "target-check"),
         ...callsOf("delivery", who, ...MEMBER_READS),
         ...calls(who, "register", "caller-view", "checkpoint", "record", "handle-check", "trait-check"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),

@@ -22,6 +22,7 @@ const COMMANDS = [
   "space",
   "register",
   "caller-view",
+  "target-check",
   "daemon-enter",
   "daemon-credential",
   "checkpoint",

@@ -540,6 +540,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ...["register", "caller-view", "checkpoint", "record", "anchors", "handle-check", "trait-check", "service"].map(
           call,
         ),
+        call("target-check"),
         ...["issue", "redeem", "revoke", "list"].map((verb) => `pub cotal.main.ep.one.auth.handle-${verb}.<me>.*`),
         ...[
           "durable-join",
