@@ -6,12 +6,11 @@
  * Invariants
  * 1. A view inherits none of an agent's messaging, presence or channel grants.
  * 2. A view can reach only the instance, session or object named in its bearer token.
- * 3. Every row applies to the front account. Unlike in the specification, a client never requests stream info or a last
- *    message from the store.
+ * 3. Every row applies to the front account. The delivery service answers a view's JetStream API requests.
  */
 import { followerRows } from "../actions/permissions.ts";
 import { jsAck, jsApi, objectChunks, objectMeta } from "../core/contract/broker-subjects.ts";
-import { dmDurable, spaceNames, transferBucket, transferObject } from "../core/contract/names.ts";
+import { dmDurable, objectStream, spaceNames, transferBucket, transferObject } from "../core/contract/names.ts";
 import { EndpointName, endpointSubjects, DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
 import { Account, type Row, pub, sub, type HolderScope, inbox } from "../core/contract/permission-row.ts";
 import { callerRows } from "../endpoints/permissions.ts";
@@ -67,10 +66,14 @@ export function sessionCallerRows(scope: SessionCallerScope): Row[] {
 export function transferWriterRows(scope: TransferWriterScope): Row[] {
   const { instanceId, hex } = scope.transferWriter;
   const bucket = transferBucket(scope.space, instanceId);
+  const [chunks, meta] = [objectChunks(bucket, hex), objectMeta(bucket, transferObject(hex))];
   return [
     inbox(front, scope),
-    pub(front, objectChunks(bucket, hex), "§8 chunks of one transcript"),
-    pub(front, objectMeta(bucket, transferObject(hex)), "§8 metadata that commits the transcript"),
+    pub(front, chunks, "§8 chunks of one transcript"),
+    pub(front, meta, "§8 metadata that commits the transcript"),
+    ...[chunks, meta].map((subject) =>
+      pub(front, redirected(scope.space, jsApi.directGetLast(objectStream(bucket), subject)), "§8 continue the upload"),
+    ),
   ];
 }
 

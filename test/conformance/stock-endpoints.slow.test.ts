@@ -20,6 +20,7 @@ import { textPool } from "../support/pool-endpoint.ts";
 import { createProber, tap } from "../support/probe.ts";
 import { failure } from "../support/refusal.ts";
 import { expectViewsSeparated, postAs } from "./support/manager-view.ts";
+import { expectUploadReadable } from "./support/upload.ts";
 import { startMembers } from "./support/members.ts";
 import { frontRoot } from "../support/holders.ts";
 import { api } from "../support/raw-jetstream.ts";
@@ -369,6 +370,21 @@ test.runIf(cluster)(
   async () => {
     const signIn = (actor) => space.sdkCredentials(actor, { capabilities: ["spawn", "supervise"] });
     await expectViewsSeparated(space.servers.at(-1), await signIn("first"), await signIn("second"));
+  },
+  90_000,
+);
+
+// `../identity/views.slow.test.ts` runs these probes on one broker.
+test.runIf(cluster)(
+  "W9.09 an uploader gets its last chunk and record, and another actor does not",
+  async () => {
+    const admin = await space.sdkCredentials("uploader", { capabilities: ["admin"] });
+    await expectUploadReadable(
+      space.servers.at(-1),
+      await space.store(),
+      admin,
+      await space.sdkCredentials("onlooker"),
+    );
   },
   90_000,
 );

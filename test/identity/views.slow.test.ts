@@ -33,6 +33,7 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { PurgeAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { HistoryAnswer } from "../../shared/messaging/contract/reads-shapes.ts";
 import { endpointKey } from "../../shared/identity/rows/endpoints.ts";
+import { expectUploadReadable } from "../conformance/support/upload.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { daemonCredential, freshHolder, frontRoot } from "../support/holders.ts";
 import { type Probe, createProber, tap } from "../support/probe.ts";
@@ -428,7 +429,7 @@ describe("views of a manager", () => {
 });
 
 describe("transfer-writer", () => {
-  test("W9.09 W10.18 uploads one transcript into one instance's bucket, and reads nothing", async () => {
+  test("W9.09 W10.18 uploads one transcript into one instance's bucket, and reaches no other", async () => {
     const bucket = transferBucket("main", MANAGER);
     await ensureStreams(store, [transferStream("main", MANAGER, { replicas: 1 })]);
     const hex = createHash("sha256").update("a transcript").digest("hex");
@@ -445,12 +446,15 @@ describe("transfer-writer", () => {
     const wrong: Probe[] = [
       objectChunks(bucket, "ab".repeat(32)),
       objectChunks(transferBucket("main", "o".repeat(26)), hex),
-      jsApi.directGetLast(objectStream(bucket), chunk),
+      jsApi.directGetLast(objectStream(bucket), objectChunks(bucket, "ab".repeat(32))),
       jsApi.streamInfo(objectStream(bucket)),
     ].map((subject) => ({ op: "pub", subject }));
     expect(await createProber(writer.nc).refused(wrong)).toEqual(wrong);
     await expectNothingMore(writer);
   });
+
+  test("W9.09 gets its last chunk and record, and another actor does not", () =>
+    expectUploadReadable(space.url, store, signedIn("cli"), signedIn("peer")));
 });
 
 describe("dm-reader", () => {

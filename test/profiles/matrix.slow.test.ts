@@ -208,7 +208,7 @@ describe("W9.09 W10.18 an upload of a transcript", () => {
     expect(await leaderLast(store, stream, other)).toBeDefined();
   });
 
-  test("it reads nothing back, and reaches no other object, bucket or request of the store", async () => {
+  test("it reaches no other object, bucket or request of the store", async () => {
     const nc = await writer();
     const elsewhere = transferBucket(SPACE, "o".repeat(26));
     const asked: Probe[] = [
@@ -220,8 +220,7 @@ describe("W9.09 W10.18 an upload of a transcript", () => {
       jsApi.streamPurge(stream),
       jsApi.messageGet(stream),
       jsApi.directGet(stream),
-      jsApi.directGetLast(stream, chunks),
-      jsApi.directGetLast(stream, meta),
+      jsApi.directGetLast(stream, other),
       jsApi.consumerCreateBare(stream),
     ].map((subject) => ({ op: "pub", subject }));
     const heard: Probe[] = [chunks, meta, other].map((subject) => ({ op: "sub", subject }));

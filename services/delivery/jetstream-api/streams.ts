@@ -15,6 +15,7 @@ import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/messaging/contract/chan
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
 import { type ApiRequest, type Reply, askBroker, denied, jsonReply, parseBody, statusReply } from "./request.ts";
 import { isEndpointData, readEndpointData } from "./endpoint-data.ts";
+import { isUpload, readUpload } from "./uploads.ts";
 
 /** A bucket that clients may read, and which of its subjects the sender may. */
 type ReadableBucket = { readonly name: string; readonly isVisible: (subject: string) => boolean };
@@ -86,6 +87,7 @@ export async function messageGet(request: ApiRequest): Promise<Reply[]> {
 
 export async function directGet(request: ApiRequest): Promise<Reply[]> {
   const { stream, rest } = request;
+  if (isUpload(request)) return readUpload(request);
   const query = parseBody(request, GetBody);
   if (rest.length > 0) query.last_by_subj = rest.join(".");
   if (query.last_by_subj !== undefined || (query.multi_last === undefined && !query.batch)) {

@@ -1,5 +1,5 @@
 /** NATS permissions for the JetStream API requests that the delivery service answers. */
-import { jsApi } from "../../core/contract/broker-subjects.ts";
+import { jsApi, objectChunks, objectMeta } from "../../core/contract/broker-subjects.ts";
 import { bucketStream, historyConsumer, spaceNames } from "../../core/contract/names.ts";
 import { Account, type HolderScope, type Row, inbox, pub, queueSub, sub } from "../../core/contract/permission-row.ts";
 import { spaceSubjects } from "../../core/contract/subjects.ts";
@@ -66,5 +66,9 @@ export function jetstreamResponderRows(scope: HolderScope): Row[] {
       ),
     ),
     pub(store, jsApi.next(chat, "*"), "§9 pull history for a client"),
+    // A wildcard cannot match part of a stream's name, but only transfer buckets have these subjects.
+    ...[objectChunks, objectMeta].map((subject) =>
+      pub(store, jsApi.directGetLast("*", subject("*", "*")), "§8 read an upload's position"),
+    ),
   ];
 }

@@ -257,6 +257,7 @@ describe("W10.18 transfer-writer", () => {
       expect(jwt.pub).toEqual([
         `${bucket}.C.${"ab".repeat(32)}`,
         expect.stringMatching(/^\$O\.cotal_xfer_main_m{26}\.M\.[\w=-]{96}$/),
+        ...jwt.pub.slice(0, 2).map((one) => `cotal.main.jsapi.DIRECT.GET.OBJ_cotal_xfer_main_${INSTANCE}.${one}`),
       ]);
     }
   });
@@ -271,7 +272,7 @@ describe("W10.18 transfer-writer", () => {
       await subjects({ hex: "cd".repeat(32) }),
       await subjects({ instanceId: "n".repeat(26) }),
     ];
-    expect(new Set(all.flat()).size).toBe(6);
+    expect(new Set(all.flat()).size).toBe(12);
   });
 
   test("requires the admin scope at both exchange and connect", async () => {

@@ -34,6 +34,7 @@ export function jetstreamResponder(who: Who): Expected[] {
         ...api(["STREAM.INFO", "STREAM.MSG.GET"], [`EPF_${s}`, `EPE_${s}`, records]),
         ...api(["CONSUMER.NAMES", "CONSUMER.LIST"], [records]),
         ...api(["CONSUMER.MSG.NEXT"], [`CHAT_${s}`], ".*"),
+        ...pub("$JS.API.DIRECT.GET.*.$O.*.C.*", "$JS.API.DIRECT.GET.*.$O.*.M.*"),
       ],
       deny: [],
       mustNot: [
@@ -41,6 +42,7 @@ export function jetstreamResponder(who: Who): Expected[] {
         ...api(["STREAM.UPDATE", "STREAM.DELETE", "STREAM.PURGE", "STREAM.MSG.DELETE"], allStreams(s)),
         ...api(["CONSUMER.CREATE", "CONSUMER.DELETE", "CONSUMER.MSG.NEXT"], durables, `.dm_${dash(stranger)}`),
         ...api(["STREAM.MSG.GET", "DIRECT.GET"], [...durables, `KV_cotal_auth_${s}`]),
+        ...api(["DIRECT.GET"], [`KV_cotal_auth_${s}`], `.$KV.cotal_auth_${s}.gate.x`),
       ],
     },
   ];

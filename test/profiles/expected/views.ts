@@ -150,7 +150,12 @@ export function transferWriter(who: Who, upload: Named & { readonly hex: string;
   return [
     {
       account: "front",
-      must: [...sub(`_INBOX_${who.connId}.>`), ...pub(`${at(s, manager)}.C.${hex}`, `${at(s, manager)}.M.${name}`)],
+      must: [
+        ...sub(`_INBOX_${who.connId}.>`),
+        ...[`${at(s, manager)}.C.${hex}`, `${at(s, manager)}.M.${name}`].flatMap((subject) =>
+          pub(subject, `cotal.${s}.jsapi.DIRECT.GET.${stream}.${subject}`),
+        ),
+      ],
       deny: [],
       mustNot: [
         ...noPeer(who),
@@ -163,7 +168,7 @@ export function transferWriter(who: Who, upload: Named & { readonly hex: string;
           ...["STREAM.INFO", "STREAM.MSG.GET", "STREAM.PURGE", "STREAM.DELETE", "DIRECT.GET", "CONSUMER.CREATE"].map(
             (verb) => `$JS.API.${verb}.${stream}`,
           ),
-          `$JS.API.DIRECT.GET.${stream}.${at(s, manager)}.C.${hex}`,
+          `$JS.API.DIRECT.GET.${stream}.${at(s, manager)}.C.${"cd".repeat(32)}`,
         ),
         ...sub(`cotal.${s}.ep.reply.*.*.*.${caller(who)}.*`),
       ],
