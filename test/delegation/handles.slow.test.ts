@@ -5,6 +5,7 @@ import { execa } from "execa";
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
+import { deferred } from "../../shared/core/async/deferred.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
 import { delegatedLogin } from "../../shared/delegation/client/broker-address.ts";
@@ -18,7 +19,15 @@ import {
   signArtifact,
 } from "../../shared/delegation/client/index.ts";
 import { watchEvents } from "../../shared/endpoints/client/watch.ts";
-import { type Host, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
+import {
+  type ActionContext,
+  type Host,
+  defineAction,
+  defineCluster,
+  handlersOf,
+  hostEndpoint,
+  z,
+} from "../../shared/sdk/endpoint/index.ts";
 import { RedeemAnswer } from "../../shared/delegation/contract/commands.ts";
 import { parseChain } from "../../shared/delegation/contract/handles.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
@@ -38,6 +47,8 @@ const cluster = defineCluster({
     { ...plain, name: "shout" },
     { ...plain, name: "audit", capability: "audit" },
     { ...plain, name: "stop", modes: ["self", "owner", "handle"] },
+    defineAction({ name: "hold", output: z.string() }),
+    defineAction({ name: "watch", output: z.string(), modes: ["owner"], action: { reauthorize: true } }),
     {
       ...plain,
       name: "build",
@@ -59,6 +70,8 @@ const optionsOf = (actor: string) => ({
   credentials: signedIn({ actor, state: space.state }),
 });
 const answer = async (_args: unknown, { from }: { from: string }): Promise<string> => from;
+const holds = { started: 0, released: deferred<string>() };
+const hold = (_args: unknown, { waitFor }: ActionContext) => ((holds.started += 1), waitFor(holds.released.promise));
 
 async function open(actor: string, capability?: string): Promise<Session> {
   if (capability !== undefined) await space.json("actor", "grant", actor, "--capability", capability);
@@ -72,7 +85,15 @@ beforeAll(async () => {
   [bob, carol] = await Promise.all([open("bob"), open("carol")]);
   await space.json("endpoint", "assign", ECHO, "--owner", bob.me.principal.owner);
   await space.json("actor", "grant", "echo", "--capability", "serve");
-  const handlers = handlersOf(cluster, { say: answer, shout: answer, audit: answer, stop: answer, build: answer });
+  const handlers = handlersOf(cluster, {
+    say: answer,
+    shout: answer,
+    audit: answer,
+    stop: answer,
+    build: answer,
+    hold,
+    watch: hold,
+  });
   host = await hostEndpoint(optionsOf("echo"), {
     endpoint: ECHO,
     clusters: [cluster],
@@ -228,6 +249,25 @@ test("W136H.02 W133.11 a handle in the auth field narrows a request and never wi
   await expect(lent.call(ECHO, "shout", {}, { auth: await lend(bob, { commands: ["shout"] }) })).rejects.toMatchObject(
     DENIED,
   );
+});
+
+test("W136A.01 revoking a presented handle stops only the goals that reauthorize", async () => {
+  const target = { mode: "owner", ...carol.me.principal, lifecycleUid: carol.me.uid } as const;
+  const grant = { commands: ["hold", { name: "watch", targetOwner: target.owner }] };
+  const [revoked, valid] = [await lend(alice, grant), await lend(alice, grant)];
+  const goals = [
+    await alice.submit(ECHO, "hold", undefined, { auth: revoked }),
+    await alice.submit(ECHO, "watch", undefined, { auth: revoked, target }),
+    await alice.submit(ECHO, "watch", undefined, { auth: valid, target }),
+  ];
+  await expect.poll(() => holds.started, { timeout: 30_000 }).toBe(3);
+  await handlesOf(alice).revoke(revoked);
+  holds.released.resolve("done");
+  expect(await Promise.all(goals.map((goal) => goal.outcome()))).toMatchObject([
+    { state: "succeeded" },
+    { state: "failed", error: { ...DENIED, message: expect.stringContaining("revoked") as string } },
+    { state: "succeeded" },
+  ]);
 });
 
 test("cotal handle issues, attenuates, redeems, calls, lists and revokes", async () => {

@@ -25,6 +25,7 @@ import { batchReads } from "./batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
 import { hasRedeemedHandle } from "../../../shared/delegation/server/handle-access.ts";
+import { presentsHandle } from "../../../shared/delegation/contract/handles.ts";
 import { createResultQuota } from "./quota.ts";
 
 export type JournalOptions = FactWriter & {
@@ -110,11 +111,12 @@ export async function isRetiredSender({ isOpen, readRecord }: Journal, ref: Subm
   return (await readRecord(recordKey("frontier", ref))) !== undefined;
 }
 
-/** Caches an acceptance for `findAcceptance`, with its request reduced to the fields that identify it. */
+/** Caches an acceptance for `findAcceptance`, with its request reduced to the fields that later steps read. */
 export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {
   const { v, id, op, goalId, from } = fact.request;
   const { endpoint, command } = op;
-  const request = { v, id, goalId, op: { endpoint, command }, from: { id: from.id, name: "" } };
+  const auth = fact.requires !== undefined && presentsHandle(fact.request.auth) ? fact.request.auth : undefined;
+  const request = { v, id, goalId, auth, op: { endpoint, command }, from: { id: from.id, name: "" } };
   accepted.set(`${endpoint} ${workKey({ ...ref, sourceSeq: fact.sourceSeq })}`, {
     ...fact,
     request: { ...request, class: "journal", replyExpected: false },

@@ -97,7 +97,7 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   if (revision === undefined) {
     return notExecuted(ErrorCode.PermissionDenied, `the caller does not have the capability ${capability}`);
   }
-  const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid, request.auth) : undefined;
+  const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid.address, request.auth) : undefined;
   if (refusal !== undefined) return refusal;
   const overQuota = await quotaRefusal(journal, ref);
   if (overQuota !== undefined) return overQuota;

@@ -30,6 +30,7 @@ import {
 } from "../../../shared/actions/contract/subjects.ts";
 import { type Journal, authorize, notify } from "./context.ts";
 import { announce } from "./announce.ts";
+import { laterHandleRefusal } from "./presented-handle.ts";
 
 export type Accepted = SubmissionRef & { readonly fact: AcceptanceFact };
 export type AcceptedGoal = Accepted & GoalRef;
@@ -126,6 +127,9 @@ export async function forcedOutcome(
   if (target && ledger && (await activeHeadRevision(ledger, target, target.lifecycleUid)) === undefined) {
     return { state: "expired", error: goalErrorOf(retiredTarget(target)) };
   }
+  const refusal = await laterHandleRefusal(journal, work);
+  if (refusal !== undefined)
+    return { state: "failed", error: { code: ErrorCode.PermissionDenied, message: refusal.message } };
   if ((await authorize(journal, work, requires)) !== undefined) return undefined;
   const message = `the caller no longer has the capability ${requires}`;
   return { state: "failed", error: { code: ErrorCode.PermissionDenied, message } };
