@@ -31,6 +31,7 @@ import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts
 import { REMOTE_CLUSTER } from "../../shared/agents/contract/remote.ts";
 import { newAgentSecret } from "../../shared/daemon/managed-identities.ts";
 import { expectViewsSeparated, openManagerView, postAs } from "../conformance/support/manager-view.ts";
+import { bearerLogin, stockClient } from "../conformance/support/stock-client.ts";
 import { matching } from "../support/cli.ts";
 import { type ManagedSpace, credentialsOf, startManagedSpace } from "../support/managed-space.ts";
 import {
@@ -145,6 +146,25 @@ test("W9.12 W10.11 W10.15 a stock client finds its owner's manager, and spawns t
   await agents.despawn(result.data.name);
   for (const args of [{ persona: 7 }, "coder"])
     expect(await view.spawn(args)).toMatchObject({ error: { code: "bad-request", outcome: "not-executed" } });
+});
+
+test("W9.26 every persona path gets the same refusal, wherever the spawn is submitted", async () => {
+  const message = "delegated execution cannot use a manager-host persona config path; select a named persona";
+  const refusal = { code: "failed-precondition", message };
+  const [{ instanceId }] = (await space.agents.managers()).managers;
+  const view = await openManagerView(space.url, person("ana"), instanceId);
+  const stock = await stockClient(space.url, bearerLogin(await postAs(person("ana"), "/exchange", { actor: "cli" })));
+  onTestFinished(() => stock.nc.close());
+  for (const [index, config] of [import.meta.filename, space.root, "../missing.md", "", 7].entries()) {
+    const [args, id] = [{ persona: "coder", config }, `path${index}`];
+    await expect(agents.spawn(args)).rejects.toMatchObject(refusal);
+    expect(await view.spawn(args)).toMatchObject({ error: refusal });
+    await stock.submit("manager", "spawn", args, { id, goalId: id });
+    const last_by_subj = `cotal.main.epf.manager.dec.${stock.caller}.${id}`;
+    await expect
+      .poll(async () => (await stock.jsm.streams.getMessage("EPF_main", { last_by_subj }))?.json(), { timeout: 30_000 })
+      .toMatchObject({ decision: "rejected", error: { code: refusal.code, detail: message } });
+  }
 });
 
 test("W9.12 W9.23 W9.24 a view of a manager that runs nothing never reaches another manager", async () => {

@@ -7,6 +7,7 @@ import { builtinContract, isBuiltinEndpoint } from "../../../shared/profiles/bui
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { screenArgs } from "../../../shared/endpoints/contract/builtin.ts";
 import { type FetchArtifact, fetchSchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
 import type { CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { orEmptyObject, precheck } from "../../../shared/endpoints/contract/schema/precheck.ts";
@@ -105,8 +106,12 @@ export function createContracts({ store, space }: FactReader): Contracts {
 }
 
 function builtinCommands(endpoint: EndpointName): Known {
-  const commands = [...builtinContract(endpoint).commands.values()].flatMap(({ document, declaration: { input } }) => {
-    const checkArgs = (args: unknown): void => void readArgs(input, args);
+  const commands = [...builtinContract(endpoint).commands.values()].flatMap(({ document, declaration }) => {
+    const { input } = declaration;
+    const checkArgs = (args: unknown): void => {
+      screenArgs(declaration, args);
+      readArgs(input, args);
+    };
     const earlier = earlierInputDigests(input).map((inputDigest) => ({ ...document, inputDigest }));
     return [document, ...earlier].map((version) => ({ document: version, checkArgs }));
   });

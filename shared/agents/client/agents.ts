@@ -12,7 +12,7 @@ import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError }
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
 import type { Session } from "../../sdk/session/types.ts";
-import { MANAGER_CLUSTER } from "../contract/manager.ts";
+import { MANAGER_CLUSTER, refusePersonaPath } from "../contract/manager.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import { assertSandboxKnown } from "./sandbox-support.ts";
@@ -138,8 +138,10 @@ export function agentsOf(session: Transport): Agents {
     return goal.result(signal === undefined ? {} : { signal });
   };
   return {
-    spawn: async (args, options) =>
-      shape.AgentInfo.parse(await runAction("spawn", checked(shape.SpawnArgs, args), options)),
+    spawn: async (args, options) => {
+      refusePersonaPath(args);
+      return shape.AgentInfo.parse(await runAction("spawn", checked(shape.SpawnArgs, args), options));
+    },
     turn: async (args, options) =>
       shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, withRef(args)), options)),
     ask: async (args, options) =>

@@ -3,6 +3,8 @@
  * with the command `peer`, and limits each caller to its owner's agents. The specification's `slots` is omitted on
  * purpose.
  */
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { isObject } from "../../core/contract/json.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import * as shape from "./manager-shapes.ts";
@@ -22,6 +24,13 @@ const untilReady = { readinessDeadlineMs: shape.SPAWN_READINESS_MS };
  */
 const onAgent = true;
 
+/** No manager reads a persona from a caller's path. §9 fixes the message, so that it reveals nothing about the path. */
+export function refusePersonaPath(args: unknown): void {
+  if (!isObject(args) || args["config"] === undefined) return;
+  const message = "delegated execution cannot use a manager-host persona config path; select a named persona";
+  throw notExecuted(ErrorCode.FailedPrecondition, message);
+}
+
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
@@ -34,6 +43,7 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
       input: shape.SpawnArgs,
       output: shape.AgentInfo,
       callers: ["cap:spawn", "pinned-spawner"],
+      screen: refusePersonaPath,
     },
     { name: "turn", ...journal, action: {}, input: shape.TurnArgs, output: shape.TurnResult },
     { name: "ask", ...journal, action: {}, input: shape.AskArgs, output: shape.AskResult },

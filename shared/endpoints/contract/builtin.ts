@@ -36,7 +36,12 @@ type Access = {
   /** Callers address one instance by its id, instead of any instance. */
   readonly byInstance?: true;
   readonly servedBy?: SecondServer;
+  /** Sees the arguments before they are validated, and throws if the specification requires a particular error. */
+  readonly screen?: (args: unknown) => void;
 };
+
+export const screenArgs = (command: CommandDeclaration & Partial<Access>, args: unknown): void =>
+  command.screen?.(args);
 
 export type BuiltinCluster = Omit<ClusterDeclaration, "commands"> & {
   readonly endpoint: EndpointName;

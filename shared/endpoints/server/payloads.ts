@@ -2,6 +2,7 @@
 import type { z } from "zod";
 import { CotalError, ErrorCode, badRequest } from "../../core/contract/errors.ts";
 import { formatPath, jsonLoss } from "../../core/contract/exact-json.ts";
+import { screenArgs } from "../contract/builtin.ts";
 import type { CompiledCommand } from "../contract/schema/contract.ts";
 import { type Parsed, parseIncoming, parseOutgoing } from "./user-schema/values.ts";
 
@@ -10,6 +11,7 @@ type Command = Pick<CompiledCommand, "declaration" | "isUserDefined">;
 /** Returns the arguments to pass to the handler. */
 export async function parseArgs(command: Command, args: unknown): Promise<unknown> {
   const { input } = command.declaration;
+  if (!command.isUserDefined) screenArgs(command.declaration, args);
   return command.isUserDefined && input ? argsOf(await parseIncoming(input, args)) : readArgs(input, args);
 }
 
