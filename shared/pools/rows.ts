@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { canonicalJson } from "../core/contract/canonical.ts";
 import { count } from "../endpoints/contract/schema/documents.ts";
+import { Correlation, copyCorrelation } from "../endpoints/contract/wire/envelope.ts";
 import { AcceptanceFact } from "../actions/contract/facts.ts";
 import { GoalOutcome, MAX_GOAL_BYTES } from "../actions/contract/goal.ts";
 
@@ -12,7 +13,13 @@ export const MAX_ITEM_BYTES = MAX_GOAL_BYTES + 4096;
  * Fields that every record of an item copies from its acceptance fact, so that finishing it need not read the fact.
  * `sourceSeq` is the submission's stream sequence.
  */
-const Origin = z.object({ v: z.literal(1), fingerprint: z.string(), sourceSeq: count, acceptedAt: count });
+const Origin = z.object({
+  v: z.literal(1),
+  fingerprint: z.string(),
+  sourceSeq: count,
+  acceptedAt: count,
+  correlation: Correlation.optional(),
+});
 
 /** The fields of a queued item that leasing needs. Its request was validated when it was accepted. */
 export const PoolItem = Origin.extend({
@@ -20,19 +27,28 @@ export const PoolItem = Origin.extend({
   workExpiry: count,
   request: z.object({
     args: z.unknown().optional(),
-    correlation: z.object({ traceparent: z.string().optional() }).optional(),
+    correlation: Correlation.optional(),
   }),
-});
+}).transform((item) => ({ ...item, correlation: copyCorrelation(item.request.correlation) }));
 export type PoolItem = z.infer<typeof PoolItem>;
-export type ItemOrigin = Omit<PoolItem, "request">;
+export type ItemOrigin = Omit<z.input<typeof PoolItem>, "request">;
 
-export function originOf({ fingerprint, sourceSeq, ts, workExpiry = 0 }: AcceptanceFact): ItemOrigin {
-  return { v: 1, fingerprint, sourceSeq, acceptedAt: ts, workExpiry };
+export function originOf({ fingerprint, sourceSeq, ts, workExpiry = 0, request }: AcceptanceFact): ItemOrigin {
+  return {
+    v: 1,
+    fingerprint,
+    sourceSeq,
+    acceptedAt: ts,
+    workExpiry,
+    correlation: copyCorrelation(request.correlation),
+  };
 }
 
 /** Uses canonical JSON, so that a repair after a crash writes the same bytes. */
 export function encodeItem(fact: AcceptanceFact): Uint8Array {
-  return Buffer.from(canonicalJson({ ...originOf(fact), id: fact.id, caller: fact.caller, request: fact.request }));
+  // The request already has the trace context.
+  const { correlation: _, ...origin } = originOf(fact);
+  return Buffer.from(canonicalJson({ ...origin, id: fact.id, caller: fact.caller, request: fact.request }));
 }
 
 /** `fencingToken` counts the item's leases. It is 0, and there is no worker, if the item ended without a lease. */

@@ -53,8 +53,9 @@ beforeAll(async () => {
     attributes: [order, price],
     events: [sold, audited],
   });
-  const ship = async (what, { checkpoint }) => {
+  const ship = async (what, { checkpoint, progress }) => {
     shipped.push(what);
+    if (what === "traced") await progress("half");
     if (what === "ask") await checkpoint("sure", { timeoutMs: 600_000 });
     return `shipped ${what}`;
   };
@@ -148,6 +149,26 @@ test("W135.04 a worker gets its items when they do not fill a batch, or exceed i
   const worker = await startWorker(session, { endpoint: SHOP, pool: pack, concurrency: 8 }, async (item) => item[0]);
   expect(await Promise.all(goals.map((goal) => goal.result()))).toEqual(["a", "b", "c", "d"]);
   await worker.drain();
+});
+
+test("W133.06 a submission's trace context is in its facts and progress", async () => {
+  const trace = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-01`, tracestate: "acme=1" };
+  const correlation = { ...trace, baggage: "tenant=7" };
+  const fact = (topic) => read(ann, "EPF_main", `${FACTS}.${topic.replace("ME", ann.caller)}`);
+  await ann.submit(SHOP, "ship", "traced", { id: "t1", goalId: "t1", correlation });
+  await ann.submit(SHOP, "note", "traced", { id: "t2", correlation });
+  await ann.submit(SHOP, "note", "traced", { id: "t3", correlation: { ...trace, baggage: "\n", other: 1 } });
+  for (const id of ["t4", "t5"]) await ann.submit(SHOP, "pack", "traced", { id, correlation });
+  await expect.poll(() => fact("dec.ME.t5"), POLL).toMatchObject({ request: { correlation } });
+  expect(await ann.call(SHOP, "cancel", { goalId: "t5" })).toMatchObject({ ok: true });
+  let lease;
+  const take = async () => ([lease] = (await narrow.call(SHOP, "lease", { pool: "pack" })).data.leases);
+  await expect.poll(take, POLL).toMatchObject([{ traceparent: trace.traceparent }]);
+  await narrow.call(SHOP, "commit", { pool: "pack", ...lease, outcome: { state: "succeeded", data: "" } });
+  for (const topic of ["goal.ME.t1.result", "eff.ME.t2", "wrk.pack.ME.t4", "wrk.pack.ME.t5"])
+    await expect.poll(async () => (await fact(topic))?.correlation, POLL).toEqual(correlation);
+  await expect.poll(async () => (await fact("eff.ME.t3"))?.correlation, POLL).toEqual(trace);
+  expect(await replay(ann, `${EVENTS}.goal.${ann.caller}.t1.progress`)).toMatchObject([{ correlation: trace }]);
 });
 
 test("W136A.09 only the caller learns of its checkpoint, and reads its transitions", async () => {

@@ -299,6 +299,17 @@ test("PG.01 a paid action runs, and its receipt verifies with the anchor alone",
   expect(await reasonOf(hostShop({ receiptKey: newKey("user") }))).toBe("unknown-key");
 });
 
+test("W133.06 the guard's call and the stored receipt have the submission's trace context", async () => {
+  const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
+  rules.set("traced", (_, context) => ({ decision: context.traceparent === traceparent ? "allow" : "deny" }));
+  await (await alice.submit(SHOP, "order", { id: "traced" }, { traceparent })).result();
+  await (await alice.submit(SHOP, "buy", { id: "unpaid" }, { id: "traced", traceparent })).outcome();
+  const query = { filter: "cotal.main.epf.*.receipt.*.*.*.traced.*", batch: 1 };
+  const store = await space.store();
+  const stored = async () => (await directPage(store, spaceNames("main").epf, query)).messages[0];
+  await expect.poll(async () => (await stored())?.headers?.get("traceparent"), { timeout: 30_000 }).toBe(traceparent);
+});
+
 test("W136A.13 a hold outlasts its instance and the provisioner, and an allow does not", async () => {
   await shop.drain();
   const started = deferred<void>();

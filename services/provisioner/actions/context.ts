@@ -14,6 +14,7 @@ import type { GoalStatus } from "../../../shared/actions/contract/goal-shapes.ts
 import { type SpaceNames, spaceNames } from "../../../shared/core/contract/names.ts";
 import { containsCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
+import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import type { Incarnation } from "../../../shared/endpoints/contract/wire/reply-subject.ts";
 import { type Work, workKey } from "../../../shared/actions/contract/executor.ts";
 import type { AcceptanceFact } from "../../../shared/actions/contract/facts.ts";
@@ -116,7 +117,8 @@ export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fa
   const { v, id, op, goalId, from } = fact.request;
   const { endpoint, command } = op;
   const auth = fact.requires !== undefined && presentsHandle(fact.request.auth) ? fact.request.auth : undefined;
-  const request = { v, id, goalId, auth, op: { endpoint, command }, from: { id: from.id, name: "" } };
+  const correlation = copyCorrelation(fact.request.correlation);
+  const request = { v, id, goalId, auth, correlation, op: { endpoint, command }, from: { id: from.id, name: "" } };
   accepted.set(`${endpoint} ${workKey({ ...ref, sourceSeq: fact.sourceSeq })}`, {
     ...fact,
     request: { ...request, class: "journal", replyExpected: false },

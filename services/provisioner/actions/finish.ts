@@ -28,12 +28,15 @@ import {
   factSubject,
   resultSubject,
 } from "../../../shared/actions/contract/subjects.ts";
+import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { type Journal, authorize, notify } from "./context.ts";
 import { announce } from "./announce.ts";
 import { laterHandleRefusal } from "./presented-handle.ts";
 
 export type Accepted = SubmissionRef & { readonly fact: AcceptanceFact };
 export type AcceptedGoal = Accepted & GoalRef;
+
+const correlationOf = ({ fact }: Accepted) => copyCorrelation(fact.request.correlation);
 
 /** Returns the result that was stored first. An executor's result is written with its `commit` writer. */
 export async function finishGoal(
@@ -43,7 +46,8 @@ export async function finishGoal(
   outcome: GoalOutcome,
   { receipt, commit = journal.writer }: { readonly receipt?: string | undefined; readonly commit?: Writer } = {},
 ): Promise<ResultFact> {
-  const proposed = { ...resultFact(goal.goalId, goal.fact.fingerprint, outcome, Date.now()), receipt };
+  const correlation = correlationOf(goal);
+  const proposed = { ...resultFact(goal.goalId, goal.fact.fingerprint, outcome, Date.now()), receipt, correlation };
   const result = await createFact(
     { ...journal, writer: commit },
     resultSubject(journal.space, goal),
@@ -82,7 +86,16 @@ export async function finishEffect(
   commit = journal.writer,
 ): Promise<void> {
   const { id, fingerprint, caller, sourceSeq } = work.fact;
-  const proposed: EffectFact = { v: 1, id, fingerprint, caller, sourceSeq, ts: Date.now(), ...end };
+  const proposed: EffectFact = {
+    v: 1,
+    id,
+    fingerprint,
+    caller,
+    sourceSeq,
+    ts: Date.now(),
+    ...end,
+    correlation: correlationOf(work),
+  };
   const effect = await createFact(
     { ...journal, writer: commit },
     effectSubject(journal.space, work),
@@ -97,11 +110,12 @@ export async function finishEffect(
 
 /**
  * Copies a receipt to its own subject in the fact stream (`epf`, §13.10). The receipt is first stored inside the
- * result, so that it always agrees with the result.
+ * result, so that it always agrees with the result. Its signed fields are fixed, so the trace context goes in headers.
  */
 async function publishReceipt({ space, names, writer }: Journal, work: Accepted, receipt: string): Promise<void> {
   const subject = factSubject(space, work.endpoint, { ...work, family: "receipt", sourceSeq: work.fact.sourceSeq });
-  await unlessConflict(writer.create(names.epf, subject, Buffer.from(receipt)));
+  const headers = correlationOf(work);
+  await unlessConflict(writer.create(names.epf, subject, Buffer.from(receipt), headers && { headers }));
 }
 
 /** Time left for the action to signal success, or `undefined` if it has no such deadline. */

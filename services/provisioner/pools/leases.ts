@@ -41,12 +41,23 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
   const key = pool.subjects.keyOf(message.subject);
   const item = await pool.readItem(message);
   if (item === undefined) return undefined;
-  const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, request } = item;
+  const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation, request } = item;
   if (Date.now() >= workExpiry) return void (await pool.withdraw(key, item, EXPIRED));
   const ackSubject = shortAckSubject(message.reply ?? "");
   const tryLease = async (before?: StoredLease): Promise<Lease | undefined> => {
     const [fencingToken, leaseDeadline] = [(before?.row.fencingToken ?? 0) + 1, deadlineFor(call, workExpiry)];
-    const row = { v, fingerprint, sourceSeq, acceptedAt, workExpiry, worker, fencingToken, leaseDeadline, ackSubject };
+    const row = {
+      v,
+      fingerprint,
+      sourceSeq,
+      acceptedAt,
+      workExpiry,
+      correlation,
+      worker,
+      fencingToken,
+      leaseDeadline,
+      ackSubject,
+    };
     if (!(await pool.writeLease(key, row, before))) return undefined;
     call.granted.set(pool.subjects.lease(key), row);
     const traceparent = request.correlation?.traceparent;

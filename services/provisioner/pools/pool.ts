@@ -130,8 +130,18 @@ export class Pool {
   /** Stores the outcome of a lease and notifies the submitter. Returns the result that was stored first. */
   async settle(key: string, lease: LeaseRow, outcome: GoalOutcome, writer = this.journal.writer): Promise<WorkFact> {
     const { journal } = this;
-    const { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker } = lease;
-    const proposed = { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker, ts: Date.now(), ...outcome };
+    const { v, fingerprint, sourceSeq, acceptedAt, correlation, fencingToken, worker } = lease;
+    const proposed = {
+      v,
+      fingerprint,
+      sourceSeq,
+      acceptedAt,
+      correlation,
+      fencingToken,
+      worker,
+      ts: Date.now(),
+      ...outcome,
+    };
     const result = await createFact({ ...journal, writer }, this.subjects.result(key), WorkFact, proposed);
     if (result === proposed) journal.hooks.onItemFinished(result.state);
     const { endpoint, pool: command } = this.ref;

@@ -8,7 +8,7 @@ import { canonicalDigest } from "../../core/contract/canonical.ts";
 import { type CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import { count } from "../../endpoints/contract/schema/documents.ts";
-import { BodyTarget, EndpointRequest } from "../../endpoints/contract/wire/envelope.ts";
+import { BodyTarget, Correlation, EndpointRequest } from "../../endpoints/contract/wire/envelope.ts";
 import { AuthzMode } from "../../endpoints/contract/wire/modes.ts";
 import { CancelMode, GOAL_STATES, GoalError, GoalOutcome, ReceiptText } from "./goal.ts";
 import type { SubmissionRef, Submitter } from "./subjects.ts";
@@ -90,6 +90,7 @@ export const ResultFact = GoalOutcome.extend({
   fingerprint: z.string(),
   outcomeDigest: z.string(),
   receipt: ReceiptText.optional(),
+  correlation: Correlation.optional(),
 });
 export type ResultFact = z.infer<typeof ResultFact>;
 
@@ -102,6 +103,7 @@ export const EffectFact = z.object({
   cancelled: z.object({ opId: z.string(), target: z.string() }).optional(),
   error: GoalError.optional(),
   receipt: ReceiptText.optional(),
+  correlation: Correlation.optional(),
 });
 export type EffectFact = z.infer<typeof EffectFact>;
 

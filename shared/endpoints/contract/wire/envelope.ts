@@ -45,6 +45,16 @@ export const Correlation = z.looseObject({
 });
 export type Correlation = z.infer<typeof Correlation>;
 
+/** The fields that are copied to a request's facts. Other text would be malformed, and might not fit beside a result. */
+export function copyCorrelation(correlation: Correlation | undefined): Record<string, string> | undefined {
+  if (correlation === undefined) return undefined;
+  const { traceparent, tracestate, baggage } = correlation;
+  const fields = Object.entries({ traceparent, tracestate, baggage }).flatMap(([name, text]) =>
+    text !== undefined && /^[ -~]+$/.test(text) ? [[name, text] as const] : [],
+  );
+  return fields.length === 0 ? undefined : Object.fromEntries(fields);
+}
+
 /** The actor that a command acts on. The responder checks that this lifecycle is still the current one (§13.1). */
 export const BodyTarget = z.looseObject({
   owner: z.string().regex(OWNER_TOKEN),
