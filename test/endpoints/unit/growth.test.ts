@@ -44,6 +44,15 @@ describe("a schema", () => {
     ]);
   });
 
+  test("PA.12: a change behind an anchor is found", () => {
+    const listOf = (type: string, $anchor = "a") => ({
+      items: { $ref: `#${$anchor}` },
+      $defs: { a: { $anchor, type } },
+    });
+    expect(changes(listOf("string"), listOf("string", "b"))).toEqual([]);
+    expect(changes(listOf("string"), listOf("integer"))).toEqual(["/items/type has changed"]);
+  });
+
   test("PA.12: the default may come from a reference", () => {
     const named = { type: "integer", default: 3 };
     const after = { ...base, properties: { ...base.properties, b: { $ref: artifactOf(named).digest } } };

@@ -181,8 +181,19 @@ describe("a closed bundle", () => {
 
 describe("the profile", () => {
   test.each([
-    "$id",
-    "$anchor",
+    ["$id below the root", { items: { $id: "urn:x:y" } }],
+    ["a reference by $id", { $id: "urn:x:y", items: { $ref: "urn:x:y" } }],
+    ["a repeated anchor", { $anchor: "a", items: { $anchor: "a" } }],
+    ["a malformed anchor", { $anchor: "/items" }],
+    ["an unknown anchor", { $anchor: "a", items: { $ref: "#b" } }],
+    ["an anchor in plain data", { const: { $anchor: "a" }, items: { $ref: "#a" } }],
+    ["an anchor with an ambiguous pointer", { $defs: { "a%62": { $anchor: "a" } } }],
+    ["a cycle through an anchor", { $defs: { a: { $anchor: "a", allOf: [{ $ref: "#a" }] } } }],
+  ])("PA.04: %s is refused", (_, schema) => {
+    expectRefused(schema);
+  });
+
+  test.each([
     "$dynamicRef",
     "$dynamicAnchor",
     "$recursiveRef",

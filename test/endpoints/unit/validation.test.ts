@@ -22,6 +22,17 @@ const fields = (count: number, schema: unknown) =>
   named(Array.from({ length: count }, (_, index) => [`f${index}`, schema]));
 
 describe("results", () => {
+  test("PA.04: accepts $id, and resolves an anchor within its own artifact", () => {
+    const listOf = (type: string) => ({
+      $id: "https://example.com/list",
+      items: { $ref: "#item" },
+      $defs: { "a b/c": { $anchor: "item", type } },
+    });
+    const schema = { ...listOf("string"), prefixItems: [{ $ref: artifactOf(listOf("integer")).digest }] };
+    const pathsOf = (value: unknown) => problems(schema, value, [listOf("integer")]).map(({ path }) => path);
+    expect([pathsOf([[1], "a"]), pathsOf([["a"], 1])]).toEqual([[], ["/0/0", "/1"]]);
+  });
+
   test("PA.05: the void schema accepts null and an absent value", () => {
     const compiled = createValidators().of(VOID);
     expect([compiled.check(null), compiled.check(undefined)]).toEqual([[], []]);

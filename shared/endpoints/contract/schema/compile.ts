@@ -150,7 +150,8 @@ function buildMeteredValidator(closure: SchemaClosure, meter: Meter) {
       },
     });
   }
-  for (const { digest, value } of closure.members.values()) ajv.addSchema(meteredSchema(value) as object, digest);
+  for (const { digest, value } of closure.members.values())
+    ajv.addSchema(meteredSchema(value, closure.facts.get(digest)?.anchors) as object, digest);
   const validate = ajv.getSchema(closure.root.digest);
   if (validate === undefined) throw contractInvalid("the schema did not compile");
   return {

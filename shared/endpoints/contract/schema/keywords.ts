@@ -3,8 +3,7 @@
  *
  * Unlisted keywords are rejected unless they start with `x-`. Ignoring them would hide typos such as `minimun` and let
  * validators disagree. These are excluded on purpose:
- * - `$id`, `$anchor`, `$dynamicRef`, `$dynamicAnchor` and `$vocabulary`: artifacts are identified by digest, and other
- *   names would make references ambiguous.
+ * - `$dynamicRef`, `$dynamicAnchor` and `$vocabulary`: they would make references ambiguous, as would `$id` below the root.
  * - Keywords of older drafts such as `definitions` and `dependencies`.
  *
  * As in 2020-12, `format` and the `content…` keywords are annotations only, so results do not depend on which formats a
@@ -61,6 +60,8 @@ const annotation = (fits: (value: Json) => boolean): Keyword => ({ holds: "value
 
 export const KEYWORDS: Readonly<Record<string, Keyword>> = {
   $schema: annotation(isText),
+  $id: annotation(isText),
+  $anchor: annotation((name) => isShortString(name) && /^[A-Za-z_][\w.-]*$/.test(name as string)),
   $comment: annotation(isText),
   $defs: map,
   $ref: value(isText),

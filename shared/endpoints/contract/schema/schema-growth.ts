@@ -22,6 +22,7 @@ type SchemaObject = { readonly [key: string]: Json };
 type LocatedSchema<T extends Json = Json> = {
   readonly schema: T;
   readonly document: Json;
+  readonly digest: string;
   readonly closure: SchemaClosure;
 };
 
@@ -72,7 +73,7 @@ export function schemaChanges(before: SchemaClosure, after: SchemaClosure, side:
 
 function rootOf(closure: SchemaClosure): LocatedSchema {
   const document = closure.root.value;
-  return { schema: document, document, closure };
+  return { schema: document, document, digest: closure.root.digest, closure };
 }
 
 function enqueue({ queue }: Comparison, mode: Mode, before: LocatedSchema, after: LocatedSchema, path: string): void {
@@ -177,16 +178,17 @@ function constrainsUnknownFields(schema: SchemaObject): boolean {
 
 /** Follows a standalone `$ref`. `compareKeyword` handles a `$ref` with sibling keywords. */
 function resolveRef(located: LocatedSchema): LocatedSchema {
-  const { schema, document, closure } = located;
+  const { schema, document, digest, closure } = located;
   if (!isMap(schema)) return located;
   const ref = schema["$ref"];
   const isBareRef = Object.keys(schema).every((name) => name === "$ref" || name === "$defs" || isAnnotation(name));
   if (typeof ref !== "string" || !isBareRef) return located;
   if (!ref.startsWith("#")) {
     const member = closure.members.get(ref)?.value ?? true;
-    return resolveRef({ schema: member, document: member, closure });
+    return resolveRef({ schema: member, document: member, digest: ref, closure });
   }
-  return resolveRef({ ...located, schema: schemaAtPointer(document, decodeURIComponent(ref.slice(1))) });
+  const local = closure.facts.get(digest)?.anchors.get(ref) ?? ref;
+  return resolveRef({ ...located, schema: schemaAtPointer(document, decodeURIComponent(local.slice(1))) });
 }
 
 /** Resolves a JSON pointer in a validated document. */

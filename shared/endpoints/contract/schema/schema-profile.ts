@@ -2,7 +2,7 @@
  * Checks that a document uses only the supported subset of JSON Schema, and collects its references and patterns.
  *
  * Invariants
- * 1. A reference is `#`, `#/<pointer>` within the document, or the digest of a whole artifact. URLs are never fetched.
+ * 1. A reference is `#`, `#/<pointer>` or `#<anchor>` within the document, or the digest of a whole artifact. URLs are never fetched.
  * 2. A pointer must name a visited subschema, so it cannot reach plain data or an inherited property.
  */
 import { type Json } from "../../../core/contract/canonical.ts";
@@ -14,6 +14,9 @@ const DRAFT = "https://json-schema.org/draft/2020-12/schema";
 
 /** An escaped `%` or `/` is excluded, because validators disagree about when to decode it. */
 const LOCAL = /^(?!.*%2[5f])#(?:\/[\w.$~!&'()*+,;=:@?%-]+)*$/i;
+const ANCHOR = /^#[A-Za-z_]/;
+/** A short reference to an anchor costs as much to follow as its pointer. */
+const MAX_ANCHOR_POINTER = 512;
 
 export type SchemaFacts = {
   /**
@@ -23,6 +26,8 @@ export type SchemaFacts = {
   readonly regions: ReadonlyMap<string, readonly string[]>;
   /** Digests of the artifacts it refers to. */
   readonly artifacts: ReadonlySet<string>;
+  /** Maps `#<anchor>` to the equivalent `#/<pointer>`. */
+  readonly anchors: ReadonlyMap<string, string>;
   /** Each pattern, with the pointer of a subschema that uses it. */
   readonly patterns: ReadonlyMap<string, string>;
 };
@@ -33,6 +38,7 @@ export function inspectSchema(document: Json): SchemaFacts {
   const artifacts = new Set<string>();
   const patterns = new Map<string, string>();
   const pointers: string[] = [];
+  const anchors = new Map<string, string>();
 
   /** Validates a subschema recursively and returns its entry in `regions`. */
   const visit = (schema: Json, pointer: string): readonly string[] => {
@@ -51,6 +57,8 @@ export function inspectSchema(document: Json): SchemaFacts {
       }
       if (name === "$schema" && (pointer !== "" || keywordValue !== DRAFT))
         throw invalidSchema(keywordPath, `is not ${DRAFT} at the root`);
+      if (name === "$id" && pointer !== "") throw invalidSchema(keywordPath, "is allowed only at the root");
+      if (name === "$anchor") addAnchor(`#${keywordValue as string}`, pointer);
       if (name === "pattern" && typeof keywordValue === "string") patterns.set(keywordValue, pointer);
       if (name === "patternProperties" && isMap(keywordValue))
         for (const pattern of Object.keys(keywordValue)) patterns.set(pattern, pointer);
@@ -59,12 +67,20 @@ export function inspectSchema(document: Json): SchemaFacts {
     return refs;
   };
 
+  const addAnchor = (anchor: string, pointer: string): void => {
+    if (anchors.has(anchor)) throw invalidSchema(pointer, "repeats an $anchor");
+    const ref = `#${encodeURI(pointer)}`;
+    if (ref.length > MAX_ANCHOR_POINTER || !LOCAL.test(ref))
+      throw invalidSchema(pointer, "has an $anchor, but no short and plain pointer");
+    anchors.set(anchor, ref);
+  };
+
   const reference = (ref: string, keywordPath: string): string => {
     if (DIGEST.test(ref)) {
       artifacts.add(ref);
       return ref;
     }
-    const decoded = decodeLocalRef(ref);
+    const decoded = ANCHOR.test(ref) ? ref : decodeLocalRef(ref);
     if (decoded === undefined) {
       throw invalidSchema(keywordPath, "is neither # with a plain pointer nor the digest of an artifact");
     }
@@ -73,11 +89,13 @@ export function inspectSchema(document: Json): SchemaFacts {
   };
 
   visit(document, "");
-  for (const ref of pointers) {
+  const resolve = (ref: string): string => decodeLocalRef(anchors.get(ref) ?? "") ?? ref;
+  if (anchors.size > 0) for (const [pointer, refs] of regions) regions.set(pointer, refs.map(resolve));
+  for (const ref of pointers.map(resolve)) {
     if (!regions.has(ref.slice(1)))
       throw invalidSchema(ref.slice(1), "is referenced but is not a schema in this document");
   }
-  return { regions, artifacts, patterns };
+  return { regions, artifacts, anchors, patterns };
 }
 
 function decodeLocalRef(ref: string): string | undefined {

@@ -118,6 +118,8 @@ function formatsOf({ _zod: { def } }: Schema): readonly { readonly format?: stri
 function removeUnsupported(schema: Json, canRun: (pattern: string) => boolean): void {
   if (!isMap(schema)) return;
   const { pattern, patternProperties = {}, $ref } = schema;
+  // Earlier releases removed these, so publishing them would change the digests of registered contracts.
+  for (const name of ["$id", "$anchor"]) delete schema[name];
   if (typeof $ref === "string") schema["$ref"] = encodeURI($ref);
   if (typeof pattern === "string" && !canRun(pattern)) {
     delete schema["pattern"];
