@@ -8,7 +8,7 @@ import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
 import type { Target } from "../core/connection/target.ts";
-import { assertSandboxKnown } from "../../shared/agents/client/sandbox-support.ts";
+import { assertSandboxKnown } from "../../shared/agents/sandbox/manager-support.ts";
 
 /** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
 export const isLocal = ({ auth, state, space }: Target): boolean =>

@@ -17,7 +17,7 @@ import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digest
 import { objectStream, transferBucket } from "../../shared/core/contract/names.ts";
 import { CHUNK_BYTES, ReceiveAnswer, TRANSFER_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { type ManagedSpace, collect, startManagedSpace } from "../support/managed-space.ts";
-import { runnerProgram } from "../../services/manager/runner/files.ts";
+import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 });

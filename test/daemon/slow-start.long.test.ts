@@ -3,7 +3,7 @@ import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test, vi } from "vitest";
 import { launcherPaths } from "../../launcher/state-folder.ts";
-import { runnerProgram } from "../../services/manager/runner/files.ts";
+import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { matching } from "../support/cli.ts";
 import { collect, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";

@@ -23,7 +23,7 @@ import { storePersona } from "../../agents/team-personas.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 
 export type AgentOptions = {
   readonly coder?: string;

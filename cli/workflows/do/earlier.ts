@@ -8,7 +8,7 @@ import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/agents/contract/forge.ts";
 import { Change, ChangeRef, LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";

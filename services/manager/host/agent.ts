@@ -9,7 +9,7 @@ import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { unreportedCost } from "../../../shared/agents/contract/usage.ts";
 
 /** A runner, and what has been observed of it. `exit` is its last status, set once it has exited. */

@@ -16,8 +16,8 @@ import type { HostContext } from "./context.ts";
 import { withoutSwitches } from "./fallback.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
-import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/files/sandbox.ts";
-import { isWithin, realPath } from "../sandbox/mounts.ts";
+import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
+import { isWithin, realPath } from "../../../shared/agents/sandbox/mounts.ts";
 
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;

@@ -13,9 +13,9 @@ import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
-import { assertKeepsSandbox } from "../personas/sandbox.ts";
-import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
+import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
 
 /** Throws if the persona, its program, its directory or the transcript to resume from is missing or invalid. */
 export async function planSpawn(

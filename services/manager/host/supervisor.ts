@@ -28,7 +28,7 @@ import { currentPersona } from "./fallback.ts";
 import { skipFailedFallback } from "./fallback-switch.ts";
 import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
 /** How often a running agent's identity is checked, to notice that an operator has revoked it. */

@@ -10,7 +10,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { PRESETS } from "../runner/presets.ts";
 import { mustAsk } from "../runner/presets/preset.ts";
 import { DEFAULT_TURNS_PER_HOUR } from "../runner/turns/limits.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 
 export type NamedPersona = { readonly name: string; readonly persona: Persona };
 export type FoundPersona = NamedPersona & Pick<PersonaInfo, "source">;

@@ -9,8 +9,8 @@ import { agentEnvironment, readSettings } from "../runner/environment.ts";
 import { PROGRAMS, type Program, installCommand } from "../runner/programs.ts";
 import { type FindPersona, type FoundPersona, resolveFallbacks, withFallback } from "./fallback.ts";
 import { SIGN_IN_CHECKS, type SignIn } from "./sign-in.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
-import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
 
 export type LaunchFinding = LaunchCheck["findings"][number];
 

@@ -27,10 +27,10 @@ import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { poll, spawn, turn } from "./goals.ts";
 import { workspaceHandlers } from "./workspace.ts";
-import { asksForSandbox } from "../../../shared/agents/client/sandbox-support.ts";
+import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { loadDefinition } from "../personas/catalog.ts";
-import { assertKeepsSandbox } from "../personas/sandbox.ts";
+import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),

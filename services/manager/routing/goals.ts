@@ -32,7 +32,7 @@ import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
 import { place, placedWorktree, readPlacement } from "./placement.ts";
 import { noManagerError, resolveManager } from "./remotes.ts";
-import { asksForSandbox } from "../../../shared/agents/client/sandbox-support.ts";
+import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */

@@ -6,7 +6,8 @@ import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.t
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { agentEnvironment } from "./environment.ts";
-import { AgentFile, agentSocketPath, readableDirectory, replaceFile, runnerProgram } from "./files.ts";
+import { AgentFile, agentSocketPath, readableDirectory, replaceFile } from "./files.ts";
+import { runnerProgram } from "../../../shared/agents/programs/manager-programs.ts";
 import { PRESETS } from "./presets.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
@@ -14,7 +15,7 @@ import { baseInstructions } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
 import { resolveServers, serverCommands } from "./mcp-server/servers.ts";
 import { withVariables, worktreeEnvironment } from "../workspace/worktree-environment.ts";
-import { sandboxed } from "./sandbox/agent.ts";
+import { sandboxed } from "../sandbox/agent.ts";
 
 export { basicEnvironment } from "./environment.ts";
 

@@ -1,14 +1,13 @@
 /** The files in an agent's directory, and the location of the runner's programs. */
 import { createHash } from "node:crypto";
-import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, extname, join, resolve } from "node:path";
+import { chmodSync, chownSync, lstatSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { readIfThere } from "../../../shared/core/files.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Launch, OsUser, RunnerStatus } from "./control/protocol.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
-import { realPath } from "../sandbox/mounts.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 
 export const AgentFile = {
   /** Identifies the runner's process, so that a restarted manager can find it. */
@@ -94,17 +93,4 @@ export function readStatus(dir: string): RunnerStatus {
 
 export function writeAccess(dir: string, access: AgentAccess, user?: OsUser): void {
   replaceFile(join(dir, AgentFile.Access), JSON.stringify(access), user);
-}
-
-/**
- * Returns a program's path in `build`, a directory of built programs, or by default in this installation. Searches
- * upwards, because the bundler may place this module at any depth below the root.
- */
-export function runnerProgram(name: "main" | `${string}/main`, build?: string): string {
-  if (build !== undefined) return join(build, `services/manager/runner/${name}.js`);
-  const file = `services/manager/runner/${name}${extname(import.meta.filename)}`;
-  for (let root = import.meta.dirname; root !== dirname(root); root = dirname(root)) {
-    if (existsSync(join(root, file))) return join(root, file);
-  }
-  throw notExecuted(ErrorCode.Internal, `the program ${file} is missing`, "reinstall Cotal");
 }

@@ -16,7 +16,7 @@ import { PRESETS, presetWarnings } from "./presets.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";
-import { superviseSandbox } from "./sandbox/supervise.ts";
+import { superviseSandbox } from "../sandbox/supervise.ts";
 
 const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;
 const MIN_SECRET_LENGTH = 8;

@@ -5,7 +5,7 @@ import { codex } from "./presets/codex.ts";
 import { gemini, qwen } from "./presets/gemini.ts";
 import { opencode } from "./presets/opencode.ts";
 import { type AgentSetup, type Preset, mustAsk } from "./presets/preset.ts";
-import { sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   gemini,

@@ -8,14 +8,22 @@
 import { existsSync, lstatSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
-import { loopbackPort } from "../../../shared/agents/files/sandbox.ts";
+import { loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import { cacheOf, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
-import { runnerProgram } from "../runner/files.ts";
+import { managerProgram } from "../../../shared/agents/programs/manager-programs.ts";
 import type { CommandLine } from "../runner/shared-workspace.ts";
-import { ISOLATION, requireBubblewrap, sandboxError } from "./bubblewrap.ts";
-import { type Mount, isDirectory, isWithin, mountArguments, mountAt, mountsOf, realPath } from "./mounts.ts";
+import { ISOLATION, requireBubblewrap, sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import {
+  type Mount,
+  isDirectory,
+  isWithin,
+  mountArguments,
+  mountAt,
+  mountsOf,
+  realPath,
+} from "../../../shared/agents/sandbox/mounts.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { programDirectories } from "./program-state.ts";
 import { branchDirectory, ensureFile, gitSettingPaths, linkedEntries, worktreeMounts } from "./repository.ts";
@@ -74,7 +82,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   const secrets = secretPaths(sandbox, managerEnv, home);
   const root = writableRoot(checkout?.path ?? cwd, sandbox, home, secrets);
   const writable = checkout === undefined ? [] : [checkout.path, scratchOf(checkout.path)];
-  const starter = runnerProgram("sandbox/main", request.build);
+  const starter = managerProgram("sandbox/main", request.build);
   const searched = [managerEnv, ...(checkout ? [request.env] : [])].flatMap(
     (env) => env["PATH"]?.split(delimiter) ?? [],
   );
@@ -191,7 +199,7 @@ function protectedPaths(root: string, place: SandboxPlace, home: string, program
 function installationOf(file: string): string[] {
   if (!existsSync(file)) return [];
   const path = realPath(file);
-  const installation = /^(.+?)\/(?:node_modules|services\/manager\/runner)\//.exec(path)?.[1];
+  const installation = /^(.+?)\/(?:node_modules|services\/manager\/(?:runner|sandbox))\//.exec(path)?.[1];
   return [...(installation === undefined ? [] : [installation]), isDirectory(path) ? path : dirname(path), path];
 }
 

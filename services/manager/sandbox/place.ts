@@ -1,5 +1,5 @@
 /** Describes a sandbox. */
-import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
+import type { SandboxLimits } from "../../../shared/agents/sandbox/settings.ts";
 import type { SandboxedCheckout } from "./repository.ts";
 
 /** The manager's directories, and its secret outside them. */

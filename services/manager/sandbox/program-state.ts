@@ -8,7 +8,7 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { PresetName } from "../../../shared/agents/files/persona.ts";
-import { type Mount, realPath } from "./mounts.ts";
+import { type Mount, realPath } from "../../../shared/agents/sandbox/mounts.ts";
 
 type State = {
   /** Names the directory, or with `under` its parent. */

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { BlockList, type Socket, connect, isIP } from "node:net";
 import { type Duplex, pipeline } from "node:stream";
-import { allowsHost, loopbackPort } from "../../../shared/agents/files/sandbox.ts";
+import { allowsHost, loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
 
 const MAX_CONNECTIONS = 512;
 

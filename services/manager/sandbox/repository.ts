@@ -2,8 +2,8 @@
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { tryListFolder, tryReadFile } from "../../../shared/core/files.ts";
-import { sandboxError } from "./bubblewrap.ts";
-import { type Mount, isDirectory, mountsOf, realPath } from "./mounts.ts";
+import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { type Mount, isDirectory, mountsOf, realPath } from "../../../shared/agents/sandbox/mounts.ts";
 
 /** `branch` is absent for a detached `HEAD`. */
 export type SandboxedCheckout = {

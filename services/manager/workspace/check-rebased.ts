@@ -5,7 +5,7 @@ import { type FullRun, hasPassed, runCheck } from "./check.ts";
 import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
 import { doubtLostTests } from "./compare-runs.ts";
 import { prepareCheckout } from "./prepare.ts";
-import type { Copy } from "./sandboxed.ts";
+import type { Copy } from "../sandbox/worktree.ts";
 import type { Preparation, WorktreeRecord } from "./worktree-records.ts";
 
 const STREAM_CHARACTERS = 8000;

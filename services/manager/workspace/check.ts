@@ -12,13 +12,13 @@ import { CheckRun } from "../../../shared/agents/contract/evidence.ts";
 import type { ExecResult } from "../../../shared/agents/contract/workspace.ts";
 import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
-import { isWithin } from "../sandbox/mounts.ts";
+import { isWithin } from "../../../shared/agents/sandbox/mounts.ts";
 import { missingProgram, plainText, ranNoTests, readResults } from "./check-output.ts";
 import { type Tools, commandDirectory } from "./checkouts.ts";
 import { digestInstalled } from "./installed.ts";
 import { endOf } from "./output.ts";
 import { refreshSetup, siteOf } from "./prepare.ts";
-import type { Copy } from "./sandboxed.ts";
+import type { Copy } from "../sandbox/worktree.ts";
 import { buildBeforeCheck, findLeaks } from "./setup/index.ts";
 import type { Preparation } from "./worktree-records.ts";
 

@@ -2,7 +2,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { CHECKOUT_FILE, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
-import { isWithin, realPath } from "../sandbox/mounts.ts";
+import { isWithin, realPath } from "../../../shared/agents/sandbox/mounts.ts";
 import { commonDirectory, ownGitDirectory } from "../sandbox/repository.ts";
 import type { Commands } from "./commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
@@ -10,7 +10,7 @@ import { type Git, GitError, withWorktreeList } from "./git.ts";
 import type { Remotes } from "./forge/remotes.ts";
 import type { Shell } from "./shell.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
-import type { Copy } from "./sandboxed.ts";
+import type { Copy } from "../sandbox/worktree.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
 /** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */

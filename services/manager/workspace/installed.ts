@@ -3,8 +3,8 @@ import { type Hash, createHash, randomUUID } from "node:crypto";
 import { lstatSync, readdirSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import { isWithin } from "../sandbox/mounts.ts";
-import type { Copy } from "./sandboxed.ts";
+import { isWithin } from "../../../shared/agents/sandbox/mounts.ts";
+import type { Copy } from "../sandbox/worktree.ts";
 
 /** Tools write these whenever they run. */
 const CACHE = /^(?:\.cache|\.tmp|\.vite.*|__pycache__|.*\.tsbuildinfo)$/;

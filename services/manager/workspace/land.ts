@@ -18,7 +18,7 @@ import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
 import { fitPaths } from "./diff.ts";
 import { type Git, GitError, withWorktreeList } from "./git.ts";
 import { checkRebased } from "./check-rebased.ts";
-import type { Copy } from "./sandboxed.ts";
+import type { Copy } from "../sandbox/worktree.ts";
 import { signCommits } from "./signing.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { openPullRequest } from "./forge/pull-request.ts";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import type { AgentUsers } from "../host/users.ts";
-import { realPath } from "../sandbox/mounts.ts";
+import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 import type { Tools } from "./checkouts.ts";
 import { createCommands } from "./commands.ts";
 import type { Telemetry } from "../telemetry.ts";
@@ -15,7 +15,7 @@ import { processRunner } from "./processes.ts";
 import { readShell } from "./shell.ts";
 import { worktreeRecords } from "./worktree-records.ts";
 import { Worktrees } from "./worktrees.ts";
-import { type Copy, withSandboxes } from "./sandboxed.ts";
+import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 
 export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;

@@ -24,9 +24,9 @@ import type { Job } from "./jobs.ts";
 import { land } from "./land.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
 import type { Creator } from "./worktrees.ts";
-import { type SandboxLimits, sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { type SandboxLimits, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { personaDirectory } from "../personas/defined.ts";
-import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
+import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
 
 type Context = Pick<
   HostContext,

@@ -10,7 +10,7 @@ import { workspaceEnvironment } from "./environment.ts";
 import { listExtraFiles, toolDirectoryOf } from "./extra-files.ts";
 import { gitCommand } from "./git.ts";
 import { digestInstalled, editedEntries } from "./installed.ts";
-import type { Copy } from "./sandboxed.ts";
+import type { Copy } from "../sandbox/worktree.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./setup/index.ts";
 import type { Site, Variables } from "./setup/site.ts";
 import { shellEnvironment } from "./worktree-environment.ts";

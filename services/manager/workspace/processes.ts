@@ -24,7 +24,7 @@ import { killDescendants, markerOf } from "../runner/descendants.ts";
 import { signalGroup } from "../runner/drivers/child.ts";
 import { type CommandLine, inSharedWorkspace } from "../runner/shared-workspace.ts";
 import { OutputTail } from "./output.ts";
-import type { SandboxLimits } from "../../../shared/agents/files/sandbox.ts";
+import type { SandboxLimits } from "../../../shared/agents/sandbox/settings.ts";
 
 /** A process that prints more than this is stopped. */
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -55,7 +55,7 @@ export type ProcessRequest = CommandLine & {
   readonly outputFile?: string | undefined;
   /** Keeps the manager's user. Only for a directory that no agent can write. */
   readonly asManager?: boolean;
-  /** Confines a process outside a sandboxed worktree. See `sandboxed.ts`. */
+  /** Confines a process outside a sandboxed worktree. See `../sandbox/worktree.ts`. */
   readonly sandbox?: SandboxLimits | undefined;
   readonly timeoutMs: number;
   /** How much of the end of each output stream to keep. */

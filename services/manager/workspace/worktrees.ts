@@ -23,7 +23,7 @@ import { prepareCheckout } from "./prepare.ts";
 import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./worktree-records.ts";
 import { isDeepStrictEqual } from "node:util";
-import { type SandboxLimits, strictest } from "../../../shared/agents/files/sandbox.ts";
+import { type SandboxLimits, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { hasOwnDirectory } from "../sandbox/repository.ts";
 
 /** Whom a new worktree belongs to. */

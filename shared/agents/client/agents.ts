@@ -15,7 +15,7 @@ import type { Session } from "../../sdk/session/types.ts";
 import { MANAGER_CLUSTER, refusePersonaPath } from "../contract/manager.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
-import { assertSandboxKnown } from "./sandbox-support.ts";
+import { assertSandboxKnown } from "../sandbox/manager-support.ts";
 import { CHUNK_BYTES } from "../contract/transfer.ts";
 import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
 import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";

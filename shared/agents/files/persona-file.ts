@@ -11,7 +11,7 @@ import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent
 import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
 import { ruleProblem } from "./rules/problems.ts";
-import { sandboxOf } from "./sandbox.ts";
+import { sandboxOf } from "../sandbox/settings.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
 

@@ -8,7 +8,7 @@ import { toCotalError } from "../../core/contract/errors.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { PermissionRules } from "./permission-rules.ts";
 import { McpServers } from "./mcp-servers.ts";
-import { SandboxHost } from "./sandbox.ts";
+import { SandboxHost } from "../sandbox/settings.ts";
 
 export { defaultAgentName } from "../../core/contract/agent-names.ts";
 

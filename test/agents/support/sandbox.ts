@@ -1,5 +1,5 @@
 /** Whether the tests of the sandbox run. In CI they always do, and fail if bubblewrap does not work. */
-import { requireBubblewrap } from "../../../services/manager/sandbox/bubblewrap.ts";
+import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
 
 function isAvailable(): boolean {
   try {

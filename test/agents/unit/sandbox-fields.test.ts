@@ -5,12 +5,12 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { parseDefinedPersona, parseStoredPersona } from "../../../services/manager/personas/defined.ts";
 import { checkPersona } from "../../../services/manager/personas/launch-check.ts";
-import { assertKeepsSandbox } from "../../../services/manager/personas/sandbox.ts";
+import { assertKeepsSandbox } from "../../../services/manager/sandbox/spawn-check.ts";
 import { resolveServers } from "../../../services/manager/runner/mcp-server/servers.ts";
-import { asksForSandbox, assertSandboxKnown } from "../../../shared/agents/client/sandbox-support.ts";
+import { asksForSandbox, assertSandboxKnown } from "../../../shared/agents/sandbox/manager-support.ts";
 import type { StatusAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
-import { allowsHost, sandboxOf, strictest } from "../../../shared/agents/files/sandbox.ts";
+import { allowsHost, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { writeFiles } from "../../support/repository.ts";
 
 const text = (fields: string): string => `---\nagent: scripted\n${fields}\n---\nsandbox: true\n`;

@@ -31,10 +31,10 @@ import {
   readStatus,
   removeSockets,
   replaceFile,
-  runnerProgram,
   socketPath,
   writeAccess,
 } from "../files.ts";
+import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import type { AttachFrame, Commands, Launch, RunnerInput, RunnerStatus } from "./protocol.ts";
 import { fromFailure, request } from "./socket.ts";
 

@@ -16,7 +16,7 @@ import { mustAsk } from "../presets/preset.ts";
 import type { Store } from "../turns/store.ts";
 import type { UsageMeter } from "./acp-usage.ts";
 import { at, explainError } from "./vendors.ts";
-import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
 
 export type Conversations = {
   /** Whether the program accepts messages during a prompt. */

@@ -8,7 +8,8 @@ import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.
 import type { RunnerContext } from "../context.ts";
 import type { AgentCommand, Launch } from "../control/protocol.ts";
 import { listen } from "../control/socket.ts";
-import { agentSocketPath, runnerProgram } from "../files.ts";
+import { agentSocketPath } from "../files.ts";
+import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 
 /** Replaces the variables in each server's `env`. Throws if the manager lacks one. */
 export function resolveServers({ name, mcpServers = {} }: Persona, env: NodeJS.ProcessEnv): Record<string, McpServer> {

@@ -5,7 +5,7 @@
 import { createReadStream, lstatSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
 import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
 import type { RunnerContext } from "../context.ts";

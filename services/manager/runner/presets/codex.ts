@@ -11,7 +11,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { readTextFile } from "../../../../shared/core/text-file.ts";
 import { configPath } from "../environment.ts";
-import { runnerProgram } from "../files.ts";
+import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import type { ProxySettings } from "./codex-proxy/settings.ts";
 import {
   type AgentSetup,
@@ -23,7 +23,7 @@ import {
   mustAsk,
   projectDirectories,
 } from "./preset.ts";
-import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
+import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
 
 const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];

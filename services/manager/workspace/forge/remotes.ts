@@ -14,7 +14,7 @@ import {
 } from "../../../../shared/agents/forge/address.ts";
 import { Forge } from "../../../../shared/agents/forge/forge.ts";
 import { Api, type ApiSettings, type Patience, unlessStatus } from "../../../../shared/agents/forge/http.ts";
-import { realPath } from "../../sandbox/mounts.ts";
+import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { type Git, type GitOptions, unlessGitFails } from "../git.ts";
 import type { RunProcess } from "../processes.ts";
 import { Mirror } from "./mirror.ts";

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { isWithin } from "../../sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
 import { enclosing, findProgram, nearestOf, projectDirectories } from "./files.ts";
 import { copyIgnored } from "./run.ts";
 import type { Ecosystem, Site, Variables } from "./site.ts";

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isInCheckout, readText, tryRealPath, upwards } from "./files.ts";
 import { type NodeProject, type Package, dependenciesOf, nodeProjects, withoutHookInstallers } from "./node-project.ts";
 import { copy, ignoredAmong, runScript } from "./run.ts";

@@ -5,7 +5,7 @@ import { z } from "zod";
 import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
 import {
   digestFiles,
   enclosing,

@@ -1,7 +1,7 @@
 /** Finds the places where a command, a project's settings or a tracked link names the user's checkout. */
 import { lstatSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
-import { isWithin } from "../../sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isInCheckout, projectDirectories, readText, tryRealPath } from "./files.ts";
 import type { Site } from "./site.ts";
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import type { CopyRequest } from "../../runner/copy/main.ts";
-import { runnerProgram } from "../../runner/files.ts";
+import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import { readText } from "./files.ts";
 import type { RunOptions, Site } from "./site.ts";
 

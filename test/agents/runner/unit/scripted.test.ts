@@ -1,7 +1,7 @@
 /** The scripted agent as a process, driven over its standard input and output. */
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { runnerProgram } from "../../../../services/manager/runner/files.ts";
+import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
 import { respond } from "../../../../services/manager/runner/scripted/script.ts";
 import { matching } from "../../../support/cli.ts";

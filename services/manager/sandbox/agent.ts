@@ -1,13 +1,13 @@
 /** Puts an agent program in its sandbox. */
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
-import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { confine } from "../../sandbox/confine.ts";
-import { mountsOf } from "../../sandbox/mounts.ts";
-import { programState } from "../../sandbox/program-state.ts";
-import type { AgentCommand, Launch } from "../control/protocol.ts";
-import { AgentFile, agentSocketPath, readableDirectory } from "../files.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { confine } from "./confine.ts";
+import { mountsOf } from "../../../shared/agents/sandbox/mounts.ts";
+import { programState } from "./program-state.ts";
+import type { AgentCommand, Launch } from "../runner/control/protocol.ts";
+import { AgentFile, agentSocketPath, readableDirectory } from "../runner/files.ts";
 
 /** Returns the command unchanged if the persona has no sandbox. */
 export function sandboxed(dir: string, launch: Launch, command: AgentCommand, env: NodeJS.ProcessEnv): AgentCommand {

@@ -6,10 +6,10 @@
  * ways, because a renewal on either side invalidates the other's refresh token. If both change, the user's wins.
  */
 import { fstatSync, ftruncateSync, openSync, readFileSync, readSync, realpathSync, statSync, writeSync } from "node:fs";
-import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
-import { writePrivateInSharedFolder } from "../../../../shared/identity/keys/folder.ts";
-import type { RunnerContext } from "../context.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
+import type { RunnerContext } from "../runner/context.ts";
 
 const POLL_MS = 500;
 const MAX_LOGIN_BYTES = 1024 * 1024;

@@ -1,11 +1,11 @@
 /** The runner's part in a sandbox: it serves the proxy, and stops the agent if the sandbox is no longer intact. */
 import { lstatSync, watch } from "node:fs";
 import { dirname } from "node:path";
-import { sandboxOf } from "../../../../shared/agents/files/sandbox.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import type { RunnerContext } from "../context.ts";
-import { signalGroup } from "../drivers/child.ts";
-import { agentSocketPath } from "../files.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { RunnerContext } from "../runner/context.ts";
+import { signalGroup } from "../runner/drivers/child.ts";
+import { agentSocketPath } from "../runner/files.ts";
 import { shareLogin } from "./login.ts";
 
 const MAX_REPORTED_HOSTS = 10;
@@ -26,7 +26,7 @@ export async function superviseSandbox(context: RunnerContext): Promise<void> {
   const hosts = sandboxOf(launch.persona)?.hosts;
   if (hosts === undefined) return;
   const blocked = new Set<string>();
-  const { openProxy } = await import("../../sandbox/proxy.ts");
+  const { openProxy } = await import("./proxy.ts");
   await openProxy(agentSocketPath(dir, launch, "net"), hosts, (host) => {
     if (blocked.has(host)) return;
     transcript.add("runner", `The sandbox blocked a connection to ${host}`);

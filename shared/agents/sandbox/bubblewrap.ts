@@ -1,8 +1,8 @@
 /** Finds bubblewrap, and checks that it works on this machine. */
 import { spawnSync } from "node:child_process";
 import { delimiter, isAbsolute, join } from "node:path";
-import { isExecutable } from "../../../shared/core/files.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isExecutable } from "../../core/files.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { mountArguments } from "./mounts.ts";
 
 /** Without its own process ids, a sandbox could reach other processes' files and environment through `/proc`. */

@@ -2,14 +2,14 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { sandboxError } from "../sandbox/bubblewrap.ts";
-import { confine } from "../sandbox/confine.ts";
-import type { Sandbox, SandboxPlace } from "../sandbox/place.ts";
-import { isWithin } from "../sandbox/mounts.ts";
-import { openProxy } from "../sandbox/proxy.ts";
-import type { RunProcess } from "./processes.ts";
-import { withVariables, worktreeEnvironment } from "./worktree-environment.ts";
-import type { Preparation, WorktreeRecord, WorktreeRecords } from "./worktree-records.ts";
+import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { confine } from "./confine.ts";
+import type { Sandbox, SandboxPlace } from "./place.ts";
+import { isWithin } from "../../../shared/agents/sandbox/mounts.ts";
+import { openProxy } from "./proxy.ts";
+import type { RunProcess } from "../workspace/processes.ts";
+import { withVariables, worktreeEnvironment } from "../workspace/worktree-environment.ts";
+import type { Preparation, WorktreeRecord, WorktreeRecords } from "../workspace/worktree-records.ts";
 
 const MAX_STARTS = 5;
 

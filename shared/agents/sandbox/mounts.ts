@@ -1,7 +1,7 @@
 /** The file system that a sandbox sees, as a list of rules. The rule with the longest matching path applies. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { unlessFailing } from "../../../shared/core/files.ts";
+import { unlessFailing } from "../../core/files.ts";
 
 export type Mount = {
   readonly path: string;

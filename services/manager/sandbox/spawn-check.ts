@@ -1,6 +1,6 @@
 /** Keeps a spawn that brings its own definition from weakening the sandbox of the persona whose name it uses. */
 import type { Persona } from "../../../shared/agents/files/persona.ts";
-import { allowsHost, sandboxOf } from "../../../shared/agents/files/sandbox.ts";
+import { allowsHost, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 
 export function assertKeepsSandbox(name: string, existing: Persona | undefined, definition: Persona): void {
