@@ -1,7 +1,7 @@
 /** Offers to install an agent program. It installs only if a person at a terminal agrees. */
 import { spawnSync } from "node:child_process";
 import { createInterface } from "node:readline";
-import { type Program, installCommand } from "../../services/manager/runner/programs.ts";
+import { type Program, installCommand } from "../../shared/agents/programs/programs.ts";
 import type { Output } from "../core/output/output.ts";
 
 export async function offerInstall(program: Program, out: Output): Promise<"installed" | "declined" | "failed"> {

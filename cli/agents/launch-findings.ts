@@ -1,8 +1,8 @@
 /** Checks personas in this shell's environment, and prints what such checks find. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import type { FindPersona } from "../../services/manager/personas/fallback.ts";
-import { type LaunchFinding, checkPersona, groupFindings } from "../../services/manager/personas/launch-check.ts";
+import type { FindPersona } from "../../shared/agents/programs/fallback.ts";
+import { type LaunchFinding, checkPersona, groupFindings } from "../../shared/agents/programs/launch-check.ts";
 import { readPersonaFile } from "../../shared/agents/files/persona-file.ts";
 import { PERSONA_FOLDER } from "../../shared/agents/files/team-file.ts";
 import { type Persona, defaultAgentName } from "../../shared/agents/files/persona.ts";

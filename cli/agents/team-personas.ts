@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { launcherPaths } from "../../launcher/state-folder.ts";
-import { CANDIDATE_PREFIX } from "../../services/manager/personas/catalog.ts";
+import { CANDIDATE_PREFIX } from "../../shared/agents/contract/persona-label.ts";
 import { type Agents, personaVersion } from "../../shared/agents/client/agents.ts";
 import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";

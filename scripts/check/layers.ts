@@ -5,6 +5,7 @@
  * 1. A folder imports only those before it in `ORDER`. A daemon imports no other daemon.
  * 2. A feature's `contract`, `rows` and `permissions` do no I/O: they import only each other and `PURE_PACKAGES`.
  * 3. A feature's `client` imports no feature's `server`, directly or through other files.
+ * 4. The CLI imports nothing from the manager. What both need is in `shared/agents`.
  */
 import { type Import, importsOf, isProductSource, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -110,6 +111,8 @@ function checkImport(file: string, { specifier, names, isType }: Import): string
   }
   if (target === "package.json") return undefined;
   if (rankOf(target) < 0) return `imports ${target}, which is outside the layers`;
+  if (folderOf(file) === "cli" && folderOf(target) === "services/manager")
+    return `the CLI may not import ${target}; move what it shares with the manager to shared/agents`;
   const mayImport = isPure(target) || (isLanguage && (target.startsWith(LANGUAGE) || partOf(target) === "async"));
   if ((isPure(file) || isLanguage) && !mayImport) return `must do no I/O, so it may not import ${target}`;
   if (folderOf(target) === folderOf(file) || rankOf(target) < rankOf(file)) return undefined;

@@ -1,6 +1,6 @@
 /** Starts real agent programs under real runners, on an offline machine with a scripted model. */
 import { join } from "node:path";
-import { PROGRAMS } from "../../services/manager/runner/programs.ts";
+import { PROGRAMS } from "../../shared/agents/programs/programs.ts";
 import type { Persona, PresetName } from "../../shared/agents/files/persona.ts";
 import { OWNER, type TestAgent, runnersOf } from "../support/runners.ts";
 import { take } from "../support/sessions.ts";

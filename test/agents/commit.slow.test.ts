@@ -3,7 +3,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { existsSync, lstatSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { captureShell, shellFile } from "../../services/manager/workspace/shell.ts";
+import { captureShell, shellFile } from "../../shared/agents/projects/shell.ts";
 import { type Files, commitFiles, createRepository, git, writeFiles } from "../support/repository.ts";
 import { TESTS_SANDBOX } from "./support/sandbox.ts";
 import { newWorkspace, shell } from "./support/workspace-fixture.ts";

@@ -3,7 +3,7 @@ import { execSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { captureShell, shellFile } from "../../services/manager/workspace/shell.ts";
+import { captureShell, shellFile } from "../../shared/agents/projects/shell.ts";
 import { describeEvidence } from "../../shared/agents/contract/evidence-text.ts";
 import { freePort } from "../support/nats-server.ts";
 import { type Files, commitFiles, git, writeFiles } from "../support/repository.ts";

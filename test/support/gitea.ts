@@ -4,7 +4,7 @@ import { delimiter, dirname, join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { execa } from "execa";
 import { vi } from "vitest";
-import { findExecutable } from "../../services/manager/runner/command.ts";
+import { findExecutable } from "../../shared/agents/programs/find.ts";
 import { freePort } from "./nats-server.ts";
 
 const PROGRAM = process.env["GITEA_BIN"] || findExecutable("gitea", ".", process.env);

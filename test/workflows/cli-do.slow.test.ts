@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execaSync } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { EDIT_OPTION } from "../../services/manager/runner/scripted/script.ts";
+import { EDIT_OPTION } from "../../shared/agents/programs/programs.ts";
 import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { cli } from "../support/cli.ts";
 import { PLANNED_PERSONA, plannedTask } from "../support/coding-agent.ts";

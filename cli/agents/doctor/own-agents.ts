@@ -1,5 +1,5 @@
 /** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
-import { groupFindings } from "../../../services/manager/personas/launch-check.ts";
+import { groupFindings } from "../../../shared/agents/programs/launch-check.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import type { AgentInfo, PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";

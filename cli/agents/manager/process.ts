@@ -2,14 +2,14 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { programPath } from "../../../launcher/program-path.ts";
-import type { Register } from "../../../services/manager/remote/link.ts";
-import type { RemoteSettings } from "../../../services/manager/remote/manager.ts";
 import {
+  type Register,
+  type RemoteSettings,
   type ManagerMessage,
   type RegisterReply,
   type SentError,
   toSentError,
-} from "../../../services/manager/remote/messages.ts";
+} from "../../../shared/agents/manager-process.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";

@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import type { Register } from "../../../services/manager/remote/link.ts";
+import type { Register } from "../../../shared/agents/manager-process.ts";
 import {
   type ExchangeAt,
   exchangeResponseError,

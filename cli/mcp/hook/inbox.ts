@@ -1,6 +1,6 @@
 /** Finds out which messages wait for an agent: from its `cotal mcp` if one runs, and otherwise from the space. */
 import { runningStack } from "../../../launcher/stack-record.ts";
-import { senderFilter } from "../../../services/manager/runner/turns/accept.ts";
+import { senderFilter } from "../../../shared/agents/files/accept-from.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import type { Freshness, Unread, UnreadReport } from "../../../shared/mcp/unread.ts";

@@ -1,18 +1,14 @@
 /** Infers a project's test command. It chooses the same tools as the setup of a worktree. */
 import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
-import { findProgram, readText, upwards } from "../../../services/manager/workspace/setup/files.ts";
-import {
-  choosePackageManager,
-  readManifest,
-  workspaceRoot,
-} from "../../../services/manager/workspace/setup/node-project.ts";
+import { findProgram, readText, upwards } from "../../../shared/agents/projects/files.ts";
+import { choosePackageManager, readManifest, workspaceRoot } from "../../../shared/agents/projects/node-project.ts";
 import {
   TEST_FILE,
   activeEnvironment,
   usesUv,
   virtualEnvironmentIn,
-} from "../../../services/manager/workspace/setup/python-project.ts";
+} from "../../../shared/agents/projects/python-project.ts";
 import { tryListFolder, tryReadFile } from "../../../shared/core/files.ts";
 import { shellQuote } from "../../core/own-command.ts";
 

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { launcherPaths } from "../../../launcher/state-folder.ts";
-import { commandFiles, installedCommandFile } from "../../../services/manager/workspace/open.ts";
+import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
 import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";

@@ -1,6 +1,6 @@
 /** Where an agent is in its chain of fallbacks, and which persona is next. */
 import type { Persona } from "../../../shared/agents/files/persona.ts";
-import { withFallback } from "../personas/fallback.ts";
+import { withFallback } from "../../../shared/agents/programs/fallback.ts";
 import type { Launch } from "../runner/control/protocol.ts";
 import type { AgentRecord, Fallback } from "./agent-files.ts";
 

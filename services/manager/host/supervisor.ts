@@ -17,7 +17,7 @@ import {
   toCotalError,
 } from "../../../shared/core/contract/errors.ts";
 import { dashForm } from "../../../shared/core/contract/principals.ts";
-import { checkLaunch } from "../runner/control/handle.ts";
+import { checkLaunch } from "../../../shared/agents/programs/find.ts";
 import type { Failure } from "../runner/control/protocol.ts";
 import { readTranscript, shorten } from "../runner/transcript.ts";
 import type { AgentRecord, End } from "./agent-files.ts";

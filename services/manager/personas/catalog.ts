@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { DO_COPY } from "../../../shared/agents/contract/persona-label.ts";
+import { DO_COPY, CANDIDATE_PREFIX } from "../../../shared/agents/contract/persona-label.ts";
 import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { toPersonaName } from "../../../shared/agents/files/subagent-fields.ts";
@@ -13,9 +13,10 @@ import type { LaunchCheck, PersonaInfo } from "../../../shared/agents/contract/m
 import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { HostState } from "../shared-state.ts";
-import { directoryInWorkspace, parseStoredPersona } from "./defined.ts";
-import type { FindPersona } from "./fallback.ts";
-import { checkPersona } from "./launch-check.ts";
+import { directoryInWorkspace } from "./defined.ts";
+import { parseStoredPersona } from "../../../shared/agents/files/defined-persona.ts";
+import type { FindPersona } from "../../../shared/agents/programs/fallback.ts";
+import { checkPersona } from "../../../shared/agents/programs/launch-check.ts";
 
 export type LoadedPersona = Pick<PersonaInfo, "source" | "version" | "warnings"> & { readonly persona: Persona };
 
@@ -35,8 +36,6 @@ export type CatalogHost = { readonly workspace: string; readonly homes?: string 
 
 type Checker = CatalogHost & { readonly find: FindPersona };
 
-/** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
-export const CANDIDATE_PREFIX = "_candidate_";
 const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */

@@ -1,45 +1,10 @@
-/** Personas that clients define. Unlike a file on the host, they must not choose what the manager executes. */
+/** Stores the personas that clients define, and keeps their directories inside the workspace. */
 import { realpathSync, statSync } from "node:fs";
 import { isAbsolute, relative, resolve, sep } from "node:path";
-import { type ParsedPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SharedState } from "../shared-state.ts";
-
-const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "mcpServers", "capabilities", "owner"] as const;
-/** Limits per owner, whose definitions are stored in one record. */
-export const MAX_PERSONAS = 100;
-export const MAX_TOTAL_KIB = 512;
-
-export const parseDefinedPersona = (text: string, file: string): ParsedPersona =>
-  withoutFileOnlyFields(parsePersona(text, file), file);
-
-/** Earlier releases stored definitions that have `mcpServers`, and ignored that field. */
-export function parseStoredPersona(text: string, file: string): ParsedPersona {
-  const {
-    persona: { mcpServers, ...persona },
-    warnings,
-  } = parsePersona(text, file);
-  const ignored =
-    mcpServers === undefined ? [] : [`${file}: mcpServers: has an effect only in a file on the manager's host`];
-  return withoutFileOnlyFields({ persona, warnings: [...warnings, ...ignored] }, file);
-}
-
-/** Throws if the persona has one. */
-function withoutFileOnlyFields(parsed: ParsedPersona, file: string): ParsedPersona {
-  const { persona } = parsed;
-  const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
-  if (persona.permissions === "allow") forbidden.push("permissions: allow");
-  if (persona.permissionRules?.some(({ decision }) => decision === "allow") === true) {
-    forbidden.push("permissionRules that allow");
-  }
-  if (forbidden.length === 0) return parsed;
-  throw notExecuted(
-    ErrorCode.PermissionDenied,
-    `${file}: only a persona file on the manager's host may set ${forbidden.join(", ")}`,
-    "remove these settings, or put the file in the manager's persona directory",
-  );
-}
+import { MAX_PERSONAS, MAX_TOTAL_KIB } from "../../../shared/agents/files/defined-persona.ts";
 
 /** Stores a definition, or removes it if `text` is null. Returns whether anything changed. */
 export async function storePersona(

@@ -17,12 +17,10 @@ import {
 import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
-import type { Registration, RegistrationStep } from "../../../shared/identity/contract/authorities.ts";
+import type { Registration } from "../../../shared/identity/contract/authorities.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import { renewalInterval } from "../../../shared/core/keys/lifetimes.ts";
-
-/** Sends one step to the auth service, with the credentials that this kind of manager needs. */
-export type Register = (step: RegistrationStep) => Promise<Registration>;
+import type { Register } from "../../../shared/agents/manager-process.ts";
 
 export type LinkOptions = {
   readonly broker: Pick<ConnectOptions, "servers" | "tls">;

@@ -5,9 +5,14 @@
 import { once } from "node:events";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import { CotalError, toCotalError } from "../../../shared/core/contract/errors.ts";
-import type { Register } from "./link.ts";
-import { type RemoteSettings, runRemoteManager } from "./manager.ts";
-import { type ManagerMessage, type RegisterReply, toSentError } from "./messages.ts";
+import {
+  type Register,
+  type RemoteSettings,
+  type ManagerMessage,
+  type RegisterReply,
+  toSentError,
+} from "../../../shared/agents/manager-process.ts";
+import { runRemoteManager } from "./manager.ts";
 
 const stopping = new AbortController();
 process.on("SIGTERM", () => stopping.abort());

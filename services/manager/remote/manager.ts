@@ -8,20 +8,12 @@ import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { PEER_CLUSTER } from "../../../shared/agents/contract/remote.ts";
 import { handlersOf, serveEndpoint } from "../../../shared/endpoints/server/serve.ts";
 import { type HostApi, runHostOperation } from "../host-api.ts";
-import type { HostSettings } from "../host/context.ts";
 import { lockDirectory, stopUnadoptedRunners } from "../instance.ts";
 import { instanceReads } from "../instance-reads.ts";
 import { operationsWithoutExecution, refuseExecution } from "../no-execution.ts";
 import { type Hosting, startRemoteHosting } from "./hosting.ts";
 import { Link, type LinkOptions } from "./link.ts";
-
-export type RemoteSettings = {
-  readonly space: string;
-  /** `nats://host:port` or `tls://host:port`. */
-  readonly server: string;
-  /** Absent for a manager that runs no agents. */
-  readonly hosting?: HostSettings;
-};
+import type { RemoteSettings } from "../../../shared/agents/manager-process.ts";
 
 export type RemoteOptions = RemoteSettings &
   Pick<LinkOptions, "register" | "onProblem" | "renewMs"> & {

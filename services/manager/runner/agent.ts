@@ -14,7 +14,7 @@ import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
 import { openToolSocket } from "./tools/socket.ts";
-import { notAcceptedError, senderFilter } from "./turns/accept.ts";
+import { notAcceptedError, senderFilter } from "../../../shared/agents/files/accept-from.ts";
 import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
 import { createPermissions } from "./turns/permissions.ts";

@@ -1,7 +1,7 @@
 /** What the parts of a runner process share. */
 import type { AttachFrame, Commands, RunnerInput, Timings } from "./control/protocol.ts";
 import type { ReplyStream } from "./control/socket.ts";
-import type { Preset } from "./presets/preset.ts";
+import type { Preset } from "../../../shared/agents/programs/presets/preset.ts";
 import type { StatusBoard } from "./status.ts";
 import type { Transcript } from "./transcript.ts";
 

@@ -12,7 +12,7 @@ import { DEFAULT_TIMINGS, type Failure, type RunnerInput } from "./control/proto
 import { serveControl, toFailure } from "./control/socket.ts";
 import { lastOutput, startChild } from "./drivers/child.ts";
 import { parseOwn, socketPath } from "./files.ts";
-import { PRESETS, presetWarnings } from "./presets.ts";
+import { PRESETS, presetWarnings } from "../../../shared/agents/programs/presets.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";

@@ -8,7 +8,7 @@ import type { Commands } from "./commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
 import { type Git, GitError, withWorktreeList } from "./git.ts";
 import type { Remotes } from "./forge/remotes.ts";
-import type { Shell } from "./shell.ts";
+import type { Shell } from "../../../shared/agents/projects/shell.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
 import type { Copy } from "../sandbox/worktree.ts";
 

@@ -7,7 +7,7 @@ import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
 import type { ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { ExecResult } from "../../../shared/agents/contract/workspace.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { isOnPath } from "../runner/command.ts";
+import { isOnPath } from "../../../shared/agents/programs/find.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { type OutputTail, endOf } from "./output.ts";
 import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";

@@ -1,6 +1,6 @@
 /** The environment of the processes in a workspace: that of an agent without a preset's variables. */
 import type { Persona } from "../../../shared/agents/files/persona.ts";
-import { agentEnvironment } from "../runner/environment.ts";
+import { agentEnvironment } from "../../../shared/agents/programs/environment.ts";
 
 const PLAIN: Persona = {
   name: "command",

@@ -2,7 +2,7 @@
 import pLimit from "p-limit";
 import { OLD_WORKTREE_FOLDER } from "../../../shared/agents/files/worktree-folder.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { findExecutable } from "../runner/command.ts";
+import { findExecutable } from "../../../shared/agents/programs/find.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { endOf } from "./output.ts";
 import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";

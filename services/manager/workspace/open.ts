@@ -1,6 +1,5 @@
 /** Opens a manager's workspace, with its worktrees, commands and jobs. */
 import { join } from "node:path";
-import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import type { AgentUsers } from "../host/users.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
@@ -12,10 +11,11 @@ import type { ForgeSettings } from "./forge/settings.ts";
 import { Git } from "./git.ts";
 import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes.ts";
-import { readShell } from "./shell.ts";
+import { readShell } from "../../../shared/agents/projects/shell.ts";
 import { worktreeRecords } from "./worktree-records.ts";
 import { Worktrees } from "./worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
+import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
 
 export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;
@@ -28,21 +28,6 @@ export type WorkspaceSettings = ForgeSettings & {
   readonly log: Log;
   readonly telemetry?: Telemetry;
 };
-
-/**
- * Lists the files that may declare commands. A command can ask for the manager's environment variables, so if agents
- * are isolated from the manager, the workspace counts only if the personas are there too.
- */
-export function commandFiles(
-  { workspace, personas }: Pick<WorkspaceSettings, "workspace" | "personas">,
-  isolatesAgents: boolean,
-): string[] {
-  const trustsWorkspace = !isolatesAgents || join(personas, "/").startsWith(join(workspace, "/"));
-  return [personas, ...(trustsWorkspace ? [workspace] : [])].map((directory) => join(directory, TEAM_FILE));
-}
-
-/** The file in a manager's data directory in which `cotal do` declares the command `name`. */
-export const installedCommandFile = (data: string, name: string): string => join(data, "commands", `${name}.yaml`);
 
 export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees: Worktrees; readonly jobs: Jobs } {
   const { data, workspace, users, closing, log } = settings;

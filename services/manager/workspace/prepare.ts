@@ -12,7 +12,7 @@ import { gitCommand } from "./git.ts";
 import { digestInstalled, editedEntries } from "./installed.ts";
 import type { Copy } from "../sandbox/worktree.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./setup/index.ts";
-import type { Site, Variables } from "./setup/site.ts";
+import type { Site, Variables } from "../../../shared/agents/projects/site.ts";
 import { shellEnvironment } from "./worktree-environment.ts";
 import type { Preparation } from "./worktree-records.ts";
 

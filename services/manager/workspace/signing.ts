@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type Git, GitError } from "./git.ts";
 import { endOf } from "./output.ts";
-import { SIGNING_VARIABLES } from "./shell.ts";
+import { SIGNING_VARIABLES } from "../../../shared/agents/projects/shell.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 
 export type Signer = Pick<WorktreeRecord, "repository" | "shell"> & {

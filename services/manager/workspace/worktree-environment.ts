@@ -1,8 +1,8 @@
 /** The environment of the agents, commands and hooks in a worktree. None of its search paths leads to the checkout. */
 import { delimiter, isAbsolute, join, relative } from "node:path";
-import { isToolchainVariable } from "../runner/environment.ts";
+import { isToolchainVariable } from "../../../shared/agents/programs/environment.ts";
 import { isWithin, realPath } from "../../../shared/agents/sandbox/mounts.ts";
-import type { Variables } from "./setup/site.ts";
+import type { Variables } from "../../../shared/agents/projects/site.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 
 export type WorktreeSettings = Pick<WorktreeRecord, "repository" | "path" | "shell" | "variables">;

@@ -8,7 +8,7 @@ import type { WorktreeRef } from "../../../shared/agents/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
-import { Shell } from "./shell.ts";
+import { Shell } from "../../../shared/agents/projects/shell.ts";
 
 export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
 export type Worktree = z.infer<typeof Worktree>;
@@ -41,7 +41,7 @@ const Preparation = z
   .object({
     /** What the setup did, for people. */
     setup: z.array(z.string()),
-    /** What the setup adds to the environment. See `setup/site.ts`. */
+    /** What the setup adds to the environment. See `../../../shared/agents/projects/site.ts`. */
     variables: z.record(z.string(), z.string()),
     /** Whether the command `setup` creates more than dependencies, so that any tracked file may be its input. */
     builds: z.boolean(),

@@ -11,3 +11,6 @@ export function agentLabel(name: string, others: readonly string[] = []): string
   const label = withoutSuffix(name);
   return others.some((other) => other !== name && withoutSuffix(other) === label) ? name : label;
 }
+
+/** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
+export const CANDIDATE_PREFIX = "_candidate_";

@@ -148,3 +148,6 @@ export type Persona = PersonaFields & {
   /** Front matter that Cotal does not interpret. */
   readonly metadata: Readonly<Record<string, string>>;
 };
+
+/** Stops agents that keep prompting each other. It does not apply to the preset `scripted`, which costs nothing. */
+export const DEFAULT_TURNS_PER_HOUR = 300;

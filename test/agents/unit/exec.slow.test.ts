@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { commandFiles } from "../../../services/manager/workspace/open.ts";
+import { commandFiles } from "../../../shared/agents/files/command-files.ts";
 import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
 import { identify } from "../../../shared/daemon/process/process-identity.ts";
 import { MAX_GOAL_BYTES } from "../../../shared/actions/contract/goal.ts";

@@ -1,6 +1,6 @@
 /** Which fallbacks a persona gets, and what they may change. */
 import { expect, test } from "vitest";
-import { resolveFallbacks, withFallback } from "../../../services/manager/personas/fallback.ts";
+import { resolveFallbacks, withFallback } from "../../../shared/agents/programs/fallback.ts";
 import { explainError, isQuotaEnd } from "../../../services/manager/runner/drivers/vendors.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { type LaunchHost, checkPersona } from "../../../services/manager/personas/launch-check.ts";
-import { PROGRAMS } from "../../../services/manager/runner/programs.ts";
+import { type LaunchHost, checkPersona } from "../../../shared/agents/programs/launch-check.ts";
+import { PROGRAMS } from "../../../shared/agents/programs/programs.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { present } from "../../support/named.ts";

@@ -22,7 +22,7 @@ import {
   findLeaks,
   installDependencies,
 } from "../../../services/manager/workspace/setup/index.ts";
-import type { Site } from "../../../services/manager/workspace/setup/site.ts";
+import type { Site } from "../../../shared/agents/projects/site.ts";
 import { type Files, createRepository, git, writeFiles } from "../../support/repository.ts";
 
 /** `ROOT` in a file stands for the directory that holds the checkout and the worktree. */

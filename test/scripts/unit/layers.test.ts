@@ -68,6 +68,13 @@ describe("the layer check", () => {
       `import { x } from "shared/pools/client.ts";`,
       /upwards/,
     ],
+    ["cli importing the manager", "cli/a.ts", `import { x } from "services/manager/runner/a.ts";`, /CLI may not/],
+    [
+      "cli importing a type of the manager",
+      "cli/a.ts",
+      `import type { X } from "services/manager/a.ts";`,
+      /CLI may not/,
+    ],
     ["a daemon importing another", "services/auth/a.ts", `import { x } from "../delivery/a.ts";`, /sideways/],
     ["a client importing a server", "shared/pools/client.ts", `import { x } from "./server/a.ts";`, /server code/],
     ["rows importing the broker", "shared/pools/rows.ts", `import { x } from "shared/core/broker/a.ts";`, /no I.O/],

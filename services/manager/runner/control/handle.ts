@@ -21,7 +21,8 @@ import {
   watchProcess,
 } from "../../../../shared/daemon/process/process-identity.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { basicEnvironment, prepareCommand } from "../command.ts";
+import { prepareCommand } from "../command.ts";
+import { basicEnvironment } from "../../../../shared/agents/programs/environment.ts";
 import { killLeftovers, signalEach } from "../descendants.ts";
 import { signalGroup } from "../drivers/child.ts";
 import {
@@ -38,7 +39,6 @@ import { runnerProgram } from "../../../../shared/agents/programs/manager-progra
 import type { AttachFrame, Commands, Launch, RunnerInput, RunnerStatus } from "./protocol.ts";
 import { fromFailure, request } from "./socket.ts";
 
-export { checkLaunch } from "../command.ts";
 export { notifyRetired } from "../turns/retire.ts";
 
 type Result<Op extends keyof Commands> = Awaited<ReturnType<Commands[Op]>>;

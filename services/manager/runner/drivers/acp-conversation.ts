@@ -11,11 +11,11 @@ import {
   type SessionConfigOption,
 } from "@agentclientprotocol/sdk";
 import type { RunnerContext } from "../context.ts";
-import { cannotAskWarning } from "../presets.ts";
-import { mustAsk } from "../presets/preset.ts";
+import { cannotAskWarning } from "../../../../shared/agents/programs/presets.ts";
+import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { Store } from "../turns/store.ts";
 import type { UsageMeter } from "./acp-usage.ts";
-import { at, explainError } from "./vendors.ts";
+import { explainError } from "./vendors.ts";
 import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
 
 export type Conversations = {

@@ -8,7 +8,8 @@ import type { ClientContext } from "@agentclientprotocol/sdk";
 import type { Transcript } from "../transcript.ts";
 import type { TurnUpdates } from "./acp-updates.ts";
 import type { Steered } from "./driver.ts";
-import { at, explainError } from "./vendors.ts";
+import { explainError } from "./vendors.ts";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 
 export type Prompted = {
   readonly sessionId: string;

@@ -3,7 +3,7 @@ import type { PlanEntry, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { Transcript } from "../transcript.ts";
 import { describeChange } from "../turns/tool-call-text.ts";
 import { diffsOf, textsOf } from "../turns/tool-call.ts";
-import { at } from "./vendors.ts";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 
 const STREAM_DELAY_MS = 250;
 const MAX_PENDING_LENGTH = 256 * 1024;

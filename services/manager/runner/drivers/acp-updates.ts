@@ -4,12 +4,12 @@ import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { collectText } from "../long-text.ts";
-import { mustAsk } from "../presets/preset.ts";
+import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
 import { CHANGES_FILES } from "../turns/rules.ts";
 import { diffsOf } from "../turns/tool-call.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
 import type { Activity } from "./driver.ts";
-import { at, isWork, tokensOf } from "./vendors.ts";
+import { isWork, tokensOf } from "./vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
 const INPUT_WAIT_MS = 2000;

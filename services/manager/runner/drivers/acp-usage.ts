@@ -10,7 +10,8 @@ import { claudeTokens, savedClaudeTotals } from "../presets/claude-usage.ts";
 import type { StatusBoard } from "../status.ts";
 import { countTokens } from "../turns/limits.ts";
 import type { Store } from "../turns/store.ts";
-import { at, explainError } from "./vendors.ts";
+import { explainError } from "./vendors.ts";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 
 /** An agent uses one conversation, and at times tries a new one beside it. */
 const MAX_CONVERSATIONS = 16;

@@ -16,7 +16,7 @@ import { pause } from "../../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import { CLAUDE_MESSAGE } from "../presets/claude-usage.ts";
-import { PROGRAMS } from "../programs.ts";
+import { PROGRAMS } from "../../../../shared/agents/programs/programs.ts";
 import { hasSwitched, readHistory, takeOver } from "../resume.ts";
 import { outputRecorder } from "../transcript.ts";
 import { baseInstructions, withoutMentions } from "../turns/prompts.ts";

@@ -1,9 +1,8 @@
 /** Reads what ACP leaves to each vendor: the cause of an error or an early stop, token counts, and which tool wants permission. */
 import type { PromptResponse } from "@agentclientprotocol/sdk";
 import type { ConditionCode } from "./driver.ts";
-
-/** The name of our MCP server in Gemini CLI, if a repository has a server named `cotal`. */
-export const OTHER_SERVER_NAME = "cotal-runner";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
+import { OTHER_SERVER_NAME } from "../../../../shared/agents/programs/presets/gemini.ts";
 
 /** ACP's JSON-RPC error code for a missing sign-in. */
 const AUTH_REQUIRED = -32000;
@@ -55,11 +54,6 @@ export type Explained = {
   /** Set if the conversation can take no more prompts. */
   readonly conversation?: "full" | "ended" | undefined;
 };
-
-/** Reads a nested field of a vendor's JSON. */
-export function at(value: unknown, ...path: string[]): unknown {
-  return path.reduce<unknown>((inner, key) => (inner instanceof Object ? Reflect.get(inner, key) : undefined), value);
-}
 
 export function explainError(error: unknown): Explained {
   const code = at(error, "code");

@@ -2,31 +2,12 @@
  * The MCP servers of a persona. Agent programs put a server's settings in process arguments and in their own logs, so
  * they are told only to run `main.ts`, which fetches the settings from the runner.
  */
-import { type McpServer, expandVariables } from "../../../../shared/agents/files/mcp-servers.ts";
-import type { Persona } from "../../../../shared/agents/files/persona.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AgentCommand, Launch } from "../control/protocol.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-
-/** Replaces the variables in each server's `env`. Throws if the manager lacks one. */
-export function resolveServers({ name, mcpServers = {} }: Persona, env: NodeJS.ProcessEnv): Record<string, McpServer> {
-  const valueOf = (variable: string, fallback?: string): string => {
-    const value = env[variable] || fallback;
-    if (value !== undefined) return value;
-    const message = `cannot start ${name}: ${variable} is not set in the manager's environment`;
-    throw notExecuted(ErrorCode.FailedPrecondition, message, "set it and restart the space");
-  };
-  const resolve = (server: McpServer): McpServer => {
-    const values = Object.entries(server.env ?? {}).map(
-      ([key, text]) => [key, expandVariables(text, valueOf)] as const,
-    );
-    return { ...server, env: Object.fromEntries(values) };
-  };
-  return Object.fromEntries(Object.entries(mcpServers).map(([key, server]) => [key, resolve(server)]));
-}
+import { resolveServers } from "../../../../shared/agents/programs/find.ts";
 
 export function serverCommands(
   dir: string,

@@ -9,8 +9,9 @@ import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
 import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
 import type { RunnerContext } from "../context.ts";
-import { at, sumOfCounts } from "../drivers/vendors.ts";
-import { configPath } from "../environment.ts";
+import { sumOfCounts } from "../drivers/vendors.ts";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
+import { configPath } from "../../../../shared/agents/programs/environment.ts";
 import { AgentFile } from "../files.ts";
 
 /** The notification that `emitRawSDKMessages` turns on. */

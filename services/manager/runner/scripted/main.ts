@@ -9,7 +9,8 @@ import type {
 } from "@agentclientprotocol/sdk";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { openPeer, toolCaller } from "./json-rpc.ts";
-import { type Abilities, EDIT_OPTION, type Line, respond } from "./script.ts";
+import { type Abilities, type Line, respond } from "./script.ts";
+import { EDIT_OPTION } from "../../../../shared/agents/programs/programs.ts";
 import { agentLabel } from "../../../../shared/agents/contract/persona-label.ts";
 
 const sessionId = "scripted";

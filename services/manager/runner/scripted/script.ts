@@ -19,8 +19,6 @@ export type Abilities = {
   readonly sleep: (ms: number) => Promise<void>;
 };
 
-/** The launch option with which `cotal do` lets the agent write `EDITED_FILE`. */
-export const EDIT_OPTION = "edit-for-cotal-do";
 const EDITED_FILE = "SCRIPTED.md";
 const HELP = 'Try "ask NAME QUESTION", "post CHANNEL TEXT", "work 10" or "run npm test".';
 const SAMPLE_PLAN = [

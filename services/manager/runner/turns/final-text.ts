@@ -1,7 +1,7 @@
 /** Answers the messages that a turn has handled, with its final text or a notice. */
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { PromptResult } from "../drivers/driver.ts";
-import type { Preset } from "../presets/preset.ts";
+import type { Preset } from "../../../../shared/agents/programs/presets/preset.ts";
 import { sendAutomatic, sendNotice } from "./replies.ts";
 import type { Request } from "./store.ts";
 

@@ -1,10 +1,8 @@
 /** Limits on turns per hour and tokens per day, over sliding windows that survive a restart. */
-import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import { type Persona, DEFAULT_TURNS_PER_HOUR } from "../../../../shared/agents/files/persona.ts";
 import type { StoredState, Usage } from "./store.ts";
 
 const HOUR_MS = 3_600_000;
-/** Stops agents that keep prompting each other. It does not apply to the preset `scripted`, which costs nothing. */
-export const DEFAULT_TURNS_PER_HOUR = 300;
 const BUCKETS_PER_WINDOW = 60;
 
 type Counters = Pick<StoredState, "turns" | "tokens">;

@@ -8,7 +8,7 @@
 import type { Diff, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { structuredPatch } from "diff";
 import { isObject } from "../../../../shared/core/contract/json.ts";
-import { at } from "../drivers/vendors.ts";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { Redactor } from "../secrets/redact.ts";
 import { type CallFacts, diffsOf } from "./tool-call.ts";
 

@@ -2,7 +2,7 @@
 import type { Diff, ToolCallUpdate, ToolKind } from "@agentclientprotocol/sdk";
 import type { PresetName } from "../../../../shared/agents/files/persona.ts";
 import { isObject } from "../../../../shared/core/contract/json.ts";
-import { at } from "../drivers/vendors.ts";
+import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 
 export type CallFacts = {
   readonly kind: ToolKind;

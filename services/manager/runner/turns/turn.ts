@@ -14,7 +14,7 @@ import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/co
 import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
-import type { SenderFilter } from "./accept.ts";
+import type { SenderFilter } from "../../../../shared/agents/files/accept-from.ts";
 import { type Exchanges, contextIdOf, nextInExchange } from "./exchanges.ts";
 import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";

@@ -1,9 +1,15 @@
 /** Cargo packages and workspaces. */
 import { join } from "node:path";
 import { tryListFolder } from "../../../../shared/core/files.ts";
-import { enclosing, findProgram, projectDirectories, readText, userDirectory } from "./files.ts";
+import {
+  enclosing,
+  findProgram,
+  projectDirectories,
+  readText,
+  userDirectory,
+} from "../../../../shared/agents/projects/files.ts";
 import { copyIgnored, ignoredAmong, once, tryCopy } from "./run.ts";
-import type { Ecosystem, Site } from "./site.ts";
+import type { Ecosystem, Site } from "../../../../shared/agents/projects/site.ts";
 
 const packages = (site: Site): string[] => projectDirectories(site, /^Cargo\.toml$/);
 

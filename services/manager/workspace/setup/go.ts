@@ -3,9 +3,9 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
-import { enclosing, findProgram, nearestOf, projectDirectories } from "./files.ts";
+import { enclosing, findProgram, nearestOf, projectDirectories } from "../../../../shared/agents/projects/files.ts";
 import { copyIgnored } from "./run.ts";
-import type { Ecosystem, Site, Variables } from "./site.ts";
+import type { Ecosystem, Site, Variables } from "../../../../shared/agents/projects/site.ts";
 
 const modules = (site: Site): string[] =>
   findProgram(site.shell, "go") === undefined ? [] : projectDirectories(site, /^go\.mod$/);

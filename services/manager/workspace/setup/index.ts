@@ -1,12 +1,12 @@
 /** Prepares a worktree's dependencies, and checks that its tests use its own code. */
 import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
 import { cargo } from "./cargo.ts";
-import { digestFiles, trackedFiles } from "./files.ts";
+import { digestFiles, trackedFiles } from "../../../../shared/agents/projects/files.ts";
 import { go } from "./go.ts";
 import { node } from "./node.ts";
 import { python } from "./python.ts";
 import { findReferences } from "./references.ts";
-import type { Setup, Site, Variables } from "./site.ts";
+import type { Setup, Site, Variables } from "../../../../shared/agents/projects/site.ts";
 
 export { copyFromCheckout, forgetSetup } from "./run.ts";
 

@@ -4,10 +4,16 @@ import { dirname, join, relative } from "node:path";
 import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
 import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
-import { isInCheckout, readText, tryRealPath, upwards } from "./files.ts";
-import { type NodeProject, type Package, dependenciesOf, nodeProjects, withoutHookInstallers } from "./node-project.ts";
+import { isInCheckout, readText, tryRealPath, upwards } from "../../../../shared/agents/projects/files.ts";
+import {
+  type NodeProject,
+  type Package,
+  dependenciesOf,
+  nodeProjects,
+  withoutHookInstallers,
+} from "../../../../shared/agents/projects/node-project.ts";
 import { copy, ignoredAmong, runScript } from "./run.ts";
-import type { Site } from "./site.ts";
+import type { Site } from "../../../../shared/agents/projects/site.ts";
 
 const HOOK_INSTALLER = /husky|lefthook|git-?hooks|hooksPath|pre-commit|install[-_:]?hooks|hooks[-_:]?install|is-ci/i;
 

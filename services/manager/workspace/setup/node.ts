@@ -13,7 +13,7 @@ import {
   trackedFiles,
   upwards,
   userDirectory,
-} from "./files.ts";
+} from "../../../../shared/agents/projects/files.ts";
 import {
   type NodeProject,
   TOOLS,
@@ -22,9 +22,9 @@ import {
   nodeProjects,
   readManifest,
   withoutHookInstallers,
-} from "./node-project.ts";
+} from "../../../../shared/agents/projects/node-project.ts";
 import { DECLARE_SETUP, ignoreDirectories, once, requireSuccess, runScript, tryCopy } from "./run.ts";
-import type { Ecosystem, Setup, Site, Variables } from "./site.ts";
+import type { Ecosystem, Setup, Site, Variables } from "../../../../shared/agents/projects/site.ts";
 
 const NODE_FILES =
   /^(?:package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-(?:lock|workspace)\.yaml|yarn\.lock|bun\.lockb?|\.npmrc|\.yarnrc(?:\.yml)?|\.pnpmfile\.cjs|.+\.patch)$/;

@@ -15,7 +15,7 @@ import {
   readText,
   trackedFiles,
   tryRealPath,
-} from "./files.ts";
+} from "../../../../shared/agents/projects/files.ts";
 import {
   type Module,
   PYTHON_FILES,
@@ -25,10 +25,10 @@ import {
   pythonProjects,
   usesUv,
   virtualEnvironmentIn,
-} from "./python-project.ts";
+} from "../../../../shared/agents/projects/python-project.ts";
 import { CREATE_OVERLAY, LIST_MISSING, LOCATE_MODULES, PUT_SOURCE_FIRST } from "./python-scripts.ts";
 import { DECLARE_SETUP, copy, copyIgnored, ignoreDirectories, once, requireSuccess, runScript } from "./run.ts";
-import type { Ecosystem, RunOptions, Setup, Site } from "./site.ts";
+import type { Ecosystem, RunOptions, Setup, Site } from "../../../../shared/agents/projects/site.ts";
 
 const NEXT = `activate a working virtual environment, or ${DECLARE_SETUP}`;
 const RELOCATED = String.raw`/pyvenv\.cfg$|/bin/[^/]+$|/site-packages/(?:[^/]+\.(?:pth|egg-link)|_[^/]+\.py|[^/]+/direct_url\.json)$`;

@@ -2,8 +2,8 @@
 import { lstatSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
-import { isInCheckout, projectDirectories, readText, tryRealPath } from "./files.ts";
-import type { Site } from "./site.ts";
+import { isInCheckout, projectDirectories, readText, tryRealPath } from "../../../../shared/agents/projects/files.ts";
+import type { Site } from "../../../../shared/agents/projects/site.ts";
 
 const SETTINGS =
   /^(?:go\.(?:mod|work)|Cargo\.toml|(?:GNUm|M|m)akefile|[Jj]ustfile|package\.json|pnpm-workspace\.yaml|tsconfig\.json|(?:jest|vite|vitest)\.config\.\w+|pyproject\.toml|setup\.cfg|(?:pytest|tox)\.ini|conftest\.py)$/;

@@ -5,8 +5,8 @@ import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import type { CopyRequest } from "../../runner/copy/main.ts";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-import { readText } from "./files.ts";
-import type { RunOptions, Site } from "./site.ts";
+import { readText } from "../../../../shared/agents/projects/files.ts";
+import type { RunOptions, Site } from "../../../../shared/agents/projects/site.ts";
 
 const QUOTED_CHARACTERS = 1200;
 const MAX_RECORD_BYTES = 4096;

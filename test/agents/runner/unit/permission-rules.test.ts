@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { colourDiff } from "../../../../cli/core/output/diff.ts";
-import { parseDefinedPersona } from "../../../../services/manager/personas/defined.ts";
+import { parseDefinedPersona } from "../../../../shared/agents/files/defined-persona.ts";
 import { createRedactor } from "../../../../services/manager/runner/secrets/redact.ts";
 import { applyRules } from "../../../../services/manager/runner/turns/rules.ts";
 import { describeToolCall, headingOf } from "../../../../services/manager/runner/turns/tool-call-text.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { PRESETS, presetWarnings } from "../../../../services/manager/runner/presets.ts";
+import { PRESETS, presetWarnings } from "../../../../shared/agents/programs/presets.ts";
 
 function setUp() {
   const cwd = mkdtempSync(join(tmpdir(), "cotal-presets-"));

@@ -1,10 +1,10 @@
-/** Runs Codex for its ACP adapter, and changes the adapter's requests as `../codex.ts` explains. */
+/** Runs Codex for its ACP adapter, and changes the adapter's requests as `../../../../../shared/agents/programs/presets/codex.ts` explains. */
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { splitLines } from "../../../../../shared/core/async/split-lines.ts";
-import type { ProxySettings } from "./settings.ts";
+import type { ProxySettings } from "../../../../../shared/agents/programs/presets/codex-proxy-settings.ts";
 
 type Request = {
   params?: { ephemeral?: boolean; approvalPolicy?: unknown; config?: { projects?: object; features?: object } };

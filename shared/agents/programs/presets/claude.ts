@@ -5,10 +5,9 @@
  * agent that must ask does not load them. It still gets the repository's instructions and the rules that restrict it.
  */
 import { join } from "node:path";
-import type { Persona } from "../../../../shared/agents/files/persona.ts";
-import { at } from "../drivers/vendors.ts";
+import type { Persona } from "../../files/persona.ts";
+import { at, type AgentSetup, type Preset, mustAsk, projectDirectories, readVendorSettings } from "./preset.ts";
 import { configPath } from "../environment.ts";
-import { type AgentSetup, type Preset, mustAsk, projectDirectories, readVendorSettings } from "./preset.ts";
 
 const OWN_TOOLS = "mcp__cotal";
 
@@ -19,7 +18,7 @@ export const claude: Preset = {
   configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
   sessionMeta: (setup) => ({
     claudeCode: {
-      // For the totals that `claude-usage.ts` reads.
+      // For the totals that the runner's `claude-usage.ts` reads.
       emitRawSDKMessages: [{ type: "result" }],
       options: {
         allowedTools: [OWN_TOOLS],

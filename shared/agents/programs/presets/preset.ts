@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
-import type { Persona } from "../../../../shared/agents/files/persona.ts";
-import { readTextFile } from "../../../../shared/core/text-file.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
+import type { Persona } from "../../files/persona.ts";
+import { readTextFile } from "../../../core/text-file.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
+import { isObject, parseJson } from "../../../core/contract/json.ts";
 
 export type Environment = Readonly<Record<string, string>>;
 
@@ -94,3 +94,8 @@ export const cannotEnforce = ({ name, permissions }: Persona, why: string): Cota
     `cannot start ${name} with permissions: ${permissions}, because ${why}`,
     "change that file, or set permissions: allow in the persona",
   );
+
+/** Reads a nested field of a vendor's JSON. */
+export function at(value: unknown, ...path: string[]): unknown {
+  return path.reduce<unknown>((inner, key) => (inner instanceof Object ? Reflect.get(inner, key) : undefined), value);
+}

@@ -1,6 +1,6 @@
 /** The persona's `acceptFrom`: whose text may reach the model. */
-import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { DERIVED_OWNER_TOKEN } from "../../../../shared/core/contract/grammar.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { DERIVED_OWNER_TOKEN } from "../../core/contract/grammar.ts";
 
 export type SenderFilter = (sender: string) => boolean;
 

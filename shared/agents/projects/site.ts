@@ -1,5 +1,5 @@
 /** Describes a worktree to the code that prepares its dependencies. */
-import type { ExecResult } from "../../../../shared/agents/contract/workspace.ts";
+import type { ExecResult } from "../contract/workspace.ts";
 
 export type Variables = Readonly<Record<string, string>>;
 
@@ -45,7 +45,7 @@ export type Setup = {
   readonly variables: Variables;
 };
 
-/** The parts of `index.ts` for one language's tools. Each does nothing in a repository that does not use them. */
+/** Prepares a worktree with one language's tools. Each does nothing in a repository that does not use them. */
 export type Ecosystem = {
   /** Matches the names of manifests and lockfiles. */
   readonly files: RegExp;

@@ -5,10 +5,12 @@
  * higher rank override the repository's, its MCP servers are left out, and settings that run programs are refused.
  */
 import { join } from "node:path";
-import type { Persona } from "../../../../shared/agents/files/persona.ts";
-import { isObject } from "../../../../shared/core/contract/json.ts";
-import { OTHER_SERVER_NAME, at } from "../drivers/vendors.ts";
-import { type AgentSetup, type Preset, cannotEnforce, mustAsk, readVendorSettings } from "./preset.ts";
+import type { Persona } from "../../files/persona.ts";
+import { isObject } from "../../../core/contract/json.ts";
+import { at, type AgentSetup, type Preset, cannotEnforce, mustAsk, readVendorSettings } from "./preset.ts";
+
+/** The name of our MCP server in Gemini CLI, if a repository has a server named `cotal`. */
+export const OTHER_SERVER_NAME = "cotal-runner";
 
 const GEMINI_API = "https://generativelanguage.googleapis.com";
 const RUNS_PROGRAMS = ["hooks", "tools.discoveryCommand", "tools.callCommand", "mcp.serverCommand"];

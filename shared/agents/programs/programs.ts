@@ -1,6 +1,6 @@
 /** The agent programs that presets start: where each comes from, and what it needs from the manager's environment. */
-import type { PresetName } from "../../../shared/agents/files/persona.ts";
-import { agentVariableAdvice } from "../../../shared/core/keys/deployment.ts";
+import type { PresetName } from "../files/persona.ts";
+import { agentVariableAdvice } from "../../core/keys/deployment.ts";
 
 export type Program = {
   /** The executable, unless the persona has a `command`. */
@@ -78,3 +78,6 @@ export const installCommand = (program: Program): [string, ...string[]] => [
   "-g",
   `${program.package}@${program.version}`,
 ];
+
+/** The launch option with which `cotal do` lets the scripted agent write a file. */
+export const EDIT_OPTION = "edit-for-cotal-do";

@@ -4,7 +4,7 @@ import { join, normalize, relative } from "node:path";
 import { RE2JS } from "re2js";
 import { parse as parseYaml } from "yaml";
 import { z } from "zod";
-import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { parseJson } from "../../core/contract/json.ts";
 import { findProgram, nearestOf, projectDirectories, readText, trackedFiles, upwards } from "./files.ts";
 import type { Site, Variables } from "./site.ts";
 

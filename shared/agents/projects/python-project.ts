@@ -1,7 +1,7 @@
 /** Finds the Python projects of a repository, their modules, and the environment in which the user runs them. */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
-import { tryListFolder } from "../../../../shared/core/files.ts";
+import { tryListFolder } from "../../core/files.ts";
 import { enclosing, findProgram, projectDirectories, readText, upwards } from "./files.ts";
 import type { Site } from "./site.ts";
 

@@ -3,9 +3,9 @@
  * to the program that signs in with it, or if the persona lists it.
  */
 import { join } from "node:path";
-import { tryReadFile } from "../../../shared/core/files.ts";
-import type { Persona, PresetName } from "../../../shared/agents/files/persona.ts";
-import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
+import { tryReadFile } from "../../core/files.ts";
+import type { Persona, PresetName } from "../files/persona.ts";
+import { isObject, parseJson } from "../../core/contract/json.ts";
 import type { Environment } from "./presets/preset.ts";
 import { PROGRAMS } from "./programs.ts";
 

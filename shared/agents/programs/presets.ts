@@ -1,11 +1,11 @@
 /** How each kind of agent is started. Presets never edit the user's own settings for an agent. */
-import type { PresetName } from "../../../shared/agents/files/persona.ts";
+import type { PresetName } from "../files/persona.ts";
 import { claude } from "./presets/claude.ts";
 import { codex } from "./presets/codex.ts";
 import { gemini, qwen } from "./presets/gemini.ts";
 import { opencode } from "./presets/opencode.ts";
 import { type AgentSetup, type Preset, mustAsk } from "./presets/preset.ts";
-import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { sandboxOf } from "../sandbox/settings.ts";
 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   gemini,

@@ -1,7 +1,7 @@
 /**
  * Codex, through its ACP adapter.
  *
- * The adapter does three things that no setting prevents, so it is made to start Codex through `codex-proxy/main.ts`:
+ * The adapter does three things that no setting prevents, so it is made to start Codex through the runner's `codex-proxy`:
  * - It marks every project as trusted, which lets a repository's `.codex` approve commands and start MCP servers.
  * - It asks for a title in a second conversation, which has a peer's text and the user's own mode and MCP servers.
  * - It saves an API key as the user's login.
@@ -9,10 +9,10 @@
 import { chmodSync, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { readTextFile } from "../../../../shared/core/text-file.ts";
+import { readTextFile } from "../../../core/text-file.ts";
 import { configPath } from "../environment.ts";
-import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-import type { ProxySettings } from "./codex-proxy/settings.ts";
+import { runnerProgram } from "../manager-programs.ts";
+import type { ProxySettings } from "./codex-proxy-settings.ts";
 import {
   type AgentSetup,
   type Environment,
@@ -23,7 +23,7 @@ import {
   mustAsk,
   projectDirectories,
 } from "./preset.ts";
-import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
+import { sandboxOf } from "../../sandbox/settings.ts";
 
 const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];

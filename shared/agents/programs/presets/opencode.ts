@@ -2,8 +2,10 @@
 import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { parseOwn } from "../files.ts";
+import { parseJson } from "../../../core/contract/json.ts";
 import { type Preset, mustAsk, projectDirectories } from "./preset.ts";
+
+type OwnConfig = { model?: string; instructions?: string[] };
 
 const ASKED = ["edit", "bash", "webfetch"];
 
@@ -14,7 +16,7 @@ export const opencode: Preset = {
   hidesEarlyStops: true,
   configure: ({ persona, instructions, cwd, env, write }) => {
     const isAsking = mustAsk(persona);
-    const own = parseOwn<{ model?: string; instructions?: string[] }>(env["OPENCODE_CONFIG_CONTENT"] ?? "");
+    const own = parseJson(env["OPENCODE_CONFIG_CONTENT"] ?? "") as OwnConfig | undefined;
     // Without the repository's settings it would not read the repository's instructions either.
     const projectFiles = projectDirectories(cwd).flatMap(
       (directory) => ["AGENTS.md", "CLAUDE.md"].map((name) => join(directory, name)).find(existsSync) ?? [],
@@ -24,7 +26,7 @@ export const opencode: Preset = {
       ...(isAsking ? projectFiles : []),
       write("instructions.md", instructions),
     ];
-    const rules = parseOwn<Record<string, unknown>>(env["OPENCODE_PERMISSION"] ?? "");
+    const rules = parseJson(env["OPENCODE_PERMISSION"] ?? "") as Record<string, unknown> | undefined;
     // By default OpenCode asks for nothing.
     const asked = Object.fromEntries(ASKED.map((tool) => [tool, rules?.[tool] === "deny" ? "deny" : "ask"]));
     return {

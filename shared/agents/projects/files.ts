@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { closeSync, constants, existsSync, fstatSync, openSync, readSync, realpathSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative } from "node:path";
-import { isExecutable } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isExecutable } from "../../core/files.ts";
+import { isWithin } from "../sandbox/mounts.ts";
 import type { Site, Variables } from "./site.ts";
 
 export const MAX_LOCKFILE_BYTES = 32 * 1024 * 1024;

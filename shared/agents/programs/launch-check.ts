@@ -1,16 +1,16 @@
 /** Checks, without starting anything, whether a persona's agent could start and reach its model. */
 import { realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Persona, PresetName } from "../../../shared/agents/files/persona.ts";
-import type { LaunchCheck } from "../../../shared/agents/contract/manager-shapes.ts";
-import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import { checkLaunch, isClaudeAlias } from "../runner/command.ts";
-import { agentEnvironment, readSettings } from "../runner/environment.ts";
-import { PROGRAMS, type Program, installCommand } from "../runner/programs.ts";
+import type { Persona, PresetName } from "../files/persona.ts";
+import type { LaunchCheck } from "../contract/manager-shapes.ts";
+import { toCotalError } from "../../core/contract/errors.ts";
+import { checkLaunch, isClaudeAlias } from "./find.ts";
+import { agentEnvironment, readSettings } from "./environment.ts";
+import { PROGRAMS, type Program, installCommand } from "./programs.ts";
 import { type FindPersona, type FoundPersona, resolveFallbacks, withFallback } from "./fallback.ts";
 import { SIGN_IN_CHECKS, type SignIn } from "./sign-in.ts";
-import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
-import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { sandboxOf } from "../sandbox/settings.ts";
+import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
 
 export type LaunchFinding = LaunchCheck["findings"][number];
 

@@ -4,9 +4,9 @@
  */
 import { join } from "node:path";
 import { z } from "zod";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { tryReadFile } from "../../../shared/core/files.ts";
-import { isToolchainVariable } from "../runner/environment.ts";
+import { parseJson } from "../../core/contract/json.ts";
+import { tryReadFile } from "../../core/files.ts";
+import { isToolchainVariable } from "../programs/environment.ts";
 
 const Variables = z.record(z.string(), z.string());
 

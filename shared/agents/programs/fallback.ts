@@ -3,14 +3,13 @@
  *
  * Invariant: a fallback changes the agent's program and can add restrictions, but never adds a right.
  */
-import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
-import { COMMAND_PRESETS, PRESET_NAMES, type Persona } from "../../../shared/agents/files/persona.ts";
-import type { PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";
-import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import { PRESETS } from "../runner/presets.ts";
-import { mustAsk } from "../runner/presets/preset.ts";
-import { DEFAULT_TURNS_PER_HOUR } from "../runner/turns/limits.ts";
-import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { parsePersona } from "../files/persona-file.ts";
+import { COMMAND_PRESETS, PRESET_NAMES, type Persona, DEFAULT_TURNS_PER_HOUR } from "../files/persona.ts";
+import type { PersonaInfo } from "../contract/manager-shapes.ts";
+import { toCotalError } from "../../core/contract/errors.ts";
+import { PRESETS } from "./presets.ts";
+import { mustAsk } from "./presets/preset.ts";
+import { sandboxOf } from "../sandbox/settings.ts";
 
 export type NamedPersona = { readonly name: string; readonly persona: Persona };
 export type FoundPersona = NamedPersona & Pick<PersonaInfo, "source">;

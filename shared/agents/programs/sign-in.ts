@@ -1,9 +1,9 @@
 /** Checks whether an agent program has a key or a stored login. It never asks the provider whether that is valid. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { tryReadFile } from "../../../shared/core/files.ts";
-import type { PresetName } from "../../../shared/agents/files/persona.ts";
-import { claudeClouds, configPath, readSettings, withClaudeSettings } from "../runner/environment.ts";
+import { tryReadFile } from "../../core/files.ts";
+import type { PresetName } from "../files/persona.ts";
+import { claudeClouds, configPath, readSettings, withClaudeSettings } from "./environment.ts";
 
 /** `unknown` says where else the sign-in may be. */
 export type SignIn = "found" | "missing" | { readonly unknown: string };

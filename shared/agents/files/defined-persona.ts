@@ -1,0 +1,38 @@
+/** Rules for personas that clients define. Unlike a file on the host, they must not choose what the manager executes. */
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { type ParsedPersona, parsePersona } from "./persona-file.ts";
+
+const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "mcpServers", "capabilities", "owner"] as const;
+/** Limits per owner, whose definitions are stored in one record. */
+export const MAX_PERSONAS = 100;
+export const MAX_TOTAL_KIB = 512;
+
+export const parseDefinedPersona = (text: string, file: string): ParsedPersona =>
+  withoutFileOnlyFields(parsePersona(text, file), file);
+
+/** Earlier releases stored definitions that have `mcpServers`, and ignored that field. */
+export function parseStoredPersona(text: string, file: string): ParsedPersona {
+  const {
+    persona: { mcpServers, ...persona },
+    warnings,
+  } = parsePersona(text, file);
+  const ignored =
+    mcpServers === undefined ? [] : [`${file}: mcpServers: has an effect only in a file on the manager's host`];
+  return withoutFileOnlyFields({ persona, warnings: [...warnings, ...ignored] }, file);
+}
+
+/** Throws if the persona has one. */
+function withoutFileOnlyFields(parsed: ParsedPersona, file: string): ParsedPersona {
+  const { persona } = parsed;
+  const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
+  if (persona.permissions === "allow") forbidden.push("permissions: allow");
+  if (persona.permissionRules?.some(({ decision }) => decision === "allow") === true) {
+    forbidden.push("permissionRules that allow");
+  }
+  if (forbidden.length === 0) return parsed;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `${file}: only a persona file on the manager's host may set ${forbidden.join(", ")}`,
+    "remove these settings, or put the file in the manager's persona directory",
+  );
+}
