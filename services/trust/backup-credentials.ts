@@ -34,7 +34,7 @@ import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { KeyFile, parseSecret } from "../../shared/identity/keys/daemon-folder.ts";
 import { systemOwner } from "../../shared/identity/keys/owner.ts";
-import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
+import type { KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { type SpaceTrust, appendIssued } from "./space-trust.ts";
 import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
@@ -135,7 +135,7 @@ export function exportOwnerIdentity(state: string, { space, ownerSecret }: Space
 export async function mintBackupCredential(
   state: string,
   trust: SpaceTrust,
-  auth: SpaceFile["auth"],
+  auth: KeyedAuthMode,
   purpose: "backup" | "restore",
   nowSeconds: number,
 ): Promise<{ readonly creds: string; readonly owner: string }> {

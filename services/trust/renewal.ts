@@ -4,7 +4,7 @@
  */
 import { trustPaths, readTrustFile } from "../../shared/identity/keys/folder.ts";
 import { keyFromSeed } from "../../shared/core/keys/keys.ts";
-import { type SpaceFile, storedAuthMode } from "../../shared/identity/keys/space-file.ts";
+import { storedAuthMode, type KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { ensureSystemCredentials } from "./delivery-trust.ts";
 import { ensureRequesterCredentials } from "./requester-trust.ts";
 import { type SpaceTrust, ensureOperatorCredential, ensureSpaceTrust } from "./space-trust.ts";
@@ -14,7 +14,7 @@ import { listSpaces } from "./sweep.ts";
 export async function ensureCredentials(
   state: string,
   trust: SpaceTrust,
-  auth: SpaceFile["auth"],
+  auth: KeyedAuthMode,
   nowSeconds: number,
 ): Promise<void> {
   const { systemKey, systemSigner } = trustPaths(state);

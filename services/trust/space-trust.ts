@@ -31,7 +31,7 @@ import {
 } from "../../shared/identity/keys/folder.ts";
 import { assertNoCaseVariant } from "../../shared/identity/keys/space-case.ts";
 import { IssuedList } from "../../shared/identity/keys/issued.ts";
-import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
+import type { ProvisionerSpaceFile, KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey, type SigningKey } from "../../shared/core/keys/keys.ts";
 import { systemOwner } from "../../shared/identity/keys/owner.ts";
@@ -63,9 +63,9 @@ export function ensureSpaceTrust(state: string, space: string): SpaceTrust {
 }
 
 /** Writes the files that let the provisioner start serving the space. Must be the last step of creating a space. */
-export function publishSpace(state: string, { space, keys }: SpaceTrust, auth: SpaceFile["auth"]): void {
+export function publishSpace(state: string, { space, keys }: SpaceTrust, auth: KeyedAuthMode): void {
   const { front, store } = keys;
-  const file: SpaceFile = { v: 1, front: front.publicKey, store: store.publicKey, auth };
+  const file: ProvisionerSpaceFile = { v: 1, front: front.publicKey, store: store.publicKey, auth };
   const folder = trustPaths(state).provisioner(space);
   ensureFileText(join(folder, ProvisionerFile.SpaceName), space);
   ensureFileText(join(folder, ProvisionerFile.Space), JSON.stringify(file));
@@ -78,7 +78,7 @@ export function publishSpace(state: string, { space, keys }: SpaceTrust, auth: S
 export async function ensureOperatorCredential(
   state: string,
   trust: SpaceTrust,
-  auth: SpaceFile["auth"],
+  auth: KeyedAuthMode,
   nowSeconds: number,
 ): Promise<void> {
   const paths = trustPaths(state);
@@ -134,7 +134,7 @@ function allowsEveryCommand(path: string): boolean {
 }
 
 /** `issued.json` is in the key folder of the daemon that writes the ledger. */
-function issuedPath(state: string, space: string, auth: SpaceFile["auth"]): string {
+function issuedPath(state: string, space: string, auth: KeyedAuthMode): string {
   const paths = trustPaths(state);
   return auth === "user"
     ? join(paths.auth(space), AuthFile.Issued)
@@ -148,7 +148,7 @@ const readIssued = (path: string): IssuedList =>
 export function appendIssued(
   state: string,
   space: string,
-  auth: SpaceFile["auth"],
+  auth: KeyedAuthMode,
   nowSeconds: number,
   entry: IssuedList[number],
 ): void {

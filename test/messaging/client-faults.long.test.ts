@@ -14,7 +14,7 @@ import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { formatCreds } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
-import { SpaceFile } from "../../shared/identity/keys/space-file.ts";
+import { ProvisionerSpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import type { Minted } from "../support/clients.ts";
@@ -203,7 +203,7 @@ async function answers(space: TestSpace): Promise<boolean> {
 /** A credential of the same lifecycle with another nkey and another read list. */
 async function reminted(space: TestSpace, { view }: Minted, allowSubscribe: readonly string[]): Promise<string> {
   const paths = trustPaths(space.state);
-  const file = SpaceFile.parse(
+  const file = ProvisionerSpaceFile.parse(
     JSON.parse(readFileSync(join(paths.provisioner("main"), ProvisionerFile.Space), "utf8")),
   );
   const key = newKey("user");

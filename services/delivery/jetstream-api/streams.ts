@@ -1,4 +1,7 @@
-/** Answers requests about streams, and reads of presence, the channel registry and contracts (§6, §7, §9). */
+/**
+ * Answers `STREAM.INFO`, `STREAM.MSG.GET` and `DIRECT.GET` for standard NATS clients, in the broker's own formats, with
+ * only what the sender may see (§6, §7, §9). Field names such as `last_by_subj` are those of the JetStream API.
+ */
 import { headers } from "@nats-io/transport-node";
 import { z } from "zod";
 import { asObject } from "../../../shared/core/broker/api.ts";
@@ -17,7 +20,7 @@ import { type ApiRequest, type Reply, askBroker, denied, jsonReply, parseBody, s
 import { isEndpointData, readEndpointData } from "./endpoint-data.ts";
 import { isUpload, readUpload } from "./uploads.ts";
 
-/** A bucket that clients may read, and which of its subjects the sender may. */
+/** A bucket that clients may read. `isVisible` says whether this sender may see one of its subjects. */
 type ReadableBucket = { readonly name: string; readonly isVisible: (subject: string) => boolean };
 
 export function readableBucket({ stream, names: { bucket }, acl }: ApiRequest): ReadableBucket | undefined {
@@ -35,14 +38,18 @@ export const SubjectFilter = z.string().regex(/^(?:(?:\*|[^\s.*>]+)\.)*(?:[*>]|[
 const InfoBody = z.object({ subjects_filter: SubjectFilter.optional(), offset: z.int().min(0).default(0) });
 /** Below the smallest `max_payload` that a space accepts. */
 const MAX_SUBJECT_BYTES = 200_000;
+/** Allows for a subject's quotes and message count in the reply. */
+const SUBJECT_OVERHEAD_BYTES = 16;
 
+/** `STREAM.INFO`. With `subjects_filter`, it also lists a page of the subjects that the sender may see. */
 export async function streamInfo(request: ApiRequest): Promise<Reply[]> {
   const { stream, names, acl } = request;
   const isVisible =
     stream === names.chat
       ? (subject: string): boolean => acl.covers(parseSubject(subject)?.rest ?? "")
       : readableBucket(request)?.isVisible;
-  if (isVisible === undefined && !isEndpointData(request) && (stream !== names.task || acl.role === undefined)) {
+  const isOwnRoleQueue = stream === names.task && acl.role !== undefined;
+  if (isVisible === undefined && !isEndpointData(request) && !isOwnRoleQueue) {
     throw denied(`you may not inspect the stream ${stream}`, "to read your inbox, get its consumer by name");
   }
   const { subjects_filter: filter, offset } = parseBody(request, InfoBody);
@@ -55,10 +62,17 @@ export async function streamInfo(request: ApiRequest): Promise<Reply[]> {
   const found = Object.entries(asObject(state["subjects"]) ?? {});
   if (Number(info["total"]) > found.length) throw badRequest("too many subjects match", "narrow subjects_filter");
   const visible = found.filter(([subject]) => isVisible(subject));
-  let bytes = 0;
-  const page = visible.slice(offset).filter(([subject]) => (bytes += subject.length + 16) <= MAX_SUBJECT_BYTES);
+  const page = firstThatFit(visible.slice(offset));
   const paging = { total: visible.length, offset, limit: page.length };
   return jsonReply({ ...info, ...paging, state: { ...state, subjects: Object.fromEntries(page) } });
+}
+
+function firstThatFit(subjects: readonly [string, unknown][]): [string, unknown][] {
+  let bytes = 0;
+  return subjects.filter(([subject]) => {
+    bytes += subject.length + SUBJECT_OVERHEAD_BYTES;
+    return bytes <= MAX_SUBJECT_BYTES;
+  });
 }
 
 /** Options that would change the result if they were ignored are rejected. */
@@ -85,16 +99,18 @@ export async function messageGet(request: ApiRequest): Promise<Reply[]> {
   return jsonReply({ message: { subject, seq, hdrs, data: base64(data), time: new Date(timeMs).toISOString() } });
 }
 
+/** `DIRECT.GET`. Returns one message, or a batch followed by the status `EOB` (end of batch). */
 export async function directGet(request: ApiRequest): Promise<Reply[]> {
   const { stream, rest } = request;
   if (isUpload(request)) return readUpload(request);
   const query = parseBody(request, GetBody);
   if (rest.length > 0) query.last_by_subj = rest.join(".");
-  if (query.last_by_subj !== undefined || (query.multi_last === undefined && !query.batch)) {
+  const isBatch = query.last_by_subj === undefined && (query.multi_last !== undefined || Boolean(query.batch));
+  if (!isBatch) {
     const entry = await readOne(request, query);
     return [entry === undefined ? statusReply(404, "Message Not Found") : storedReply(stream, entry)];
   }
-  const { entries, hasMore } = await scan(request, query, query.batch || MAX_API_BATCH);
+  const { entries, hasMore } = await readBatch(request, query, query.batch || MAX_API_BATCH);
   if (entries.length === 0) return [statusReply(404, query.multi_last ? "No Results" : "Message Not Found")];
   const replies = [...entries.map((entry) => storedReply(stream, entry)), statusReply(204, "EOB")];
   for (const [index, reply] of replies.entries()) {
@@ -122,8 +138,8 @@ async function readOne(request: ApiRequest, query: GetBody): Promise<StoredEntry
   const { last_by_subj: subject, seq = 0 } = query;
   if (isEndpointData(request)) return readEndpointData(request, query);
   if (stream === names.epc && subject !== undefined) return leaderRead(store, stream, { last_by_subj: subject });
-  if (subject === undefined && query.next_by_subj !== undefined) return (await scan(request, query, 1)).entries[0];
-  const { isVisible } = bucketToRead(request);
+  if (subject === undefined && query.next_by_subj !== undefined) return (await readBatch(request, query, 1)).entries[0];
+  const { isVisible } = requireReadableBucket(request);
   // Checked before the read too, so that the answer does not show whether a hidden key exists.
   if (subject !== undefined && !isVisible(subject)) {
     throw denied("you may not read that channel's settings", "read only the channels in your read list");
@@ -134,10 +150,14 @@ async function readOne(request: ApiRequest, query: GetBody): Promise<StoredEntry
 
 const MAX_BATCH_BYTES = 1024 * 1024;
 
-/** These buckets keep one message per key, so `multi_last` is a scan like any other. */
-async function scan(request: ApiRequest, query: GetBody, batch: number) {
-  const { name, isVisible } = bucketToRead(request);
+/**
+ * Reads up to `batch` visible messages of a bucket. Readable buckets keep one message per key, so `multi_last` (the
+ * last message of each matching subject) is the same as every match.
+ */
+async function readBatch(request: ApiRequest, query: GetBody, batch: number) {
+  const { name, isVisible } = requireReadableBucket(request);
   const filters = query.multi_last ?? [query.next_by_subj ?? kvAll(name)];
+  // The broker takes one filter. With several, read the whole bucket and match them below.
   const [filter = kvAll(name)] = filters.length === 1 ? filters : [];
   const maxCount = Math.min(batch, MAX_API_BATCH);
   const maxBytes = Math.min(query.max_bytes || MAX_BATCH_BYTES, MAX_BATCH_BYTES);
@@ -163,7 +183,7 @@ async function scan(request: ApiRequest, query: GetBody, batch: number) {
   }
 }
 
-function bucketToRead(request: ApiRequest): ReadableBucket {
+function requireReadableBucket(request: ApiRequest): ReadableBucket {
   const bucket = readableBucket(request);
   if (bucket !== undefined) return bucket;
   if (isEndpointData(request))

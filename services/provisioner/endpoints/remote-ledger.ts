@@ -1,6 +1,6 @@
 /**
- * Forwards endpoint registration to the auth service, which writes the ledger in a space with sign-in. `assign` gives a
- * name its owner, `begin` freezes an instance's gate, `open` opens it, and `enter` records the instance's credential.
+ * The provisioner's requests to the auth service. In a space with sign-in, only the auth service writes the ledger, so
+ * the provisioner asks it to store what registering an endpoint needs. In a static space it writes those rows itself.
  */
 import type { RegistrationLedger } from "../../../shared/identity/server/instances/types.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -15,33 +15,41 @@ import type { CommandName } from "../../../shared/endpoints/contract/schema/decl
 
 /** Long enough for a takeover, which waits for pending logins before it counts connections. */
 const DEADLINE_MS = 20_000;
-/** For `held`, which lists frozen gates. Short, because it is one of many checks under a shared deadline. */
+/** For listing frozen gates. Short, because it is one of many checks under a shared deadline. */
 const LIST_DEADLINE_MS = 3_000;
 
+/**
+ * Implements `RegistrationLedger`, which describes each method. All of them send the auth service's command `serving`,
+ * with the method's name as `step`.
+ */
 export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger {
-  const call = async (args: RegistrationStepArgs, deadlineMs = DEADLINE_MS) =>
+  const runStep = async (args: RegistrationStepArgs, deadlineMs = DEADLINE_MS) =>
     RegistrationStepAnswer.parse(await send(EndpointName.Auth, "serving" satisfies AuthCommand, args, deadlineMs));
   return {
-    assign: async (request) => void (await call({ step: "assign", ...request })),
+    assign: async (request) => void (await runStep({ step: "assign", ...request })),
     begin: async ({ instanceId, ...request }) => {
-      const { begun } = await call({ step: "begin", ...request, ...(instanceId === undefined ? {} : { instanceId }) });
-      if (begun !== undefined) return begun;
+      const { begun: registration } = await runStep({
+        step: "begin",
+        ...request,
+        ...(instanceId === undefined ? {} : { instanceId }),
+      });
+      if (registration !== undefined) return registration;
       throw unexpectedResponse("the auth service's response has no registration");
     },
-    open: async (request) => void (await call({ step: "open", ...request })),
-    enter: async (request) => void (await call({ step: "enter", ...request })),
+    open: async (request) => void (await runStep({ step: "open", ...request })),
+    enter: async (request) => void (await runStep({ step: "enter", ...request })),
     held: async (cursor) => {
       const request: RegistrationStepArgs = { step: "held", ...(cursor === undefined ? {} : { cursor }) };
-      const { held } = await call(request, LIST_DEADLINE_MS);
-      if (held === undefined) throw unexpectedResponse("the auth service's response has no list of gates");
-      const { cursor: next, gates, unreadable } = held;
+      const { held: page } = await runStep(request, LIST_DEADLINE_MS);
+      if (page === undefined) throw unexpectedResponse("the auth service's response has no list of gates");
+      const { cursor: next, gates, unreadable } = page;
       return { gates, unreadable, ...(next === undefined ? {} : { cursor: next }) };
     },
   };
 }
 
-/** Returns the JWT that directs an endpoint instance's logins to the auth callout. */
-export async function requestCalloutJwt(send: OneShotCall, login: InstanceLogin): Promise<string> {
+/** Records an endpoint instance's login, and returns its sentinel: the JWT that sends it to the auth callout. */
+export async function recordInstanceLogin(send: OneShotCall, login: InstanceLogin): Promise<string> {
   return InstanceLoginAnswer.parse(
     await send(EndpointName.Auth, "instance-login" satisfies AuthCommand, login, DEADLINE_MS),
   ).jwt;

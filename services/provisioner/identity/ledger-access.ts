@@ -28,7 +28,7 @@ import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { staticOwner } from "../../../shared/identity/keys/owner.ts";
 import type { Authority, Registration } from "../context.ts";
 import type { ProvisionerKeys } from "../keys.ts";
-import { remoteRegistrationLedger, requestCalloutJwt, requestServiceStep } from "../endpoints/remote-ledger.ts";
+import { remoteRegistrationLedger, recordInstanceLogin, requestServiceStep } from "../endpoints/remote-ledger.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
@@ -57,7 +57,7 @@ export function accessThroughAuth(scope: SpaceScope, identity: Identity): Ledger
     ledger: remoteLedger(scope, "user", call),
     recordIssued: () => Promise.resolve(),
     registration: () => remoteRegistrationLedger(call),
-    recordLogin: (login) => requestCalloutJwt(call, login),
+    recordLogin: (login) => recordInstanceLogin(call, login),
     serviceStep: (args) => requestServiceStep(call, args),
     ownerOf: (text) => {
       if (DERIVED_OWNER_TOKEN.test(text)) return text;

@@ -1,6 +1,9 @@
 /**
- * Checks budgets between steps, because time passes and agents answer messages while a run is unloaded. Every host
- * checks every budget. Each check compares the agents with the stored question, so the next one corrects a late one.
+ * Checks budgets on a timer, because time passes and agents use tokens even while no step runs. A check adds up what
+ * the agents have used. If a limit is reached, a checkpoint asks a person for more, and the agents are suspended until
+ * it is answered.
+ *
+ * Every host checks every budget. If a slow host suspends or resumes an agent too late, the next check corrects that.
  */
 import pLimit from "p-limit";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
@@ -19,42 +22,36 @@ const CHECK_INTERVAL_MS = pollInterval(5000);
 const CONCURRENT_BUDGETS = 64;
 const CONCURRENT_AGENTS = 8;
 
-type Watched = {
+type WatchedBudget = {
   /** The runs that have agents. Only a run's own connection may ask the manager about them. */
   readonly loaded: Map<string, LoadedRun>;
   isChecking: boolean;
-  /** A budget without agents or a question needs no check before `until`, unless one of its runs is loaded. */
-  quiet?: { readonly runs: string; readonly until: number } | undefined;
+  /** Checks are skipped before `until`, unless `runsKey` changes because a run has started, ended or been loaded. */
+  skip?: { readonly runsKey: string; readonly until: number } | undefined;
 };
 
 /** Returns a function that starts the checks that are due, and says when to call it again. */
 export function createBudgetMonitor(host: HostContext): () => Promise<Wake> {
-  const watched = new Map<string, Watched>();
+  const watched = new Map<string, WatchedBudget>();
   const limit = pLimit(CONCURRENT_BUDGETS);
-  const start = async (ref: BudgetRef, rows: readonly RunRow[]): Promise<void> => {
-    const state: Watched = watched.get(ref.id) ?? { loaded: new Map(), isChecking: false };
+  const checkIfDue = async (ref: BudgetRef, rows: readonly RunRow[]): Promise<void> => {
+    const state: WatchedBudget = watched.get(ref.id) ?? { loaded: new Map(), isChecking: false };
     watched.set(ref.id, state);
-    const runs = rows.map(({ runId, fencingToken }) => `${runId} ${fencingToken}`).join();
-    if (state.isChecking || (state.quiet?.runs === runs && host.now() < state.quiet.until)) return;
+    const runsKey = rows.map(({ runId, fencingToken }) => `${runId} ${fencingToken}`).join();
+    if (state.isChecking || (state.skip?.runsKey === runsKey && host.now() < state.skip.until)) return;
     state.isChecking = true;
     const until = await limit(checkBudget, host, ref, rows, state.loaded).catch((error: unknown) => {
       if (!host.stopping.aborted) host.telemetry.fault("check a budget", error, ref.id);
       return 0;
     });
-    state.quiet = rows.every((row) => row.host === undefined) ? { runs, until } : undefined;
+    const areAllUnloaded = rows.every((row) => row.host === undefined);
+    state.skip = areAllUnloaded ? { runsKey, until } : undefined;
     state.isChecking = false;
   };
   return async () => {
-    const open = new Map<string, { readonly ref: BudgetRef; readonly rows: RunRow[] }>();
-    for (const row of host.table.open()) {
-      // A run that was restored from a backup has no identity until it is resumed.
-      if (row.budget === undefined || row.end !== undefined || row.restored === true) continue;
-      const found = open.get(row.budget.id) ?? { ref: row.budget, rows: [] };
-      open.set(row.budget.id, found);
-      found.rows.push(row);
-    }
+    const open = budgetsInUse(host);
     // An unreachable manager must not delay the checks of other budgets.
-    for (const { ref, rows } of open.values()) void start(ref, rows);
+    for (const { ref, rows } of open.values()) void checkIfDue(ref, rows);
     for (const [id, { loaded, isChecking }] of watched) {
       if (open.has(id) || isChecking) continue;
       watched.delete(id);
@@ -64,7 +61,20 @@ export function createBudgetMonitor(host: HostContext): () => Promise<Wake> {
   };
 }
 
-/** Returns the time before which nothing can change while the runs stay unloaded. */
+/** Groups the unfinished runs by the ID of their budget. */
+function budgetsInUse(host: HostContext): Map<string, { readonly ref: BudgetRef; readonly rows: RunRow[] }> {
+  const budgets: ReturnType<typeof budgetsInUse> = new Map();
+  for (const row of host.table.open()) {
+    // A run that was restored from a backup has no identity until it is resumed.
+    if (row.budget === undefined || row.end !== undefined || row.restored === true) continue;
+    const budget = budgets.get(row.budget.id) ?? { ref: row.budget, rows: [] };
+    budgets.set(row.budget.id, budget);
+    budget.rows.push(row);
+  }
+  return budgets;
+}
+
+/** Returns when the budget next needs a check if its runs stay unloaded: 0 for the next round, `Infinity` for never. */
 async function checkBudget(
   host: HostContext,
   ref: BudgetRef,
@@ -96,19 +106,23 @@ async function checkBudget(
     });
   }
   const { checkpoint, value } = await reviewBudget(host, ref);
+  const isAwaitingAnswer = checkpoint !== undefined;
+  const mayHaveSuspended = value.asked > 0;
   await forEachAgent("suspend or continue an agent", async (run, name) => {
     const info = found.get(name);
     if (info === undefined || info.ended !== undefined) return;
-    if (checkpoint !== undefined) await suspendAgent(run, name);
-    else if (value.asked > 0 && info.state === "paused") await liftSuspension(run, name);
+    if (isAwaitingAnswer) await suspendAgent(run, name);
+    else if (mayHaveSuspended && info.state === "paused") await liftSuspension(run, name);
   });
 
-  if (checkpoint !== undefined || Object.keys(value.agents).length > 0) return 0;
+  if (isAwaitingAnswer || Object.keys(value.agents).length > 0) return 0;
+  // Without agents, only the time limit can be reached, and only while time is being counted.
   const now = host.now();
   const time = limitsOf(value, ref.amounts, now).find(({ measure }) => measure === "timeMs");
   return time === undefined || value.countedTo === undefined ? Infinity : now + time.limit - time.spent;
 }
 
+/** Makes `loaded` hold exactly the runs in `rows`. */
 async function keepLoaded(host: HostContext, loaded: Map<string, LoadedRun>, rows: readonly RunRow[]): Promise<void> {
   for (const [runId, run] of loaded) {
     if (rows.some((row) => row.runId === runId)) continue;

@@ -1,14 +1,22 @@
-/** Formats of `space.json`, which gives a daemon the space's accounts and auth mode. */
+/**
+ * Each daemon's key folder has a `space.json` with the space's accounts. There are three formats, and the field `auth`
+ * differs between them: in the provisioner's it is the auth mode, and in the others the auth account's public key.
+ * The auth service's format is `AuthSpaceFile` in `auth-folder.ts`.
+ */
 import { join } from "node:path";
 import { z } from "zod";
 import { AuthMode } from "../../core/contract/space-settings.ts";
 import { ProvisionerFile, readTrustJson, trustPaths } from "./folder.ts";
 
-/** The format for every daemon except the provisioner (`SpaceFile`) and the auth service (`AuthSpaceFile`). */
+/** An open space has no key folders, so it has none of these files. */
+const KeyedAuthMode = AuthMode.exclude(["open"]);
+export type KeyedAuthMode = z.infer<typeof KeyedAuthMode>;
+
+/** For every daemon except the provisioner and the auth service. */
 export const DaemonSpaceFile = z.strictObject({
   v: z.literal(1),
   space: z.string(),
-  mode: AuthMode.exclude(["open"]),
+  mode: KeyedAuthMode,
   /** Public identity keys of the three accounts. */
   front: z.string(),
   store: z.string(),
@@ -16,17 +24,16 @@ export const DaemonSpaceFile = z.strictObject({
 });
 export type DaemonSpaceFile = z.infer<typeof DaemonSpaceFile>;
 
-/** The provisioner's format. */
-export const SpaceFile = z.strictObject({
+export const ProvisionerSpaceFile = z.strictObject({
   v: z.literal(1),
-  /** Public identity keys of these two accounts. Unlike in `DaemonSpaceFile`, `auth` is the auth mode. */
+  /** Public identity keys of the front and store accounts. */
   front: z.string(),
   store: z.string(),
-  auth: AuthMode.exclude(["open"]),
+  auth: KeyedAuthMode,
 });
-export type SpaceFile = z.infer<typeof SpaceFile>;
+export type ProvisionerSpaceFile = z.infer<typeof ProvisionerSpaceFile>;
 
 /** Returns the auth mode that a space was created with, or `undefined` if it does not exist. */
-export function storedAuthMode(state: string, space: string): SpaceFile["auth"] | undefined {
-  return readTrustJson(join(trustPaths(state).provisioner(space), ProvisionerFile.Space), SpaceFile)?.auth;
+export function storedAuthMode(state: string, space: string): KeyedAuthMode | undefined {
+  return readTrustJson(join(trustPaths(state).provisioner(space), ProvisionerFile.Space), ProvisionerSpaceFile)?.auth;
 }

@@ -1,4 +1,9 @@
-/** NATS permissions of the delivery service. The stream `task` holds role requests, and `dlv` members' copies of posts. */
+/**
+ * NATS permissions of the delivery service. A `Row` is one permission: an account, a subject and the reason for it.
+ *
+ * It uses four streams: `chat` has posts, `dlv` members' copies of them, `dm` direct messages and `task` role requests.
+ * `messageGet` reads one message from a stream's leader, and `directGet` reads pages from any replica.
+ */
 import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.ts";
 import { LIVE_QUEUE, ProbedService, TAKE_QUEUE, spaceSubjects } from "../../core/contract/subjects.ts";
@@ -7,31 +12,29 @@ import { type ServeScope, callerRows } from "../../endpoints/permissions.ts";
 
 const { Front: front, Store: store } = Account;
 
-/** Buckets that the delivery service bases its decisions on. */
-const DELIVERY_READS: readonly BucketKey[] = ["acl", "members", "channels", "presence", "leases"];
+/** Buckets that decide who gets a copy of a post, and which process writes it. */
+const FANOUT_BUCKETS: readonly BucketKey[] = ["acl", "members", "channels", "presence", "leases"];
 
-/** Buckets that it reads only for display (§8). */
-const DELIVERY_DISPLAY_READS: readonly BucketKey[] = ["membership"];
+/** Buckets that are only shown to users, and never affect delivery (§8). */
+const REPORTING_BUCKETS: readonly BucketKey[] = ["membership"];
 
-/** Grants for the delivery service's main front and store connections. */
+/** For the main connections, which write copies, track role requests and report delivery status. */
 export function deliveryRows(scope: ServeScope): Row[] {
   return [
     ...callerRows(scope),
     inbox(store, scope),
     ...livenessRows(scope),
-    ...anycastRows(scope),
+    ...roleRequestRows(scope),
     ...fanoutRows(scope),
     ...deliveryStatusRows(scope),
   ];
 }
 
-/** Buckets that a mediated read pages through. */
-const MEDIATED_PAGES: readonly BucketKey[] = ["channels", "presence", "records", "acl", "members"];
+/** Buckets that are read on behalf of clients. */
+const BUCKETS_READ_IN_PAGES: readonly BucketKey[] = ["channels", "presence", "records", "acl", "members"];
+const BUCKETS_READ_BY_KEY: readonly BucketKey[] = ["acl", "channels", "records"];
 
-/** Buckets in which mediated reads fetch single rows from the leader. */
-const MEDIATED_ROWS: readonly BucketKey[] = ["acl", "channels", "records"];
-
-/** Grants for the delivery service's read-only front and store connections, which serve mediated reads. */
+/** For the read-only connections, which read the store on behalf of clients ("mediated reads"). */
 export function deliveryReaderRows(scope: ServeScope): Row[] {
   const names = spaceNames(scope.space);
   const streamOf = (key: BucketKey): string => bucketStream(names.bucket[key]);
@@ -48,8 +51,8 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     ...[jsApi.messageGet(names.epf), jsApi.directGet(names.epf)].map((subject) =>
       pub(store, subject, "§13.4 read a caller's goals"),
     ),
-    ...MEDIATED_ROWS.map((key) => pub(store, jsApi.messageGet(streamOf(key)), "leader read of a row")),
-    ...MEDIATED_PAGES.map((key) => pub(store, jsApi.directGet(streamOf(key)), "paged read of rows")),
+    ...BUCKETS_READ_BY_KEY.map((key) => pub(store, jsApi.messageGet(streamOf(key)), "leader read of a row")),
+    ...BUCKETS_READ_IN_PAGES.map((key) => pub(store, jsApi.directGet(streamOf(key)), "paged read of rows")),
   ];
 }
 
@@ -67,7 +70,7 @@ function livenessRows({ space }: ServeScope): Row[] {
   ];
 }
 
-/** Fan-out reads posts, ACLs and memberships. It writes copies, progress markers, memberships and group leases. */
+/** Allows fan-out: reading each post and its channel's members, and writing a copy for each member. */
 function fanoutRows({ space }: ServeScope): Row[] {
   const subjects = spaceSubjects(space);
   const names = spaceNames(space);
@@ -86,7 +89,7 @@ function fanoutRows({ space }: ServeScope): Row[] {
     pub(store, jsApi.consumerReset(names.dlv, "*"), "§8 acknowledge a page of copies"),
     pub(store, subjects.dlvAll, "§8 write channel copies"),
     pub(store, subjects.dlvMarkers, "§8 write group progress markers"),
-    ...[...DELIVERY_READS, ...DELIVERY_DISPLAY_READS]
+    ...[...FANOUT_BUCKETS, ...REPORTING_BUCKETS]
       .map((key) => bucketStream(names.bucket[key]))
       .flatMap((stream) => [
         pub(store, jsApi.messageGet(stream), "leader read of a row"),
@@ -110,8 +113,8 @@ function deliveryStatusRows({ space }: ServeScope): Row[] {
   ];
 }
 
-/** Allows serving anycast takes, storing their records and notifying senders (§8.1). */
-function anycastRows({ space, holder }: ServeScope): Row[] {
+/** Allows recording which holder of a role has claimed a request (a "take"), and notifying its sender (§8.1). */
+function roleRequestRows({ space, holder }: ServeScope): Row[] {
   const subjects = spaceSubjects(space);
   const names = spaceNames(space);
   const stream = bucketStream(names.bucket.anycast);
