@@ -31,6 +31,28 @@ describe("the word check", () => {
     expect(problemsOf(text)).toEqual([]);
   });
 
+  test.each([
+    "// Only the authority plane writes.",
+    "type PlaneDeps = {};",
+    "if (holdsPlane()) planeSubject();",
+    "// Served on both faces.",
+    "const route: FaceRoute = publicFace;",
+    "// Reads the capability file.",
+  ])("rejects %s in shipped code only", (text) => {
+    expect(checkWords(memoryTree({ "services/a.ts": text })).problems).toHaveLength(1);
+    expect(problemsOf(text)).toEqual([]);
+  });
+
+  test.each([
+    'join(state, "run/plane.json"); const key = "plane"; // auth-plane',
+    "const answer = { plane: service, face: listener }; answer.plane;",
+    "export { Plane, type PlanEdit }; // An interface, on the surface.",
+    'alias: "COTAL_AUTH_FACE", file: "/keys/face.capability", reason: "view-face"',
+    "// Needs the capability spawn.",
+  ])("allows the released or unrelated names in %s", (text) => {
+    expect(checkWords(memoryTree({ "services/a.ts": text })).problems).toEqual([]);
+  });
+
   test("skips binary files and reports the line", () => {
     expect(problemsOf("\0 /work/x")).toEqual([]);
     expect(problemsOf("a\nb /work/x")[0]).toMatch(/^docs\/a\.md:2: /);
