@@ -298,7 +298,7 @@ describe("the scanner pair", () => {
     next.begin(row(7));
     expect(await next.scan(asked, (key) => key)).toHaveLength(5);
     expect(await failure(next.scan(asked, (key) => key))).toMatchObject({ code: "unavailable" });
-    expect(String(await next.ended)).toContain("another process has claimed");
+    expect(String(await next.ended)).toContain("another process has become the primary");
     // The loss is permanent.
     revisions.unshift(7, 7);
     expect(await failure(next.scan(asked, (key) => key))).toMatchObject({ code: "unavailable" });
