@@ -4,15 +4,13 @@
  * The broker limits a `transfer-writer` to its own transcript. Any agent may send the same request, so this also checks
  * the capability `admin`, with which an actor can read a transcript anyway, by resuming an agent from it.
  */
+import { UPLOAD_SUBJECT } from "../../../shared/agents/contract/transfer.ts";
 import { API_TIMEOUT_MS } from "../../../shared/core/broker/api.ts";
 import { request as send } from "../../../shared/core/broker/connection/requests.ts";
 import { fromNats } from "../../../shared/core/broker/errors.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import { type ApiRequest, type Reply, denied } from "./request.ts";
-
-/** A literal subject, so that the reader must know the transcript's digest. */
-const UPLOAD_SUBJECT = /^\$O\.[\w-]+\.[CM]\.[\w=-]+$/;
 
 export const isUpload = ({ rest }: ApiRequest): boolean => UPLOAD_SUBJECT.test(rest.join("."));
 

@@ -10,6 +10,9 @@ export const MAX_TRANSCRIPT_BYTES = 4 * 1024 * 1024;
 /** A chunk fits a client's payload limit, even when encoded as base64. */
 export const CHUNK_BYTES = 128 * 1024;
 
+/** The subject of one transcript's chunks or record. It has no wildcards, so a reader must know the digest. */
+export const UPLOAD_SUBJECT = /^\$O\.[\w-]+\.[CM]\.[\w=-]+$/;
+
 const instanceId = z.string().regex(LIFECYCLE_UID);
 
 /** `instanceId` is the receiving manager, and `hex` is the transcript's SHA-256. */
