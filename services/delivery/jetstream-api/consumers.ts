@@ -24,7 +24,7 @@ import { DEFAULTS_KEY } from "../../../shared/messaging/contract/channel-config.
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
 import { type ApiRequest, type Reply, askBroker, assertDeliverable, denied, jsonReply, parseBody } from "./request.ts";
 import { SubjectFilter, readableBucket } from "./streams.ts";
-import { READ_ADVICE, isRecords, readablePatterns } from "./endpoint-data.ts";
+import { READ_ADVICE, type Reader, isRecords, readablePatterns } from "./endpoint-data.ts";
 
 const SECOND_NS = 1e9;
 const MAX_PULL_NS = 60 * SECOND_NS;
@@ -200,7 +200,7 @@ async function watchConfig(
   return { metadata, filter_subjects: allowed, deliver_subject, idle_heartbeat, inactive_threshold: IDLE_NS.watch };
 }
 
-async function watchableKeys(request: ApiRequest, filters: readonly string[]): Promise<string[]> {
+export async function watchableKeys(request: Reader, filters: readonly string[]): Promise<string[]> {
   if (isRecords(request)) return readablePatterns(request, filters);
   const { channels, presence } = request.names.bucket;
   // A bare `>` would also match the space's own settings, which `isVisible` hides only for tidiness: any reader can

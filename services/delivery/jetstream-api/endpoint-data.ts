@@ -35,7 +35,7 @@ import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { INSTANCE_KIND, declaredRecordFilter } from "../../../shared/endpoints/rows/records.ts";
 import { type ApiRequest, denied } from "./request.ts";
 
-type Reader = Pick<ApiRequest, "space" | "store" | "names" | "stream" | "acl"> & { readonly sender: Caller };
+export type Reader = Pick<ApiRequest, "space" | "store" | "names" | "stream" | "acl"> & { readonly sender: Caller };
 
 export const isRecords = ({ stream, names }: Pick<Reader, "stream" | "names">): boolean =>
   stream === bucketStream(names.bucket.records);

@@ -34,7 +34,6 @@ import { costOf, createRateLimit } from "./rate-limit.ts";
 import { type ApiRequest, type Reply, askBroker, jsonReply, statusReply } from "./request.ts";
 import { MAX_REQUEST_BYTES, type Sender, createSenders, currentUid, senderOf } from "./senders.ts";
 import { directGet, messageGet, streamInfo } from "./streams.ts";
-import { isRecords } from "./endpoint-data.ts";
 import { reviewWatches } from "./watch-review.ts";
 
 const HANDLERS: Readonly<Record<ApiVerb, (request: ApiRequest) => Promise<Reply[]>>> = {
@@ -87,7 +86,7 @@ export async function serveJetStreamApi(scope: SpaceScope, identity: Identity, d
         });
       });
     } finally {
-      if (address.verb === "consumer-create" && isRecords({ ...address, ...context })) onWatch();
+      if (address.verb === "consumer-create") onWatch(address.stream);
       if (queue.activeCount + queue.pendingCount === 0) queues.delete(who);
     }
   };

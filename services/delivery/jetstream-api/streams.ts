@@ -17,13 +17,13 @@ import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
 import { type ApiRequest, type Reply, askBroker, denied, jsonReply, parseBody, statusReply } from "./request.ts";
-import { isEndpointData, readEndpointData } from "./endpoint-data.ts";
+import { type Reader, isEndpointData, readEndpointData } from "./endpoint-data.ts";
 import { isUpload, readUpload } from "./uploads.ts";
 
 /** A bucket that clients may read. `isVisible` says whether this sender may see one of its subjects. */
 type ReadableBucket = { readonly name: string; readonly isVisible: (subject: string) => boolean };
 
-export function readableBucket({ stream, names: { bucket }, acl }: ApiRequest): ReadableBucket | undefined {
+export function readableBucket({ stream, names: { bucket }, acl }: Reader): ReadableBucket | undefined {
   if (stream === bucketStream(bucket.presence)) return { name: bucket.presence, isVisible: () => true };
   if (stream !== bucketStream(bucket.channels)) return undefined;
   const isVisible = (subject: string): boolean => {

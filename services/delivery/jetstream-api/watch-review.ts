@@ -1,6 +1,6 @@
 /**
- * Deletes the watches of records that their clients may no longer read. A narrower grant closes the client's connections,
- * but its consumer would continue if it subscribed to the same inbox again.
+ * Deletes the watches of records and channel settings that their clients may no longer read. A narrower grant closes the
+ * client's connections, but its consumer would continue if it subscribed to the same inbox again.
  */
 import { z } from "zod";
 import { repeat } from "../../../shared/core/async/retry.ts";
@@ -13,7 +13,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { AclReader } from "../mediator/read-list.ts";
-import { readablePatterns } from "./endpoint-data.ts";
+import { watchableKeys } from "./consumers.ts";
 import { type ApiRequest, askBroker } from "./request.ts";
 
 const REVIEW_MS = pollInterval(5000);
@@ -25,13 +25,16 @@ const Watch = z.object({
   filter_subjects: z.array(z.string()),
 });
 
-/** Returns the function to call after a watch may have been created. */
-export function reviewWatches(
-  scope: SpaceScope,
-  context: Pick<ApiRequest, "space" | "store" | "names">,
-  aclOf: AclReader,
-): () => void {
-  const stream = bucketStream(context.names.bucket.records);
+type Context = Pick<ApiRequest, "space" | "store" | "names">;
+
+/** Returns the function to call after a watch of a stream may have been created. */
+export function reviewWatches(scope: SpaceScope, context: Context, aclOf: AclReader): (stream: string) => void {
+  const streams = [context.names.bucket.records, context.names.bucket.channels].map(bucketStream);
+  const reviews = new Map(streams.map((stream) => [stream, reviewStream(scope, context, aclOf, stream)]));
+  return (stream) => reviews.get(stream)?.();
+}
+
+function reviewStream(scope: SpaceScope, context: Context, aclOf: AclReader, stream: string): () => void {
   let dueAt = 0;
 
   const isAllowed = async ({
@@ -42,12 +45,12 @@ export function reviewWatches(
     const acl = await aclOf(sender).catch((thrown: unknown) => {
       if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
     });
-    const readable = acl ? await readablePatterns({ ...context, stream, sender, acl }, filters) : [];
+    const readable = acl ? await watchableKeys({ ...context, stream, sender, acl }, filters) : [];
     return filters.every((filter) => containedIn(readable, filter) !== undefined);
   };
   const onError = (err: unknown): void => {
     dueAt = 0;
-    scope.log.debug("Cannot review the watches of records; retrying", { err });
+    scope.log.debug("Cannot review watches; retrying", { stream, err });
   };
   void repeat({ delay: REVIEW_MS, signal: stopSignal(scope), onError }, async () => {
     if (performance.now() < dueAt) return;

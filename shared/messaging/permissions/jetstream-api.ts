@@ -60,6 +60,7 @@ export function jetstreamResponderRows(scope: HolderScope): Row[] {
     ...[jsApi.consumerNames, jsApi.consumerList].map((subject) =>
       pub(store, subject(records), "count and review watches"),
     ),
+    pub(store, jsApi.consumerList(bucketStream(bucket.channels)), "review watches"),
     ...[chat, records, ...buckets].flatMap((stream) =>
       [jsApi.consumerCreate, jsApi.consumerInfo, jsApi.consumerDelete].map((subject) =>
         pub(store, subject(stream, "*"), "§9 temporary consumers for history and watches"),

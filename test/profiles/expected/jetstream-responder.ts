@@ -33,6 +33,7 @@ export function jetstreamResponder(who: Who): Expected[] {
         ...api(["CONSUMER.CREATE", "CONSUMER.INFO", "CONSUMER.DELETE"], [`CHAT_${s}`, records, ...buckets], ".*"),
         ...api(["STREAM.INFO", "STREAM.MSG.GET"], [`EPF_${s}`, `EPE_${s}`, records]),
         ...api(["CONSUMER.NAMES", "CONSUMER.LIST"], [records]),
+        ...api(["CONSUMER.LIST"], [`KV_cotal_channels_${s}`]),
         ...api(["CONSUMER.MSG.NEXT"], [`CHAT_${s}`], ".*"),
         ...pub("$JS.API.DIRECT.GET.*.$O.*.C.*", "$JS.API.DIRECT.GET.*.$O.*.M.*"),
       ],
