@@ -6,8 +6,13 @@
  * ```
  */
 import { spaceOfDirectory } from "../launcher/project-spaces.ts";
-import { defaultState } from "../launcher/state-folder.ts";
-import type { UserCredentials } from "../shared/identity/client/identity.ts";
+import { defaultState, launcherPaths } from "../launcher/state-folder.ts";
+import { ErrorCode, notExecuted } from "../shared/core/contract/errors.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
+import { tryReadFile } from "../shared/core/files.ts";
+import { agentExchange } from "../shared/identity/client/agent-exchange.ts";
+import type { AgentCredentials, UserCredentials } from "../shared/identity/client/identity.ts";
+import { SecretFile } from "./identity/actor-secret.ts";
 import { exchangeUrl, readLogin } from "./identity/login-file.ts";
 import { userCredentials } from "./identity/sign-in.ts";
 import { DEFAULT_SPACE } from "./core/connection/target.ts";
@@ -33,4 +38,28 @@ export function signedIn({ actor, space, state = defaultState(process.env) }: Si
   // After a sign-in to a remote `main`, the program is not meant for a local space.
   if (own === DEFAULT_SPACE || exchangeUrl(readLogin(main)) !== undefined) return userCredentials(main, actor);
   return { ...userCredentials({ state, space: own }, actor), alternative: userCredentials(main, actor) };
+}
+
+/** Options of `withSecret`. */
+export type SecretOptions = {
+  /** The URL of the space's token exchange. Defaults to the one that the CLI uses. */
+  readonly exchange?: string;
+  /** The state directory, in which that default is found. */
+  readonly state?: string;
+};
+
+/**
+ * Returns credentials for `connect` or `hostEndpoint` that need nobody's sign-in. Reads the file once.
+ * @example const credentials = withSecret("notes.secret"); // from cotal actor secret notes --out notes.secret
+ */
+export function withSecret(file: string, options: SecretOptions = {}): AgentCredentials {
+  const stored = SecretFile.safeParse(parseJson(tryReadFile(file) ?? "")).data;
+  if (stored === undefined) {
+    throw notExecuted(ErrorCode.FailedPrecondition, `cannot read a secret from ${file}`, "see cotal actor secret");
+  }
+  const { state = defaultState(process.env), exchange = exchangeUrl(readLogin({ state, space: stored.space })) } =
+    options;
+  const locate = agentExchange(exchange ?? launcherPaths(state).exchangeFile(stored.space));
+  // Omits `plaintext`, so that the secret never leaves this machine without TLS.
+  return { kind: "agent", ...stored, exchange: () => ({ url: locate().url }) };
 }

@@ -10,6 +10,10 @@ import { exchangeAt, userCredentials } from "./sign-in.ts";
 
 const ActorSecret = z.object({ owner: z.string(), secret: z.string() });
 
+/** What `cotal actor secret` writes. */
+export const SecretFile = ActorSecret.extend({ space: z.string(), actor: z.string() });
+export type SecretFile = z.infer<typeof SecretFile>;
+
 export const actorSecretFile = (location: SpaceLocation, actor: string): string =>
   join(webhookPaths(location).actors, `${actor}.json`);
 

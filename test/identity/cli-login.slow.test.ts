@@ -2,6 +2,8 @@
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { signedIn, withSecret } from "../../cli/signed-in.ts";
+import { connect } from "../../shared/sdk/index.ts";
 import { type Item, type CliResult, cli, eventually, processesUsing, matching, textsOf } from "../support/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
 
@@ -66,8 +68,14 @@ describe("signing in", () => {
     expect(login).toMatchObject({ kind: "login", owner: String(me?.["principal"]).split(".")[0], by: "dev" });
   });
 
-  test("after sign-out, actor commands fail until the next sign-in", async () => {
+  test("after sign-out, actor commands fail until the next sign-in, but an actor's secret works", async () => {
+    const { state } = space;
+    const secret = join(state, "notes.secret");
+    await done("actor", "secret", "notes", "--out", secret);
     await done("logout");
+    const servers = [`127.0.0.1:${space.port}`];
+    await expect(connect({ servers, credentials: signedIn({ actor: "notes", state }) })).rejects.toThrow("signed in");
+    await (await connect({ servers, credentials: withSecret(secret, { state }) })).close();
     for (const args of [["whoami"], ["send", "general", "x"], ["send", "general", "x", "--as", "ann"]]) {
       expect(await refused(...args)).toMatchObject({ code: "unauthenticated", next: "sign in: cotal login" });
     }

@@ -1,6 +1,9 @@
 /** User-owned services in a space with two signed-in people. */
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { withSecret } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
@@ -19,6 +22,7 @@ import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts"
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import { runCommand } from "../support/cli.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
@@ -105,8 +109,12 @@ async function propose({ call }: Session, endpoint: string, commands?: CommandDe
 
 /** Each command answers with `version`. */
 function host(endpoint: string, version: string, ...names: string[]) {
+  return hostAs(login("ann", "notes"), endpoint, version, names);
+}
+
+function hostAs(options: SessionOptions, endpoint: string, version: string, names = ["read"]) {
   const proposed = deferred<string>();
-  const started = sdk.hostEndpoint(login("ann", "notes"), {
+  const started = sdk.hostEndpoint(options, {
     endpoint,
     clusters: [clusterOf(names.map(command))],
     handlers: Object.fromEntries(names.map((name) => [name, async () => version])),
@@ -204,9 +212,9 @@ test("W132.09 a service checks its targets, and refuses calls while it cannot", 
 });
 
 /** Registers without the SDK's host, so that the test has the instance's key. */
-async function registered(session: Session, endpoint: string) {
+async function registered(session: Session, endpoint: string, owner = ann) {
   const { instanceId, approval } = await propose(session, endpoint);
-  await approvalsOf(ann).approve(approval);
+  await approvalsOf(owner).approve(approval);
   const key = newKey("user");
   const request = { endpoint, instanceId, userKey: key.publicKey, ...contractOf() };
   const renewal = { endpoint, instanceId, userKey: key.publicKey, epoch: 1 };
@@ -297,4 +305,70 @@ test("W131S.03 revoking the hosting actor disconnects its service", async () => 
   await callAuth("actor-revoke", session.me.principal);
   await closed;
   expect(await codeOf(logIn())).toBe("unauthenticated");
+});
+
+const cotal = (...args: string[]) => runCommand([...args, "--state", space.state, "--server", space.url]);
+
+/** Returns the login of a program that has only the secret. It never asks for an ID token. */
+async function issueSecret({ me }: Session, actor: string, name: string): Promise<SessionOptions> {
+  const file = join(space.state, name);
+  const { code, out, err } = await cotal("actor", "secret", `${me.principal.owner}.${actor}`, "--out", file);
+  expect({ code, err }).toMatchObject({ code: 0 });
+  expect(statSync(file).mode & 0o777).toBe(0o600);
+  const { secret } = JSON.parse(readFileSync(file, "utf8")) as { secret: string };
+  onTestFinished(() => expect(`${out}${err}${auth.log()}`).not.toContain(secret));
+  return { servers: [space.url], presence: false, credentials: withSecret(file, { exchange: auth.face().url }) };
+}
+
+test("W131S.32 a service with a secret needs no sign-in, and ends when the secret is replaced or revoked", async () => {
+  const owner = await approver("cleo");
+  const endpoint = await assigned("unattended", owner);
+  const first = await issueSecret(owner, "notes", "first.secret");
+  const proposed = hostAs(first, endpoint, "v1");
+  await approvalsOf(owner).approve(await proposed.approval);
+  const { session, drain } = await proposed.started;
+  await sdk.servicesOf(owner).allow(endpoint, (await open("ben", "patron")).me.id);
+  await owner.close();
+  const patron = await open("ben", "patron");
+  const read = async () => (await patron.endpoints.call(endpoint, "read", undefined)).data;
+  expect(await read()).toBe("v1");
+  expect(await codeOf(sdk.servicesOf(session).callers(endpoint))).toBe(DENIED);
+  expect(await codeOf(session.send("general", "hello"))).toBe(DENIED);
+
+  await drain();
+  const restarted = await hostAs(first, endpoint, "v2").started;
+  expect(await read()).toBe("v2");
+
+  const second = await issueSecret(owner, "notes", "second.secret");
+  expect(await codeOf(connect(first))).toBe("unauthenticated");
+  expect(await restarted.closed).toBeDefined();
+  const replaced = await hostAs(second, endpoint, "v3").started;
+  expect(await read()).toBe("v3");
+
+  await callAuth("actor-revoke", session.me.principal);
+  expect(await replaced.closed).toBeDefined();
+  await expect(connect(second)).rejects.toThrow(/revoked|secret/);
+  await expect(read()).rejects.toMatchObject({ code: "unavailable" });
+});
+
+test("W131S.32 revoking a person disconnects the service that has a secret of theirs", async () => {
+  const owner = await approver("dora");
+  onTestFinished(owner.close);
+  const options = await issueSecret(owner, "notes", "dora.secret");
+  const session = await connect(options);
+  onTestFinished(session.close);
+  const { logIn } = await registered(session, await assigned("offboarded", owner), owner);
+  const { closed } = await logIn();
+  await callAuth("actor-revoke", owner.me.principal);
+  await Promise.all([closed, session.closed]);
+  expect([await codeOf(logIn()), await codeOf(connect(options))]).toEqual(["unauthenticated", DENIED]);
+});
+
+test("a person's own actor gets no secret, and no file is overwritten", async () => {
+  const [file, { owner }] = [join(space.state, "refused.secret"), ann.me.principal];
+  expect((await cotal("actor", "secret", `${owner}.cli`, "--out", file)).err).toContain("a person's own actor");
+  expect(existsSync(file)).toBe(false);
+  expect(() => withSecret(file)).toThrow("cannot read a secret");
+  await issueSecret(ann, "spare", "refused.secret");
+  expect((await cotal("actor", "secret", `${owner}.spare`, "--out", file)).err).toContain("already exists");
 });

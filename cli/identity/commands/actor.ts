@@ -1,4 +1,6 @@
 /** `cotal actor`: manages actors and their permissions in a space with sign-in. */
+import { existsSync, rmSync } from "node:fs";
+import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { z } from "zod";
 import { eachPage } from "../../../shared/core/async/each-page.ts";
@@ -20,18 +22,23 @@ import {
   ActorAnswer,
   ActorListAnswer,
   ActorRevokeAnswer,
+  NOT_ACTIVE_DETAIL,
   type NarrowingProgress,
   RetireLifecycleAnswer,
   TakeoverLifecycleAnswer,
   type PublicActor,
 } from "../../../shared/identity/contract/shapes.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 import { patternArgument } from "../../messaging/channel-names.ts";
 import { Exit, UsageError, argument, parseCommaList, collectList } from "../../core/exit.ts";
 import { adminCredentials } from "../identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import type { Item, Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { ME, assertUsesSignIn, signedInOwner } from "../sign-in.ts";
+import type { SecretFile } from "../actor-secret.ts";
+import { ME, OWN_ACTOR, assertUsesSignIn, signedInOwner } from "../sign-in.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type PeerLabels, peerLabels } from "../../messaging/format-peers.ts";
 import { examples } from "../../core/output/help.ts";
@@ -46,6 +53,7 @@ type PermissionOptions = {
   readonly capability?: string[];
 };
 type GrantOptions = PermissionOptions & { readonly name?: string; readonly add?: boolean };
+type SecretOptions = PermissionOptions & { readonly out: string };
 type ListOptions = { readonly owner?: string };
 type RetireOptions = { readonly uid?: string };
 
@@ -75,6 +83,16 @@ export function registerActor(program: Command): void {
     .option("--name <name>", "display name (default: the actor, or the person)")
     .option("--add", "keep the permissions that it has");
   handle<GrantOptions>(grant, grantActor);
+  const secret = addPermissionOptions(
+    actor
+      .command("secret <who>")
+      .description(
+        "Let an actor run while its owner is signed out, with a new secret that replaces any earlier one. " +
+          "Omitted permissions are removed.",
+      )
+      .addHelpText("after", examples("actor secret notes --out notes.secret")),
+  ).requiredOption("--out <file>", "new file to write, for withSecret of cotal/signed-in");
+  handle<SecretOptions>(secret, issueSecret);
   const narrow = addPermissionOptions(
     actor
       .command("narrow <who>")
@@ -129,6 +147,37 @@ async function grantActor(invocation: Invocation<GrantOptions>, who = ""): Promi
     out.note("This actor may neither read nor post. To allow that, grant it again with --subscribe and --publish.");
   }
   await warnUnregistered(invocation, capabilities);
+}
+
+/** The actor becomes a child of its owner's own actor, so that revoking the person also ends the secret. */
+async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Promise<void> {
+  const { options, out, target: getTarget } = invocation;
+  const { role, ...permissions } = parsePermissions(out, options);
+  argument(() => grantedCapabilities(permissions.capabilities ?? []));
+  const file = resolve(options.out);
+  if (existsSync(file)) throw new UsageError(`${file} already exists`, { next: "remove it, or choose another file" });
+  await withActor(invocation, who, async (actorId, callAuth) => {
+    const { secret, secretDigest } = newAgentSecret();
+    // Written first, so that a file that cannot be written leaves the earlier secret working.
+    const content: SecretFile = { space: getTarget().space, ...actorId, secret };
+    writePrivateInSharedFolder(file, JSON.stringify(content));
+    const parent = principal(actorId.owner, OWN_ACTOR);
+    const grant = { ...actorId, ...permissions, role: role ?? undefined, parent, secretDigest };
+    const { actor, narrowing } = await callAuth("actor-grant", grant, ActorAnswer).catch((thrown: unknown) => {
+      rmSync(file);
+      throw thrown;
+    });
+    // Ends the tokens and connections of an earlier secret. An actor that has never signed in has none.
+    const lifecycle = { ...actorId, lifecycleUid: actor.lifecycleUid };
+    await callAuth("takeover-lifecycle", lifecycle, TakeoverLifecycleAnswer).catch((thrown: unknown) => {
+      if (toCotalError(thrown).details.some(({ kind }) => kind === NOT_ACTIVE_DETAIL)) return;
+      out.note(`Wrote ${file}, but an earlier secret may still be connected. Run: cotal actor rotate ${oneLine(who)}`);
+      throw thrown;
+    });
+    printActor(out, "granted", actor, who);
+    if (narrowing?.copies === "pending") warnPendingCopies(out);
+    out.item({ kind: "secret", file }, `Wrote ${file}. To end it, run: cotal actor revoke ${oneLine(who)}`);
+  });
 }
 
 /** The auth service looks up an endpoint's commands when the actor connects, so an unregistered one grants nothing. */

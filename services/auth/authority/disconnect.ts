@@ -52,17 +52,23 @@ export async function hostedInstances(
 }
 
 /**
- * Closes the connections of an owner's managed agents that their ancestors' grants no longer permit. If the closing
- * cannot be confirmed, those connections still end when their bearer expires.
+ * Closes the connections of an owner's managed agents, and other actors with a secret, that their ancestors' grants no
+ * longer permit. If the closing cannot be confirmed, those connections still end when their credential expires.
  */
-export async function disconnectExcessAgents({ ledger, endConnections }: AuthorityDeps, owner: string): Promise<void> {
+export async function disconnectExcessAgents(deps: AuthorityDeps, owner: string): Promise<void> {
+  const { ledger, endConnections } = deps;
   const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
   await mapConcurrent(keys, LEDGER_CONCURRENCY, async (key) => {
     const raw = await ledger.read("auth", key);
     const row = raw.kind === "value" ? ActorRow.safeParse(raw.value).data : undefined;
-    if (row?.state !== "active" || row.kind !== "managed") return;
+    if (row?.state !== "active" || row.secretDigest === undefined) return;
     if ((await delegationViolation(ledger, row)) === undefined) return;
-    const names = [{ owner, actor: row.actor }, ...(await delegatedConnections(ledger, row.lifecycleUid))];
+    const { actor, lifecycleUid: uid } = row;
+    const names = [
+      { owner, actor },
+      ...(await delegatedConnections(ledger, uid)),
+      ...(await hostedInstances(deps, uid)),
+    ];
     await Promise.all(names.map((name) => endConnections(name)));
   });
 }

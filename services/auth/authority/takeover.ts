@@ -7,7 +7,8 @@
 import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
 import { stageTakeover } from "../../../shared/identity/server/lifecycle/takeover-stage.ts";
 import { readGate, readHead } from "../../../shared/identity/server/transitions.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { NOT_ACTIVE_DETAIL } from "../../../shared/identity/contract/shapes.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { AuthorityDeps } from "./dependencies.ts";
 import { assertDisconnected, disconnectLifecycle } from "./retire.ts";
@@ -25,11 +26,11 @@ export async function takeOverActor(
   return deps.lifecycleQueue(uid, async () => {
     const head = await readHead(deps.ledger, who);
     if (head?.value.state !== "active" || head.value.lifecycleUid !== uid) {
-      throw notExecuted(
-        ErrorCode.FailedPrecondition,
-        `${dotForm(who)} is not active under ${uid}`,
-        "try again with the lifecycle shown by cotal actor list",
-      );
+      throw new CotalError(ErrorCode.FailedPrecondition, `${dotForm(who)} is not active under ${uid}`, {
+        outcome: Outcome.NotExecuted,
+        next: "try again with the lifecycle shown by cotal actor list",
+        details: [{ kind: NOT_ACTIVE_DETAIL }],
+      });
     }
     const fromEpoch = epoch ?? head.value.processEpoch;
     const takeover = { principal: who, uid, opId: takeoverOpId(uid, fromEpoch), fromEpoch };

@@ -51,6 +51,9 @@ export const ActorNarrowArgs = z.strictObject({
 });
 export type ActorNarrowArgs = z.infer<typeof ActorNarrowArgs>;
 
+/** Kind of the error detail of a takeover whose lifecycle has not begun, or has ended. */
+export const NOT_ACTIVE_DETAIL = "ai.cotal.lifecycle.not-active";
+
 /** An actor row without its secret digest. */
 export const PublicActor = z.looseObject(ActorRow.omit({ secretDigest: true }).shape);
 export type PublicActor = z.infer<typeof PublicActor>;

@@ -7,7 +7,7 @@ import { cli } from "../../support/cli.ts";
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Command groups and their subcommands. */
 const GROUPS: Readonly<Record<string, string>> = {
-  actor: "grant list narrow retire revoke rotate",
+  actor: "grant list narrow retire revoke rotate secret",
   agent: "interrupt pause restart resume",
   broker: "install show",
   channel: "purge set",
