@@ -35,6 +35,7 @@ const CLUSTER = sdk.defineCluster({
     sdk.defineAction({ name: "order", ...shapes, traits: [guarded] }),
     sdk.defineAction({ name: "rush", ...shapes, traits: [sdk.guardedBy(POLICY, { timeoutMs: 300 })] }),
     sdk.defineAction({ name: "buy", ...shapes, traits: [sdk.priced(5)] }),
+    sdk.defineAction({ name: "flash", ...shapes, traits: [sdk.priced(5)], action: { readinessDeadlineMs: 200 } }),
   ],
 });
 
@@ -70,7 +71,7 @@ async function run<T extends { id: string }>(order: T): Promise<T> {
 }
 
 function hostShop(options: Partial<sdk.HostedEndpoint> = {}): Promise<sdk.Host> {
-  const handlers = sdk.handlersOf(CLUSTER, { quote: run, order: run, rush: run, buy: run });
+  const handlers = sdk.handlersOf(CLUSTER, { quote: run, order: run, rush: run, buy: run, flash: run });
   return sdk.hostEndpoint(login(service), {
     endpoint: SHOP,
     clusters: [CLUSTER],
@@ -310,6 +311,45 @@ test("W133.06 the guard's call and the stored receipt have the submission's trac
   await expect.poll(async () => (await stored())?.headers?.get("traceparent"), { timeout: 30_000 }).toBe(traceparent);
 });
 
+test("PG.01 the provisioner signs the receipt of a priced goal that it ends, and of no other", async () => {
+  await shop.drain();
+  const started = new Set<string>();
+  const hang = ({ id }: { id: string }, { signal }: sdk.CallContext) => (started.add(id), aborted(signal));
+  shop = await hostShop({
+    handlers: sdk.handlersOf(CLUSTER, { quote: run, order: hang, rush: run, buy: hang, flash: hang }),
+  });
+  const terminate = async (id: string, command: string) => {
+    const goal = await submit(id, command, pay(id));
+    await until(`${id} has started`, () => started.has(id));
+    await goal.cancel({ mode: "terminate" });
+    return (await goal.outcome()).receipt;
+  };
+  const verified = async (id: string, text = "") => {
+    const signer = await anchors.get(signing.inspectReceipt(text).signer.keyId);
+    expect(signer).toMatchObject({ roles: ["receipts"], scope: { receipts: [SHOP] } });
+    return signing.verifyReceipt(text, signer, { space: "main", args: { id } });
+  };
+  expect(await terminate("free", "order")).toBeUndefined();
+  const text = await terminate("stopped", "buy");
+  const { signer, sourceSeq, ...receipt } = await verified("stopped", text);
+  expect(receipt).toMatchObject({
+    requestId: "stopped",
+    caller: { id: alice.me.id },
+    instance: { id: expect.stringMatching(/\.provisioner$/) },
+    outcome: { ok: false, code: "cancelled" },
+  });
+  const match = { endpoint: SHOP, submitter: submitterOf(alice.me), id: "stopped" };
+  const query = { filter: `${factFilter("main", "receipt", match)}.${sourceSeq}`, batch: 9 };
+  const { messages } = await directPage(await space.store(), spaceNames("main").epf, query);
+  expect(messages.map(({ data }) => Buffer.from(data).toString())).toEqual([text]);
+
+  await anchors.revoke(signer.keyId);
+  const overdue = await (await submit("overdue", "flash", pay("overdue", { command: "flash" }))).outcome();
+  const late = await verified("overdue", overdue.receipt);
+  expect(late.outcome).toEqual({ ok: false, code: "deadline-exceeded" });
+  expect(late.signer).not.toEqual(signer);
+});
+
 test("W136A.13 a hold outlasts its instance and the provisioner, and an allow does not", async () => {
   await shop.drain();
   const started = deferred<void>();
@@ -317,7 +357,7 @@ test("W136A.13 a hold outlasts its instance and the provisioner, and an allow do
     started.resolve();
     return aborted(signal);
   };
-  shop = await hostShop({ handlers: { quote: run, order: interrupted, rush: run, buy: run } });
+  shop = await hostShop({ handlers: { quote: run, order: interrupted, rush: run, buy: run, flash: run } });
   const ids = ["kept", "dropped", "held-call"];
   for (const id of ids) hold(id, { limits: { count: { max: 4 } } });
   const [kept, dropped, allowed] = [await submit("kept"), await submit("dropped"), await submit("allowed")];

@@ -18,7 +18,7 @@ import type { CancelMode } from "../../../shared/actions/contract/goal.ts";
 import type { GoalRef } from "../../../shared/actions/contract/subjects.ts";
 import type { Journal } from "./context.ts";
 import { MAX_STATUS_ATTEMPTS, signalExecutor } from "./executors.ts";
-import { type AcceptedGoal, finishGoal, forcedOutcome } from "./finish.ts";
+import { type AcceptedGoal, forceGoal, forcedOutcome } from "./finish.ts";
 import { itemKey, poolOfRoute } from "../../../shared/pools/contract/subjects.ts";
 import { type WorkFact, originOf } from "../../../shared/pools/rows.ts";
 import { Pool } from "../pools/pool.ts";
@@ -42,7 +42,7 @@ export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMod
   });
   // Defined only if the goal must end now, as with `terminate`. Otherwise it stays `cancelling` for its executor.
   const outcome = await forcedOutcome(journal, goal, status.row);
-  const result = outcome && (await finishGoal(journal, goal, status, outcome));
+  const result = outcome && (await forceGoal(journal, goal, status, outcome));
   void signalExecutor(journal, goal, status.row);
   if (result !== undefined && result.state !== "cancelled") throw alreadyFinished(goal, result);
   return { ...goalStatusOf(ref.endpoint, fact, result), state: result?.state ?? "cancelling" };

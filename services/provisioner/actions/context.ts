@@ -28,6 +28,7 @@ import type { JournalHooks } from "./telemetry.ts";
 import { hasRedeemedHandle } from "../../../shared/delegation/server/handle-access.ts";
 import { presentsHandle } from "../../../shared/delegation/contract/handles.ts";
 import { createResultQuota } from "./quota.ts";
+import type { ReceiptKeys } from "./receipts.ts";
 
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
@@ -35,6 +36,7 @@ export type JournalOptions = FactWriter & {
   /** True in an open space, which has no authentication. */
   readonly isOpen: boolean;
   readonly hooks: JournalHooks;
+  readonly receipts?: ReceiptKeys;
   readonly resumeCheckpoint: (
     ref: CheckpointRef,
     by: CheckpointHolder,

@@ -12,7 +12,7 @@ import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { Journal } from "./context.ts";
-import { type AcceptedGoal, finishGoal, forcedOutcome, readinessLeftMs } from "./finish.ts";
+import { type AcceptedGoal, forceGoal, forcedOutcome, readinessLeftMs } from "./finish.ts";
 
 /** Decisions read per endpoint and pass, so that a long queue does not delay the rest of the sweep. */
 const MAX_READS = 1000;
@@ -52,5 +52,5 @@ async function endOverdue(journal: Journal, goal: AcceptedGoal): Promise<void> {
   // A result needs a status row first. If another writer creates that, it also sees the deadline.
   const status = found.revision > 0 ? found : await unlessConflict(writeStatusRow(journal, goal, found, {}));
   const outcome = status && (await forcedOutcome(journal, goal, status.row));
-  if (status && outcome) await finishGoal(journal, goal, status, outcome);
+  if (status && outcome) await forceGoal(journal, goal, status, outcome);
 }

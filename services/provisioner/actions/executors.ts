@@ -44,6 +44,7 @@ import {
   completeGoal,
   finishEffect,
   finishGoal,
+  forceGoal,
   forcedOutcome,
   readinessLeftMs,
 } from "./finish.ts";
@@ -52,6 +53,7 @@ import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { announceWaiting } from "./announce.ts";
+import { forcedReceipt } from "./receipts.ts";
 
 type WorkRequest = Exclude<ExecutorRequest, { op: "open" }>;
 
@@ -157,7 +159,7 @@ async function wasPruned(journal: Journal, work: Accepted): Promise<boolean> {
 
 async function instruct(journal: Journal, goal: AcceptedGoal, status: StoredStatus): Promise<Instruction> {
   const outcome = await forcedOutcome(journal, goal, status.row);
-  if (outcome !== undefined) return done(await finishGoal(journal, goal, status, outcome));
+  if (outcome !== undefined) return done(await forceGoal(journal, goal, status, outcome));
   const { state, attempt } = status.row;
   return { next: state === "cancelling" ? "cancel" : "run", attempt, checkInMs: readinessLeftMs(goal.fact) };
 }
@@ -203,6 +205,7 @@ async function handleEffect(
   // A cancellation holds the target's lifecycle UID (empty without a target) and the retirement ID derived from it.
   const target = work.fact.target?.lifecycleUid ?? "";
   const cancelled = { opId: managedRetirementOpId(target), target };
-  await finishEffect(journal, work, stored ?? { outcome: "cancelled", cancelled, error: forced?.error });
+  const receipt = forced && (await forcedReceipt(journal, work, forced));
+  await finishEffect(journal, work, stored ?? { outcome: "cancelled", cancelled, error: forced?.error, receipt });
   return done({});
 }

@@ -32,6 +32,7 @@ import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelop
 import { type Journal, authorize, notify } from "./context.ts";
 import { announce } from "./announce.ts";
 import { laterHandleRefusal } from "./presented-handle.ts";
+import { forcedReceipt } from "./receipts.ts";
 
 export type Accepted = SubmissionRef & { readonly fact: AcceptanceFact };
 export type AcceptedGoal = Accepted & GoalRef;
@@ -56,6 +57,16 @@ export async function finishGoal(
   );
   if (result === proposed) journal.hooks.onFinished(result.state);
   return completeGoal(journal, goal, status, result);
+}
+
+/** Finishes a goal with its `forcedOutcome`, instead of its executor's. */
+export async function forceGoal(
+  journal: Journal,
+  goal: AcceptedGoal,
+  status: StoredStatus,
+  outcome: GoalOutcome,
+): Promise<ResultFact> {
+  return finishGoal(journal, goal, status, outcome, { receipt: await forcedReceipt(journal, goal, outcome) });
 }
 
 /** Everything that follows the result: the notice, the receipt, the terminal status and the end of the obligation. */

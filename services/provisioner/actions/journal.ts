@@ -14,6 +14,8 @@ import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Incarnation } from "../../../shared/endpoints/contract/wire/reply-subject.ts";
 import { endpointOfDurable } from "../../../shared/actions/contract/subjects.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { resumeCheckpoint } from "../checkpoints/resume.ts";
 import type { SpaceContext } from "../context.ts";
@@ -21,6 +23,7 @@ import { CommitLog } from "../endpoints/commit-log.ts";
 import { type Journal, createJournal } from "./context.ts";
 import { deadlineSweep } from "./deadlines.ts";
 import { decide } from "./decide.ts";
+import { receiptKeys } from "./receipts.ts";
 import { serveRequests } from "./requests.ts";
 import type { JournalHooks } from "./telemetry.ts";
 import { sweepPools } from "../pools/inspect.ts";
@@ -45,6 +48,10 @@ export function serveJournal(
     isOpen: context.settings.auth === "open",
     self,
     hooks,
+    receipts: receiptKeys(
+      brokerLedgerStore(state.store, state.writer, context.space),
+      context.daemon(EndpointName.Provisioner),
+    ),
     resumeCheckpoint: (...args) => resumeCheckpoint(state, ...args),
   });
   scope.onStop(startJournal(journal).stop);

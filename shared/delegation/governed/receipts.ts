@@ -48,9 +48,9 @@ function unpaid({ command, price }: Payment): CotalError {
 
 export function receiptSigner(
   key: ArtifactKey,
-  { me }: Session,
+  { me }: { readonly me: Pick<Session["me"], "space" | "principal"> },
   { endpoint, instanceId, epoch }: Executor,
-): AttemptDeps["signReceipt"] {
+): NonNullable<AttemptDeps["signReceipt"]> {
   const signer = { keyId: keyIdOf(key.publicKey) };
   return ({ id, sourceSeq, caller, contractDigests, request }, { state, data, error }) => {
     const ok = state === "succeeded";
