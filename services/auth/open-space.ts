@@ -129,7 +129,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     scope.onStop(managed.stop);
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
-      ...startAuthorities(scope, { ...authorityDeps, authority }, keys, options.onAuthorities),
+      ...startAuthorities(scope, { ...authorityDeps, authority }, keys, options.onAuthorities, source.calls),
       ...startPruning(
         { ...authorityDeps, store: store.nc },
         (cause) => options.onResume({ kind: "failed", cause }),

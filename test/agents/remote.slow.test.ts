@@ -30,6 +30,13 @@ import { notExecuted } from "../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../shared/agents/rows.ts";
 import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
 import { REMOTE_CLUSTER } from "../../shared/agents/contract/remote.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { endpointOwner } from "../../shared/endpoints/server/records.ts";
+import { RegistrationSpec } from "../../shared/endpoints/rows/instances.ts";
+import { EndpointGateRow } from "../../shared/identity/rows/endpoints.ts";
+import { InstanceLoginRow } from "../../shared/identity/rows/logins.ts";
 import { newAgentSecret } from "../../shared/daemon/managed-identities.ts";
 import { expectViewsSeparated, openManagerView, postAs } from "../conformance/support/manager-view.ts";
 import { bearerLogin, stockClient } from "../conformance/support/stock-client.ts";
@@ -168,6 +175,29 @@ test("W9.26 every persona path gets the same refusal, wherever the spawn is subm
   }
 });
 
+async function bucket(name: "auth" | "records") {
+  const store = await space.store();
+  return bucketOf({ store, names: spaceNames("main"), writer: createWriter({ nc: store }) }, name);
+}
+
+test("W136R.02 activation publishes a service record and its contract, which gives no right to the endpoint", async () => {
+  const [{ instanceId }, records] = [laptop, await bucket("records")];
+  const spec = await records.read(`svc.manager.${instanceId}.spec`, RegistrationSpec);
+  const listed = (await laptop.session.endpoints.endpoints()).filter(({ endpoint }) => endpoint === "manager");
+  const [own] = listed;
+  expect(listed).toHaveLength(1);
+  expect(spec?.value).toMatchObject({ owner: laptop.session.me.principal.owner, clusterDigests: own?.clusterDigests });
+  const gate = await (await bucket("auth")).read(`epgate.manager.${instanceId}`, EndpointGateRow);
+  expect(gate?.value).toMatchObject({ state: "open", registrationRevision: spec?.revision });
+  const digests = spec?.value.clusterDigests ?? [];
+  expect((await laptop.session.call("delivery", "artifacts", { digests })).data).toMatchObject({
+    artifacts: digests.map((digest) => ({ digest })),
+  });
+  // An upgrade rewrites the record of the space's manager, which then follows the remote one.
+  await records.update(`svc.manager.${own?.instanceId}.spec`, (row) => ({ ...RegistrationSpec.parse(row) }));
+  expect(await endpointOwner({ store: await space.store(), space: "main" }, "manager")).toBe(own?.owner);
+});
+
 test("W9.12 W9.23 W9.24 a view of a manager that runs nothing never reaches another manager", async () => {
   const [{ instanceId }] = (await space.agents.managers()).managers;
   const view = await openManagerView(space.url, person("ana"), instanceId);
@@ -236,6 +266,37 @@ test("W136R.04 a manager that cannot renew reports it, keeps its agents and star
   expect(await agents.turn({ agent: resident, prompt: "work 0" })).toMatchObject({ status: "done" });
   isSignedOut = false;
   await expect.poll(laptop.isDegraded, POLL).toBe(false);
+});
+
+test("W136R.04 it keeps its agents after its credential has expired, and registers again once it can", async () => {
+  isSignedOut = true;
+  await expect.poll(laptop.isDegraded, POLL).toBe(true);
+  const [{ instanceId, session }, ledger] = [laptop, await bucket("auth")];
+  const login = async () => InstanceLoginRow.parse((await ledger.get(`eplogin.instance.${instanceId}`))?.value);
+  const { epoch, userKey } = await login();
+  // The shortest configurable lifetime is 30 s. A new connection gets the one in the ledger.
+  const expires = Math.floor(Date.now() / 1000) + 2;
+  await ledger.update(`eplogin.instance.${instanceId}`, (row) => ({ ...(row as object), expires }));
+  await ledger.update(`epcred.manager.${instanceId}.${userKey}`, (row) => ({ ...(row as object), exp: expires }));
+  await laptop.setLink("down");
+  await laptop.setLink("up");
+  const isShutOut = async () => Date.now() > expires * 1000 && (await agents.list()).unreachable.includes(instanceId);
+  await expect.poll(isShutOut, POLL).toBe(true);
+
+  const answered = Promise.withResolvers<string>();
+  onTestFinished(session.onItem(({ from }) => answered.resolve(from.id)).stop);
+  await session.dm(`${resident.owner}.resident`, "still there?");
+  expect(await answered.promise).toBe(`${resident.owner}.resident`);
+  const restart = { agent: { name: resident.name }, action: "restart" };
+  await expect(session.call("manager", "control", restart)).rejects.toMatchObject({ code: "unavailable" });
+  const listed = await postAs(person("ana"), "/manager-instances");
+  expect(listed).toMatchObject({ managers: [{ ready: false, reason: "it has no current credential" }] });
+  expect(laptop.isDegraded()).toBe(true);
+
+  isSignedOut = false;
+  await expect.poll(laptop.isDegraded, POLL).toBe(false);
+  expect(await login()).toMatchObject({ epoch: epoch + 1 });
+  expect(await agents.get(resident)).toMatchObject({ pid: resident.pid, restarts: 0 });
 });
 
 test("W136R.04 it keeps its agents while its link is cut", () => expectOutageSurvived(laptop, resident.name));

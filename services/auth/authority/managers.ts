@@ -7,7 +7,7 @@
  * 1. An instance is available if its three ledger rows agree: its gate is open, its registration (`spec`) has the
  *    revision and owner stored in the gate, and its status has the gate's epoch. Nothing checks that it responds.
  *    A manager daemon has no gate per instance, and instead needs an active lifecycle and the status `ready`.
- *    A remote manager has no `spec` or status, and instead needs an authority in force and an unexpired credential.
+ *    A remote manager has no status, and instead needs an authority in force and an unexpired credential.
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */

@@ -5,6 +5,10 @@
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
+import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
 import { revokeAuthority } from "./operations.ts";
 import { readLogin } from "../../../shared/identity/server/instances/login.ts";
 import { instanceReplacedError } from "../../../shared/identity/server/instances/keys.ts";
@@ -37,6 +41,7 @@ export function startAuthorities(
   authorityDeps: CheckDeps,
   keys: AuthKeys,
   onSample: AuthoritySample,
+  calls: () => Call | undefined,
 ): HandlerTable {
   const { space, log } = scope;
   const deps: RegistrationDeps = {
@@ -44,6 +49,7 @@ export function startAuthorities(
     platformOwner: platformOwner(keys.ownerSecret, space, authorityDeps.frontAccount),
     sentinel: (login) =>
       instanceSentinel(space, login, { account: keys.file.auth, signer: keys.authSigner, nowSeconds: nowSeconds() }),
+    register: (instanceId, epoch) => registerWithProvisioner(calls(), instanceId, epoch),
   };
   // Each accepts only that daemon as the caller, and runs its requests one at a time per key.
   const [forEdge, forManager] = [restrictTo(deps, EndpointName.Auth), restrictTo(deps, EndpointName.Manager)];
@@ -72,6 +78,18 @@ export function startAuthorities(
       return {};
     },
   });
+}
+
+async function registerWithProvisioner(call: Call | undefined, instanceId: string, epoch: number): Promise<number> {
+  if (call === undefined) throw notExecuted(ErrorCode.Unavailable, "the auth service is starting", "try again");
+  const args = { endpoint: EndpointName.Manager, instanceId, epoch, state: "ready" };
+  try {
+    return (await callBuiltin(call, PROVISIONER_CLUSTER, "register", args)).registrationRevision;
+  } catch (thrown) {
+    // An older provisioner refuses. The manager works without the record, and gets it when it next starts.
+    if (isCode(thrown, ErrorCode.PermissionDenied)) return 0;
+    throw thrown;
+  }
 }
 
 export const revokeInstanceAuthority = (deps: AuthorityDeps, instanceId: string): Promise<void> =>

@@ -86,7 +86,10 @@ async function recordStage(
   throw notExecuted(ErrorCode.Conflict, "this key was registered for another instance", "generate a new key");
 }
 
-/** Opens the gate at the epoch that `stageInstance` returned. `renewInstance` then issues the first credential. */
+/**
+ * Opens the gate at the epoch that `stageInstance` returned. `renewInstance` then issues the first credential.
+ * `register` writes the instance's service record, if its caller has not, and returns that record's revision.
+ */
 export async function activateInstance(
   deps: Deps,
   ref: AuthorityRef,
@@ -95,6 +98,7 @@ export async function activateInstance(
     epoch,
     registrationRevision = 0,
   }: Process & { readonly epoch: number; readonly registrationRevision?: number },
+  register = (): Promise<number> => Promise.resolve(registrationRevision),
 ): Promise<void> {
   const { value: authority } = await requireAuthority(deps, ref);
   const { endpoint, instanceId } = authority;
@@ -111,9 +115,8 @@ export async function activateInstance(
   if (staged?.value.instanceId !== instanceId) {
     throw notExecuted(ErrorCode.FailedPrecondition, "this registration has not been prepared", "prepare it first");
   }
-  await retryOnConflict(MAX_ATTEMPTS, () =>
-    openInstanceGate(deps, { endpoint, instanceId, opId, epoch, registrationRevision }),
-  );
+  const opening = { endpoint, instanceId, opId, epoch, registrationRevision: await register() };
+  await retryOnConflict(MAX_ATTEMPTS, () => openInstanceGate(deps, opening));
 }
 
 /** Records or extends the current process's credential. The caller signs the result with `instanceSentinel`. */

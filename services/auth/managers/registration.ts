@@ -1,7 +1,7 @@
 /**
  * Registers managers that run outside the deployment (§13.6). Each request is one step: `prepare` shuts out the
- * previous process, `activate` opens the instance's gate and issues a credential, and `renew` extends it before it
- * expires.
+ * previous process, `activate` writes the service record, opens the instance's gate and issues a credential, and
+ * `renew` extends it before it expires.
  *
  * Invariant: the caller's credentials alone determine the family (a person's remote manager, an environment's manager
  * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
@@ -36,6 +36,8 @@ import { authenticateEnvironment } from "./environments.ts";
 export type RegistrationDeps = AuthorityDeps & {
   readonly platformOwner: string;
   readonly sentinel: (login: InstanceLogin) => string;
+  /** Publishes the manager's contract and writes its service record. Returns the record's revision. */
+  readonly register: (instanceId: string, epoch: number) => Promise<number>;
 };
 
 const endpoint = EndpointName.Manager;
@@ -107,7 +109,8 @@ function runStep(
     }
     if (step.kind === "prepare") return { instanceId, owner, epoch: (await stageInstance(ledger, ref, step)).epoch };
     await assertNotExpired(ledger, ref, step.userKey);
-    if (step.kind === "activate") await activateInstance(ledger, ref, step);
+    if (step.kind === "activate")
+      await activateInstance(ledger, ref, step, () => deps.register(instanceId, step.epoch));
     const login = await renewInstance(ledger, ref, {
       ...step,
       inboxNonce: step.userKey,

@@ -24,16 +24,19 @@ export type Instance = {
   readonly instanceId: string;
   /** The serving principal's owner token. */
   readonly owner: string;
+  readonly endpointType?: string;
 };
 
 /**
  * Registers an instance of a built-in endpoint, and returns its spec's revision. The contract is published first, so
  * that the spec's digests always resolve.
  */
-export async function registerInstance(store: Store, { endpoint, instanceId, owner }: Instance): Promise<number> {
+export async function registerInstance(store: Store, instance: Instance): Promise<number> {
+  const { endpoint, instanceId, owner, endpointType } = instance;
   const contract = builtinPublication(endpoint);
   await publishArtifacts(store, contract.artifacts);
-  return writeSpec(store, instanceId, specOf(endpoint, owner, contract.clusterDigests));
+  const spec = specOf(endpoint, owner, contract.clusterDigests);
+  return writeSpec(store, instanceId, { ...spec, ...(endpointType && { endpointType }) });
 }
 
 export function specOf(endpoint: string, owner: string, clusterDigests: readonly string[]): RegistrationSpec {

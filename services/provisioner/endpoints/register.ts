@@ -1,13 +1,17 @@
 /**
  * `register`: records a daemon instance's status, or issues a credential to a custom endpoint (`registration.ts`).
  *
- * Daemons send no contract, because theirs is built in. Each may register only its own endpoint and instances.
+ * Daemons send no contract, because theirs is built in. Each may register only its own endpoint and instances, but
+ * the auth service also registers remote managers.
  */
 import type { z } from "zod";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { samePrincipal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
+import { REMOTE_MANAGER } from "../../../shared/endpoints/rows/instances.ts";
+import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 import { isBuiltinEndpoint } from "../../../shared/profiles/builtin-contracts.ts";
 import type {
   BuiltinRegisterArgs,
@@ -30,6 +34,13 @@ async function registerDaemon(
   { principal, uid }: Caller,
   { endpoint, instanceId, epoch, state }: z.infer<typeof BuiltinRegisterArgs>,
 ): Promise<RegisterAnswer> {
+  if (endpoint === EndpointName.Manager && samePrincipal(principal, context.daemon(EndpointName.Auth))) {
+    const authority = (await bucketOf(context, "records").read(authorityKey(instanceId), AuthorityRow))?.value;
+    if (authority?.endpoint === endpoint) {
+      const remote = { endpoint, instanceId, owner: authority.owner, endpointType: REMOTE_MANAGER };
+      return { registrationRevision: await registerInstance(context, remote), instanceId, epoch };
+    }
+  }
   const daemon = isBuiltinEndpoint(endpoint) ? context.daemon(endpoint) : undefined;
   // A manager generates and stores its instance ID, so any is accepted. Other daemons' IDs derive from their UID.
   const isValidId = endpoint === EndpointName.Manager || isInstanceOf(uid, instanceId);

@@ -25,6 +25,9 @@ const MAX_CLUSTERS = 64;
 /** Marks a virtual endpoint, which need not have a running instance. `capacity` is the total capacity of its pools. */
 export const Activation = z.strictObject({ capacity: count.min(1) });
 
+/** The `endpointType` of a remote manager. It answers only requests that name it, and does not own the endpoint. */
+export const REMOTE_MANAGER = "remote-manager";
+
 /** `svc.<endpoint>.<instanceId>.spec`. */
 export const RegistrationSpec = z.looseObject({
   endpoint,

@@ -3,7 +3,7 @@ import type { z } from "zod";
 import { type BucketContext, type Row, bucketOf } from "../../core/broker/storage/bucket.ts";
 import type { EndpointRecord } from "../contract/records.ts";
 import { endpointToken } from "../contract/wire/names.ts";
-import { RegistrationSpec, RegistrationStatus } from "../rows/instances.ts";
+import { REMOTE_MANAGER, RegistrationSpec, RegistrationStatus } from "../rows/instances.ts";
 import { INSTANCE_KIND, type RecordRef, SpecRow, StatusRow, endpointRecordKey } from "../rows/records.ts";
 
 type Halves<Spec, Status> = {
@@ -48,11 +48,11 @@ export async function readRecord(store: BucketContext, ref: RecordRef): Promise<
   };
 }
 
-/** Returns the owner from the endpoint's first registration (`svc` record), since all have the same owner. */
+/** Returns the owner from the endpoint's first registration (`svc` record), since all but remote managers have the same owner. */
 export async function endpointOwner(context: BucketContext, endpoint: string): Promise<string | undefined> {
   const request = { filter: `svc.${endpointToken(endpoint)}.*.spec`, limit: 1, via: "leader" } as const;
   for await (const { value } of bucketOf(context, "records").scan(RegistrationSpec, request)) {
-    if (value.endpoint === endpoint) return value.owner;
+    if (value.endpoint === endpoint && value.endpointType !== REMOTE_MANAGER) return value.owner;
   }
   return undefined;
 }

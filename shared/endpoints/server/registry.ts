@@ -6,7 +6,7 @@
 import { type BucketContext, bucketOf } from "../../core/broker/storage/bucket.ts";
 import { parseJson } from "../../core/contract/json.ts";
 import { parseRecordKey, recordFilter, recordKey } from "../rows/record-kinds.ts";
-import { RegistrationSpec, RegistrationStatus } from "../rows/instances.ts";
+import { REMOTE_MANAGER, RegistrationSpec, RegistrationStatus } from "../rows/instances.ts";
 import type { ListedEndpoint } from "../contract/registry.ts";
 
 const PAGE_SIZE = 200;
@@ -30,7 +30,7 @@ export async function registryPage(
   for (const row of page.rows) {
     const instanceId = parseRecordKey(row.key)?.values.instanceId;
     const spec = RegistrationSpec.safeParse(row.kind === "value" ? parseJson(row.data) : undefined).data;
-    if (spec === undefined || instanceId === undefined) continue;
+    if (spec === undefined || instanceId === undefined || spec.endpointType === REMOTE_MANAGER) continue;
     // The status is read after the registration, so that it is at least as recent.
     const status = await records.readIfValid(
       recordKey("svc", { endpoint: spec.endpoint, instanceId }, "status"),

@@ -24,7 +24,8 @@ import {
 } from "../../../services/auth/managers/operations.ts";
 import { authorityInstanceId, bindAuthority } from "../../../shared/identity/server/authorities.ts";
 import { registrationLedger } from "../../../shared/identity/server/instances/registration.ts";
-import { AuthorityFamily } from "../../../shared/identity/rows/endpoints.ts";
+import { createOrRead } from "../../../shared/identity/server/store.ts";
+import { AuthorityFamily, InstanceSpec } from "../../../shared/identity/rows/endpoints.ts";
 import { InstanceLoginRow } from "../../../shared/identity/rows/logins.ts";
 import {
   PlatformArgs,
@@ -69,6 +70,11 @@ async function setUp(capabilities = ["supervise"]) {
     }),
     platformOwner: platformOwner(new Uint8Array(32), "main", "account"),
     sentinel: ({ expires }) => String(expires),
+    register: async (instanceId) => {
+      const [store, name] = [ledger.store(death), `svc.manager.${instanceId}.spec`];
+      const spec = { endpoint: "manager", owner: OWNER };
+      return (await createOrRead(store, "records", name, InstanceSpec, spec)).revision;
+    },
   });
   const deps = { ...depsOn(), authority: createAuthority(depsOn()) };
   for (const owner of [OWNER, STRANGER]) {
@@ -139,6 +145,21 @@ test("W131M.04 a restart disconnects the previous process before the epoch advan
   };
   expect(await register("manager-service", observed, key("B"))).toMatchObject({ epoch: epoch + 1 });
   expect(gates[0]).toMatchObject({ state: "frozen", processEpoch: epoch });
+});
+
+test("W136R.02 activate writes the service record, and issues nothing until it has", async () => {
+  const { deps, ledger, rows } = await setUp();
+  const send = SEND["manager-service"];
+  const { instanceId, epoch } = await send(deps, PREPARE);
+  const activate = { ...PREPARE, kind: "activate", epoch } as const;
+  await expect(send(deps, { ...activate, userKey: key("B") })).rejects.toThrow("not been prepared");
+  await expect(send({ ...deps, register: () => Promise.reject(new Error("down")) }, activate)).rejects.toThrow("down");
+  const record = () => ledger.row("records", `svc.manager.${instanceId}.spec`);
+  expect([record(), rows("epgate"), rows("epcred")]).toMatchObject([undefined, [{ state: "frozen" }], []]);
+  expect((await send(deps, activate)).sentinel).toBeDefined();
+  const registrationRevision = await deps.register(instanceId, epoch);
+  expect(rows("epgate")).toMatchObject([{ state: "open", registrationRevision }]);
+  expect(rows("epcred")).toMatchObject([{ credentialId: key("A"), state: "active" }]);
 });
 
 test("W10.11 W10.15 a remote manager is selected while it is ready, and counts until it is removed", async () => {
