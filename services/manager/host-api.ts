@@ -125,6 +125,7 @@ const OPERATIONS = {
     z.boolean(),
   ],
   cancelTurn: [Turn, z.null()],
+  "turn-yield": [Agent.extend(shape.TurnYieldArgs.shape), shape.TurnYieldAnswer, WAITS],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
   /** Throws if this manager cannot perform the step. `has-run`: it has agents of the step's run, or a forge step's settings. */
   offerJob: [JobRequest, z.enum(["has-worktree", "has-run", "able"])],

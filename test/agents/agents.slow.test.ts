@@ -1,5 +1,5 @@
 /** Spawning and controlling agents, through the SDK and the CLI, with a real manager and runners. */
-import { existsSync, globSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test, onTestFinished } from "vitest";
@@ -21,6 +21,7 @@ import { startLink } from "../support/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { allRows } from "../../shared/core/broker/storage/reads.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
+import { sourceFile } from "../support/programs.ts";
 import { worktreesOf } from "../support/repository.ts";
 
 const DENIED = { code: "permission-denied" };
@@ -335,6 +336,58 @@ describe("spawning", () => {
     expect(existsSync(path)).toBe(false);
     expect(await git(space.workspace, "show", "cotal/fix:work.txt")).toBe("work");
   });
+});
+
+test("A.10 slots and resolve-agent answer as status and personas do, for an actor that may spawn", async () => {
+  const { call } = space.session;
+  const { managers } = await agents.managers();
+  expect((await call("manager", "slots", {})).data).toMatchObject({
+    managers: managers.map(({ instanceId, capacity }) => ({ instanceId, capacity })),
+  });
+  expect((await call("manager", "resolve-agent", { name: "team-lead" })).data).toMatchObject({
+    personas: [{ name: "team-lead", agent: "scripted", role: "lead" }],
+  });
+});
+
+test("A.10 a program takes turns with turn-yield, again after a crash, and nobody else can", async () => {
+  const [file, crashed] = [join(space.root, "taker.mjs"), JSON.stringify(join(space.root, "crashed"))];
+  writeFileSync(
+    file,
+    `import { existsSync, writeFileSync } from "node:fs";
+    const { connect, managedAgent } = await import(${JSON.stringify(sourceFile("shared/sdk/index"))});
+    const { takeTurns } = await import(${JSON.stringify(sourceFile("shared/agents/client/index"))});
+    const session = await connect(managedAgent());
+    await takeTurns(session, async ({ id, prompt, schema }) => {
+      if (prompt === "throw") throw new Error("out of paper");
+      if (prompt === "crash" && !existsSync(${crashed})) writeFileSync(${crashed}, id), process.exit(1);
+      if (prompt === "hold") {
+        const released = new Promise((resolve) => session.onItem(resolve));
+        console.log("holding", id, "now");
+        await released;
+      }
+      return schema ? { value: { length: prompt.length } } : { status: "handoff", to: "next", note: prompt + " " + id };
+    });`,
+  );
+  space.writePersona("taker", "agent: program", `command: ${JSON.stringify([process.execPath, file])}`);
+  const agent = await agents.spawn({ persona: "taker" });
+  onTestFinished(async () => void (await agents.despawn(agent)));
+  const turn = (prompt: string, goalId = prompt) => agents.turn({ agent, prompt }, { goalId: `taker-${goalId}` });
+  expect(await turn("hello")).toMatchObject({ status: "handoff", to: "next", note: matching(/^hello /) });
+  expect(await agents.ask({ agent, prompt: "four", schema: { length: "number" } })).toEqual({ value: { length: 4 } });
+  await expect(agents.ask({ agent, prompt: "x", schema: { size: "number" } })).rejects.toThrow("size is missing");
+  await expect(turn("throw")).rejects.toThrow("out of paper");
+  expect((await turn("crash")).note).toBe(`crash ${readFileSync(JSON.parse(crashed) as string, "utf8")}`);
+
+  const held = turn("hold").catch((error: unknown) => error);
+  const heldId = async () => /holding (\w+) now/.exec((await space.run("logs", agent.name)).out)?.[1];
+  await expect.poll(heldId, POLL).toBeDefined();
+  const ended = { id: await heldId(), note: "forged" };
+  await expect(space.session.call("manager", "turn-yield", { ended })).rejects.toMatchObject({ code: "not-found" });
+  await expect((await openAsLead()).call("manager", "turn-yield", { ended })).rejects.toThrow("does not support");
+  await agents.cancel("taker-hold");
+  expect(await held).toMatchObject({ code: "cancelled" });
+  await space.json("dm", agent.name, "go on");
+  expect(await turn("last")).toMatchObject({ note: matching(/^last /) });
 });
 
 describe("personas that a client defines", () => {

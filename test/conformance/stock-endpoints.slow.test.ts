@@ -29,6 +29,7 @@ const cluster = import.meta.url.endsWith("?cluster");
 const [SHOP, QUEUE] = ["com.example.shop", "com.example.queue"];
 const [FACTS, EVENTS] = ["cotal.main.epf.com_example_shop", "cotal.main.epe.com_example_shop.*.*"];
 const [RECORDS, KEYS] = ["KV_cotal_records_main", "$KV.cotal_records_main"];
+const CHANNELS = "KV_cotal_channels_main";
 const POLL = { timeout: 30_000 };
 const text = { input: z.string(), output: z.string() };
 const [order, price] = ["order", "price"].map((name) => defineRecord({ name, spec: z.string(), status: z.string() }));
@@ -262,6 +263,41 @@ test.runIf(cluster)("a watch of records ends with its capability, even if the cl
   const watches = async () =>
     (await api(store, `CONSUMER.NAMES.${RECORDS}`)).consumers.filter((name) => name.includes(former.uid));
   await expect.poll(watches, POLL).toEqual([`watch_${former.uid}_kept`]);
+});
+
+test.runIf(cluster)("a watch of channel settings ends with its read permission, even on a new connection", async () => {
+  const login = await space.login("demoted", { subscribe: ["general", "secret"] });
+  const demoted = await space.connectStock(login);
+  const deliver_subject = `${login.options.inboxPrefix}.watch`;
+  await tap(await frontRoot(space, "main"), deliver_subject);
+  for (const name of ["general", "secret"]) {
+    const filter_subject = `$KV.cotal_channels_main.${name}`;
+    await demoted.jsm.consumers.add(CHANNELS, { name, deliver_subject, filter_subject, ack_policy: "none" });
+  }
+  await space.login("demoted", { subscribe: ["general"] });
+  const store = await space.store();
+  const watches = async () =>
+    (await api(store, `CONSUMER.NAMES.${CHANNELS}`)).consumers.filter((name) => name.includes(demoted.uid));
+  await expect.poll(watches, POLL).toEqual([`watch_${demoted.uid}_general`]);
+});
+
+test("a client cannot list the watches of channel settings", async () => {
+  expect(await ann.jsm.streams.info(CHANNELS)).toMatchObject({ config: { name: CHANNELS } });
+  const probes = [{ op: "pub", subject: `$JS.API.CONSUMER.LIST.${CHANNELS}` }];
+  expect(await createProber(ann.nc).refused(probes)).toEqual(probes);
+});
+
+test("A.10 any agent may yield a turn as itself, and only one that may spawn reads slots and personas", async () => {
+  const spawner = await space.stock("spawner", { capabilities: ["spawn"] });
+  const probesAs = ({ id, uid }) =>
+    ["turn-yield", "slots", "resolve-agent"].map((command) => ({
+      op: "pub",
+      subject: `cotal.main.ep.one.manager.${command}.${id}.${uid}.${"n".repeat(22)}`,
+    }));
+  expect(await createProber(spawner.nc).refused(probesAs(spawner))).toEqual([]);
+  const prober = createProber(outsider.nc);
+  expect(await prober.refused(probesAs(spawner))).toEqual(probesAs(spawner));
+  expect(await prober.refused(probesAs(outsider))).toEqual(probesAs(outsider).slice(1));
 });
 
 test("W135.01 a capability allows a call to one instance, only as oneself", async () => {

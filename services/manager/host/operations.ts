@@ -65,6 +65,8 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     upload: ({ owner, sha256: hex, ...piece }) => context.uploads.stage({ owner, hex, piece }),
     stage: context.transcripts.stage,
     cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),
+    "turn-yield": async ({ agentId, ended }) =>
+      (await readyRunner(running(agents, agentId))).call("turn-yield", { ended }),
     personas: ({ owner, name }) => context.catalog.list(owner, name),
     status: () => summarise(context, agents.all().length, infos(true)),
   };

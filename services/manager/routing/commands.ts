@@ -41,11 +41,20 @@ export const managerHandlers = (context: RoutingContext): HandlerTable => ({
 
 function agentHandlers(context: RoutingContext): HandlerTable {
   const { fleet } = context;
+  const status: Handlers<typeof MANAGER_CLUSTER>["status"] = async (_args, { caller }) => {
+    const gathered = await fleet.gather("status", null, caller.principal);
+    return { managers: gathered.answers.map(({ result }) => result), unreachable: unreachable(context, gathered) };
+  };
   return handlersOf(MANAGER_CLUSTER, {
     ...forwardingHandlers(context),
     spawn: (args, action) => spawn(context, args, action),
     turn: async (args, action) => shape.TurnResult.parse(await turn(context, args, action)),
     ask: async (args, action) => shape.AskResult.parse(await turn(context, args, action)),
+    // The agent is the caller, so nobody can take or end another's turn.
+    "turn-yield": async (args, { caller }) => {
+      const { agentId, info } = await locate(context, caller, { name: caller.principal.actor, uid: caller.uid });
+      return fleet.call(info.manager, "turn-yield", { agentId, ...args });
+    },
     // The manager that will run the agent is not known yet.
     upload: async (
       piece,
@@ -76,10 +85,9 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     despawn: (args, { caller }) => despawn(context, caller, args),
     personas: ({ name }, { caller }) => listPersonas(context, caller, name),
     "persona-set": ({ name, text }, { caller }) => setPersona(context, caller, name, text),
-    status: async (_args, { caller }) => {
-      const gathered = await fleet.gather("status", null, caller.principal);
-      return { managers: gathered.answers.map(({ result }) => result), unreachable: unreachable(context, gathered) };
-    },
+    "resolve-agent": ({ name }, { caller }) => listPersonas(context, caller, name),
+    status,
+    slots: status,
     models: async (_args, { caller }) => {
       const { personas } = await listPersonas(context, caller);
       return { models: modelsOf(personas) };

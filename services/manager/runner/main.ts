@@ -13,6 +13,7 @@ import { serveControl, toFailure } from "./control/socket.ts";
 import { lastOutput, startChild } from "./drivers/child.ts";
 import { parseOwn, socketPath } from "./files.ts";
 import { PRESETS, presetWarnings } from "../../../shared/agents/programs/presets.ts";
+import type { ProgramTurns } from "./program-turns.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";
@@ -78,10 +79,27 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
   const child = context.preset.driver === "terminal" ? undefined : await startChild(context);
   if (context.preset.driver === "program") {
     context.status.set({ state: "idle" });
-    return {};
+    return programControls(context);
   }
   const { driveAgent } = await import("./agent.ts");
   return driveAgent(context, child);
+}
+
+function programControls(context: RunnerContext): Controls {
+  const startsBy = performance.now() + context.timings.startMs;
+  let loading: Promise<ProgramTurns> | undefined;
+  const load = () =>
+    (loading ??= import("./program-turns.ts").then((module) => module.programTurns(context, startsBy)));
+  const turn: Controls["turn"] = async (args) => (await load()).turn(args);
+  return {
+    turn,
+    turnWithFiles: turn,
+    cancelTurn: (args) =>
+      void load()
+        .then((turns) => turns.cancelTurn(args))
+        .catch(context.fail),
+    "turn-yield": async (args) => (await load())["turn-yield"](args),
+  };
 }
 
 async function main(): Promise<void> {

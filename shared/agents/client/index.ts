@@ -22,6 +22,7 @@ export type {
   LogEntry,
   ManagerInfo,
   PersonaInfo,
+  ProgramTurn,
   SpawnArgs,
   TurnArgs,
   TurnResult,
@@ -63,3 +64,4 @@ export type { Usage } from "../contract/usage.ts";
 export { attach } from "./attach.ts";
 export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";
 export { type TransferOptions, transferTranscript } from "./transfer.ts";
+export { type TurnEnding, takeTurns } from "./turns.ts";

@@ -210,6 +210,31 @@ export type AskArgs = z.infer<typeof AskArgs>;
 export const AskResult = z.object({ value: z.record(z.string(), z.unknown()), usage: unlisted(Usage) });
 export type AskResult = z.infer<typeof AskResult>;
 
+const turnId = z.string().regex(/^[0-9a-f]{32}$/);
+/** A `turn`, or with `schema` an `ask`, as an SDK program receives it. `from` is the caller, as `owner.actor`. */
+export const ProgramTurn = z.object({
+  id: turnId,
+  from: z.string(),
+  run: id.optional(),
+  prompt: z.string(),
+  schema: z.record(z.string(), z.string()).optional(),
+  files: z.array(z.object({ name: z.string(), path: z.string() })),
+});
+export type ProgramTurn = z.infer<typeof ProgramTurn>;
+export const YieldedTurn = z.strictObject({
+  id: turnId,
+  status: z.enum(["done", "blocked", "handoff", "failed"]).optional(),
+  to: z.string().max(128).optional(),
+  note: z.string().max(131_072).optional(),
+  value: z.record(z.string(), z.unknown()).optional(),
+});
+export type YieldedTurn = z.infer<typeof YieldedTurn>;
+/** With `ended`, ends that turn. Without it, waits a few seconds for the caller's oldest open turn. */
+export const TurnYieldArgs = z.strictObject({ ended: YieldedTurn.optional() });
+export type TurnYieldArgs = z.infer<typeof TurnYieldArgs>;
+export const TurnYieldAnswer = z.object({ turn: ProgramTurn.optional() });
+export type TurnYieldAnswer = z.infer<typeof TurnYieldAnswer>;
+
 /** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */
 export const AGENT_FAILURE = "ai.cotal.agent.failure";
 /**
@@ -262,6 +287,7 @@ export const PersonaInfo = z.object({
 });
 export type PersonaInfo = z.infer<typeof PersonaInfo>;
 export const PersonasArgs = z.strictObject({ name: id.optional() });
+export const ResolveAgentArgs = z.strictObject({ name: id });
 export const PersonasAnswer = z.object({ personas: z.array(PersonaInfo), unreachable });
 export type PersonasAnswer = z.infer<typeof PersonasAnswer>;
 

@@ -1,7 +1,6 @@
 /**
  * Contract of the `manager` endpoint. The manager that receives a request forwards it to other managers as needed,
- * with the command `peer`, and limits each caller to its owner's agents. The specification's `slots` is omitted on
- * purpose.
+ * with the command `peer`, and limits each caller to its owner's agents.
  */
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
@@ -47,6 +46,8 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     },
     { name: "turn", ...journal, action: {}, input: shape.TurnArgs, output: shape.TurnResult },
     { name: "ask", ...journal, action: {}, input: shape.AskArgs, output: shape.AskResult },
+    // Both fetches and ends a turn, because each command adds a permission to every agent's JWT.
+    write("turn-yield", shape.TurnYieldArgs, shape.TurnYieldAnswer, { callers: ["agent"] }),
     write("upload", UploadArgs, UploadAnswer, { callers: ["cap:spawn"] }),
     read("ps", shape.PsArgs, shape.PsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
     read("inspect", shape.InspectArgs, shape.AgentInfo, { callers: ["cap:spawn", "cap:approve"] }),
@@ -60,6 +61,9 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     read("status", shape.NoArgs, shape.StatusAnswer, { callers: ["cap:spawn", "operator", "pinned-spawner"] }),
     read("models", shape.NoArgs, shape.ModelsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
     read("resolve-cwd", shape.CwdShape, shape.CwdShape, { callers: ["cap:spawn", "pinned-spawner"] }),
+    // The specification's names for `status`, and for `personas` with a name.
+    read("slots", shape.NoArgs, shape.StatusAnswer, { callers: ["cap:spawn"] }),
+    read("resolve-agent", shape.ResolveAgentArgs, shape.PersonasAnswer, { callers: ["cap:spawn"] }),
     write("peer", shape.PeerArgs, shape.PeerAnswer, { callers: ["supervisor"], byInstance: true }),
   ],
 });

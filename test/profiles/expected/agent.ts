@@ -49,6 +49,7 @@ export function agent(who: Who): Expected[] {
         ...callsOf("auth", who, "handle-issue", "handle-redeem", "handle-revoke", "handle-list"),
         ...pub(`cotal.${s}.handled.${caller(who)}`),
         ...calls(who, "space", "anchors", "service", "target-check"),
+        ...callsOf("manager", who, "turn-yield"),
         ...callsOf("delivery", who, ...MEMBER_READS),
         ...calls(who, "register", "caller-view", "checkpoint", "record", "handle-check", "trait-check"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),

@@ -7,6 +7,7 @@ import type { WorktreeSettings } from "../../workspace/worktree-environment.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
 import type { ProcessIdentity } from "../../../../shared/daemon/process/process-identity.ts";
+import type { TurnYieldAnswer, TurnYieldArgs } from "../../../../shared/agents/contract/manager-shapes.ts";
 import type { Usage } from "../../../../shared/agents/contract/usage.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { ErrorCode } from "../../../../shared/core/contract/errors.ts";
@@ -187,6 +188,8 @@ export type Commands = {
   /** Has its own name because an older runner would ignore the `files` of `turn`. */
   turnWithFiles(args: WorkflowTurn): Promise<TurnResult>;
   cancelTurn(args: { readonly id: string }): void;
+  /** Only for an SDK program. */
+  "turn-yield"(args: TurnYieldArgs): Promise<TurnYieldAnswer>;
   /** Allows or denies the `PermissionRequest` with this id. `always` goes with an approval, `note` with a denial. */
   decide(args: {
     readonly id: string;
