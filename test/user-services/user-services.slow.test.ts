@@ -317,7 +317,11 @@ async function issueSecret({ me }: Session, actor: string, name: string): Promis
   expect(statSync(file).mode & 0o777).toBe(0o600);
   const { secret } = JSON.parse(readFileSync(file, "utf8")) as { secret: string };
   onTestFinished(() => expect(`${out}${err}${auth.log()}`).not.toContain(secret));
-  return { servers: [space.url], presence: false, credentials: withSecret(file, { exchange: auth.face().url }) };
+  return {
+    servers: [space.url],
+    presence: false,
+    credentials: withSecret(file, { exchange: auth.exchangeFile().url }),
+  };
 }
 
 test("W131S.32 a service with a secret needs no sign-in, and ends when the secret is replaced or revoked", async () => {

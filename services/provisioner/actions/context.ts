@@ -28,7 +28,7 @@ import type { JournalHooks } from "./telemetry.ts";
 import { hasRedeemedHandle } from "../../../shared/delegation/server/handle-access.ts";
 import { presentsHandle } from "../../../shared/delegation/contract/handles.ts";
 import { createResultQuota } from "./quota.ts";
-import type { ReceiptKeys } from "./receipts.ts";
+import type { ReceiptKeys } from "./receipt-keys.ts";
 
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;

@@ -23,7 +23,7 @@ import { CommitLog } from "../endpoints/commit-log.ts";
 import { type Journal, createJournal } from "./context.ts";
 import { deadlineSweep } from "./deadlines.ts";
 import { decide } from "./decide.ts";
-import { receiptKeys } from "./receipts.ts";
+import { receiptKeys } from "./receipt-keys.ts";
 import { serveRequests } from "./requests.ts";
 import type { JournalHooks } from "./telemetry.ts";
 import { sweepPools } from "../pools/inspect.ts";
