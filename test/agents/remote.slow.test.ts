@@ -167,6 +167,7 @@ test("W9.26 every persona path gets the same refusal, wherever the spawn is subm
     const [args, id] = [{ persona: "coder", config }, `path${index}`];
     await expect(agents.spawn(args)).rejects.toMatchObject(refusal);
     expect(await view.spawn(args)).toMatchObject({ error: refusal });
+    expect(await stock.call("manager", "resolve-agent", { name: "coder", config })).toMatchObject({ error: refusal });
     await stock.submit("manager", "spawn", args, { id, goalId: id });
     const last_by_subj = `cotal.main.epf.manager.dec.${stock.caller}.${id}`;
     await expect

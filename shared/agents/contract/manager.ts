@@ -63,7 +63,10 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     read("resolve-cwd", shape.CwdShape, shape.CwdShape, { callers: ["cap:spawn", "pinned-spawner"] }),
     // The specification's names for `status`, and for `personas` with a name.
     read("slots", shape.NoArgs, shape.StatusAnswer, { callers: ["cap:spawn"] }),
-    read("resolve-agent", shape.ResolveAgentArgs, shape.PersonasAnswer, { callers: ["cap:spawn"] }),
+    read("resolve-agent", shape.ResolveAgentArgs, shape.PersonasAnswer, {
+      callers: ["cap:spawn"],
+      screen: refusePersonaPath,
+    }),
     write("peer", shape.PeerArgs, shape.PeerAnswer, { callers: ["supervisor"], byInstance: true }),
   ],
 });
