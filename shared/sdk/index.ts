@@ -12,6 +12,7 @@
  * effect, and `next` suggests what to do.
  */
 export { connect } from "./session/session.ts";
+export type { TraceContext } from "../endpoints/contract/wire/envelope.ts";
 export type {
   Asked,
   AskedRequest,

@@ -57,6 +57,7 @@ beforeAll(async () => {
   const ship = async (what, { checkpoint, progress }) => {
     shipped.push(what);
     if (what === "traced") await progress("half");
+    if (what === "traced") await progress("x".repeat(12_000));
     if (what === "ask") await checkpoint("sure", { timeoutMs: 600_000 });
     return `shipped ${what}`;
   };
@@ -154,7 +155,7 @@ test("W135.04 a worker gets its items when they do not fill a batch, or exceed i
 
 test("W133.06 a submission's trace context is in its facts and progress", async () => {
   const trace = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-01`, tracestate: "acme=1" };
-  const correlation = { ...trace, baggage: "tenant=7" };
+  const correlation = { ...trace, baggage: `tenant=${"7".repeat(8000)}` };
   const fact = (topic) => read(ann, "EPF_main", `${FACTS}.${topic.replace("ME", ann.caller)}`);
   await ann.submit(SHOP, "ship", "traced", { id: "t1", goalId: "t1", correlation });
   await ann.submit(SHOP, "note", "traced", { id: "t2", correlation });
@@ -164,19 +165,24 @@ test("W133.06 a submission's trace context is in its facts and progress", async 
   expect(await ann.call(SHOP, "cancel", { goalId: "t5" })).toMatchObject({ ok: true });
   let lease;
   const take = async () => ([lease] = (await narrow.call(SHOP, "lease", { pool: "pack" })).data.leases);
-  await expect.poll(take, POLL).toMatchObject([{ traceparent: trace.traceparent }]);
+  await expect.poll(take, POLL).toMatchObject([correlation]);
   await narrow.call(SHOP, "commit", { pool: "pack", ...lease, outcome: { state: "succeeded", data: "" } });
   for (const topic of ["goal.ME.t1.result", "eff.ME.t2", "wrk.pack.ME.t4", "wrk.pack.ME.t5"])
     await expect.poll(async () => (await fact(topic))?.correlation, POLL).toEqual(correlation);
   await expect.poll(async () => (await fact("eff.ME.t3"))?.correlation, POLL).toEqual(trace);
-  expect(await replay(ann, `${EVENTS}.goal.${ann.caller}.t1.progress`)).toMatchObject([{ correlation: trace }]);
+  expect(await replay(ann, `${EVENTS}.goal.${ann.caller}.t1.progress`)).toEqual(
+    [correlation, trace].map((each) => expect.objectContaining({ correlation: each })),
+  );
+  await ann.submit(SHOP, "note", 7, { id: "t6", correlation });
+  await expect.poll(() => fact("dec.ME.t6"), POLL).toMatchObject({ decision: "rejected", correlation });
 });
 
 test("W136A.09 only the caller learns of its checkpoint, and reads its transitions", async () => {
   const waiting = `${EVENTS}.goal.${ann.caller}.g5.waiting`;
   const seen = await follow(ann, waiting);
-  await ann.submit(SHOP, "ship", "ask", { id: "a5", goalId: "g5" });
-  await expect.poll(() => seen.messages, POLL).not.toEqual([]);
+  const correlation = { baggage: "tenant=7" };
+  await ann.submit(SHOP, "ship", "ask", { id: "a5", goalId: "g5", correlation });
+  await expect.poll(() => bodies(seen), POLL).toMatchObject([{ correlation }]);
   const token = bodies(seen)[0].data.checkpoint;
   const [goal, key] = [`${KEYS}.goal.com_example_shop.${ann.caller}.g5.status`, `cp.com_example_shop.${token}.status`];
   expect(await read(ann, RECORDS, goal)).toMatchObject({ state: "waiting", checkpoint: token });
@@ -202,11 +208,12 @@ test("W136A.09 only the caller learns of its checkpoint, and reads its transitio
   await expectHidden(rival, "EPF_main", `${FACTS}.cp.${token}`);
 });
 
-test("W135.03 events are received and replayed within the granted subtree", async () => {
+test("W133.06 W135.03 events are received and replayed within the granted subtree", async () => {
   const [all, one] = [await follow(ann, `${EVENTS}.ev.>`), await follow(narrow, `${EVENTS}.ev.*.sold`)];
-  await hosts[0].emit(audited, "books");
+  await hosts[0].emit(audited, "books", { baggage: "tenant=7", other: 1 });
   await hosts[0].emit(sold, "a hat");
   await expect.poll(() => bodies(all), POLL).toMatchObject([{ data: "books" }, { data: "a hat" }]);
+  expect(bodies(all).map(({ correlation }) => correlation)).toEqual([{ baggage: "tenant=7" }, undefined]);
   await expect.poll(() => bodies(one), POLL).toMatchObject([{ data: "a hat" }]);
   expect(await replay(ann, `${EVENTS}.ev.>`)).toEqual(bodies(all));
   expect(await replay(narrow, `${EVENTS}.ev.*.sold`)).toEqual(bodies(one));

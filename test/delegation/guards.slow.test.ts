@@ -302,8 +302,11 @@ test("PG.01 a paid action runs, and its receipt verifies with the anchor alone",
 
 test("W133.06 the guard's call and the stored receipt have the submission's trace context", async () => {
   const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
-  rules.set("traced", (_, context) => ({ decision: context.traceparent === traceparent ? "allow" : "deny" }));
-  await (await alice.submit(SHOP, "order", { id: "traced" }, { traceparent })).result();
+  const trace = { traceparent, tracestate: "acme=1", baggage: "tenant=7" };
+  let seen;
+  rules.set("traced", (_, context) => ((seen = context), { decision: "allow" }));
+  await (await alice.submit(SHOP, "order", { id: "traced" }, trace)).result();
+  expect(seen).toMatchObject(trace);
   await (await alice.submit(SHOP, "buy", { id: "unpaid" }, { id: "traced", traceparent })).outcome();
   const query = { filter: "cotal.main.epf.*.receipt.*.*.*.traced.*", batch: 1 };
   const store = await space.store();

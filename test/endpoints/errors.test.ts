@@ -43,7 +43,7 @@ beforeAll(async () => {
     handlers: handlersOf(REFUSER, {
       refuse: ({ at }, call) => {
         ran += 1;
-        traces.push(call.traceparent);
+        traces.push({ traceparent: call.traceparent, tracestate: call.tracestate, baggage: call.baggage });
         return Promise.reject(refusals[at] ?? new Error("there is no such refusal"));
       },
     }),
@@ -139,12 +139,13 @@ describe("W133.10 handler errors", () => {
 
 test("W133.06 passes optional trace context to the handler on calls and casts", async () => {
   const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+  const trace = { traceparent, tracestate: "acme=1", baggage: "tenant=7" };
   refusals = [new CotalError(ErrorCode.Conflict, "taken")];
-  await failure(client.call("com.acme.refuser", "refuse", { at: 0 }, { traceparent }));
+  await failure(client.call("com.acme.refuser", "refuse", { at: 0 }, trace));
   await failure(client.call("com.acme.refuser", "refuse", { at: 0 }));
-  await client.cast("com.acme.refuser", "refuse", { at: 0 }, { traceparent });
+  await client.cast("com.acme.refuser", "refuse", { at: 0 }, trace);
   await expect.poll(() => ran).toBe(3);
-  expect(traces).toEqual([traceparent, undefined, traceparent]);
+  expect(traces).toEqual([trace, {}, trace]);
 });
 
 describe("W133.01 one field at a time", () => {

@@ -19,6 +19,7 @@ import { encodeEvent } from "../../../shared/endpoints/contract/events.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../../../shared/pools/contract/subjects.ts";
 import type { Journal } from "./context.ts";
+import type { TraceContext } from "../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** An open space has one account, so its subscribers have seen the write, and a second publish would be stored. */
 export function announce({ front, isOpen }: Journal, subject: string, fact: object): void {
@@ -53,8 +54,9 @@ export function announceWaiting(
   { front, space }: Journal,
   goal: GoalRef,
   { state, executor, checkpoint }: GoalStatusRow,
+  trace: TraceContext | undefined,
 ): void {
   if (state !== "waiting" || executor === undefined || isRunActor(goal.actor)) return;
   const instance = { ...executor, endpoint: goal.endpoint };
-  front.publish(...encodeEvent(space, instance, { ...goal, family: "goal", step: state }, { checkpoint }));
+  front.publish(...encodeEvent(space, instance, { ...goal, family: "goal", step: state }, { checkpoint }, trace));
 }

@@ -36,6 +36,7 @@ import type { PoolSettings } from "../../../shared/endpoints/contract/schema/doc
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
 import { announceDecision, announceEarlierResult } from "./announce.ts";
+import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
@@ -64,7 +65,11 @@ async function record(
   verdict: AcceptanceFact | CotalError,
 ): Promise<DecisionFact> {
   const { ref } = checked;
-  const proposed = verdict instanceof CotalError ? rejectionFact(ref, checked, verdict, Date.now()) : verdict;
+  const { correlation } = checked.kind === "valid" ? checked.request : checked;
+  const proposed =
+    verdict instanceof CotalError
+      ? { ...rejectionFact(ref, checked, verdict, Date.now()), correlation: copyCorrelation(correlation) }
+      : verdict;
   // Returns the earlier decision if there is one, so `decision === proposed` means that this call stored it.
   const decision = await createFact(journal, decisionSubject(journal.space, ref), DecisionFact, proposed);
   if (decision.decision === "accepted") {

@@ -54,6 +54,7 @@ import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { announceWaiting } from "./announce.ts";
 import { forcedReceipt } from "./receipts.ts";
+import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 
 type WorkRequest = Exclude<ExecutorRequest, { op: "open" }>;
 
@@ -98,7 +99,7 @@ async function check(
   if (!isChange) return instruct(journal, goal, status);
   const changed = await writeStatusRow({ ...journal, writer: commit }, goal, status, { state, checkpoint, prompt });
   notify(journal, goal, { ...goalStatusOf(goal.endpoint, goal.fact), state, checkpoint, prompt });
-  announceWaiting(journal, goal, changed.row);
+  announceWaiting(journal, goal, changed.row, copyCorrelation(goal.fact.request.correlation));
   return instruct(journal, goal, changed);
 }
 

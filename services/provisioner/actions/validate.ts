@@ -25,6 +25,7 @@ import {
   type BodyTarget,
   DeliveryClass,
   ENVELOPE_VERSION,
+  Correlation,
   EndpointRequest,
 } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { type DataAddress, parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
@@ -48,7 +49,11 @@ export type Valid = Parsed & {
   readonly target: BodyTarget | undefined;
 };
 /** An invalid submission is rejected under its id. A malformed one has no usable id or body, and is quarantined. */
-export type Invalid = Parsed & { readonly kind: "invalid"; readonly error: CotalError };
+export type Invalid = Parsed & {
+  readonly kind: "invalid";
+  readonly error: CotalError;
+  readonly correlation: Correlation | undefined;
+};
 export type Malformed = { readonly kind: "malformed"; readonly address?: Address; readonly error: CotalError };
 
 /** Parse limits for a command that is unknown or not of the journal class. It is parsed only to be rejected. */
@@ -67,10 +72,12 @@ export function validate(submission: Submission, commands: readonly RegisteredCo
   const { endpoint, owner, actor, uid } = address;
   const versions = commands.filter(({ document }) => document.name === address.command);
   let parsed: Parsed | undefined;
+  let sentCorrelation: unknown;
   try {
     const { body, id } = parseBody(submission, versions[0]?.document);
     const fingerprint = fingerprintOf(address, body);
     parsed = { ref: { endpoint, owner, actor, uid, id }, fingerprint, sourceSeq: submission.seq };
+    sentCorrelation = body["correlation"];
     const request = parseEnvelope(body);
     const { command, target } = checkRequest(address, request, versions);
     return {
@@ -85,7 +92,8 @@ export function validate(submission: Submission, commands: readonly RegisteredCo
     };
   } catch (thrown) {
     const error = toCotalError(thrown);
-    return parsed === undefined ? { kind: "malformed", address, error } : { kind: "invalid", ...parsed, error };
+    if (parsed === undefined) return { kind: "malformed", address, error };
+    return { kind: "invalid", ...parsed, error, correlation: Correlation.safeParse(sentCorrelation).data };
   }
 }
 

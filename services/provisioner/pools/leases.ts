@@ -19,6 +19,7 @@ import type { LeaseRow, WorkFact } from "../../../shared/pools/rows.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { type CommitScope, POOLS } from "../endpoints/commit-log.ts";
 import { EXPIRED, type Pool, type StoredLease } from "./pool.ts";
+import { traceOf } from "../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** One request of an authorised worker. */
 export type WorkerCall = {
@@ -60,7 +61,6 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
     };
     if (!(await pool.writeLease(key, row, before))) return undefined;
     call.granted.set(pool.subjects.lease(key), row);
-    const traceparent = request.correlation?.traceparent;
     return {
       item: key,
       sourceSeq,
@@ -69,7 +69,7 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
       worker,
       leaseDeadline,
       args: request.args,
-      traceparent,
+      ...traceOf(request.correlation),
     };
   };
   // Without `before` the lease row is created, which fails if the item already has one.

@@ -14,7 +14,7 @@ import { GOAL_DETAIL, type GoalStatus } from "../contract/goal-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import type { CommandDocument } from "../../endpoints/contract/schema/documents.ts";
-import { DeliveryClass, ENVELOPE_VERSION } from "../../endpoints/contract/wire/envelope.ts";
+import { DeliveryClass, ENVELOPE_VERSION, traceOf } from "../../endpoints/contract/wire/envelope.ts";
 import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { fingerprintOf } from "../contract/fingerprint.ts";
 import { MAX_GOAL_BYTES } from "../contract/goal.ts";
@@ -50,7 +50,7 @@ export function encodeSubmission(
   args: unknown,
   options: SubmitOptions,
 ): Submission {
-  const { id = randomUUID(), deadlineMs, traceparent } = options;
+  const { id = randomUUID(), deadlineMs } = options;
   // `admissionCeiling` is the command's limit on the size of a submission.
   const { inputDigest, outputDigest, admissionCeiling: ceiling = DEFAULT_CEILING } = command;
   const label = `${endpoint} ${command.name}`;
@@ -79,7 +79,7 @@ export function encodeSubmission(
     from: { id: dotForm(submitter), name },
     deadlineMs,
     auth: options.auth,
-    correlation: traceparent === undefined ? undefined : { traceparent },
+    correlation: traceOf(options),
   };
   let bytes: Uint8Array;
   try {

@@ -2,9 +2,10 @@
 import type { GoalEvent, GoalStatus } from "../contract/goal-shapes.ts";
 import type { CancelMode } from "../contract/goal.ts";
 import type { CallTarget } from "../../endpoints/client/call-target.ts";
+import type { TraceContext } from "../../endpoints/contract/wire/envelope.ts";
 
 /** Options of `submit`. */
-export type SubmitOptions = {
+export type SubmitOptions = TraceContext & {
   /**
    * Up to 64 letters, digits, `_` or `-`. Submitting the same id and arguments again returns the same goal, and
    * different arguments fail with `conflict`. Default: a random id.
@@ -14,7 +15,6 @@ export type SubmitOptions = {
   readonly deadlineMs?: number | undefined;
   /** The actor that the command applies to, if it takes one. */
   readonly target?: CallTarget | undefined;
-  readonly traceparent?: string;
   /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
   readonly auth?: string;
 };

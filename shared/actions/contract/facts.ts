@@ -63,6 +63,7 @@ export const RejectionFact = z.object({
   error: FactError,
   caller: FactCaller,
   pruned: Pruned.optional(),
+  correlation: Correlation.optional(),
 });
 export type RejectionFact = z.infer<typeof RejectionFact>;
 

@@ -11,7 +11,13 @@ import { AckBody, nakBody } from "../../core/contract/broker-subjects.ts";
 import { isBounded } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
-import { type BodyTarget, ENVELOPE_VERSION } from "../../endpoints/contract/wire/envelope.ts";
+import {
+  type BodyTarget,
+  ENVELOPE_VERSION,
+  type TraceContext,
+  copyCorrelation,
+  traceOf,
+} from "../../endpoints/contract/wire/envelope.ts";
 import { writeToken } from "../../endpoints/contract/wire/forms.ts";
 import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { callerOf } from "../../endpoints/contract/wire/rails.ts";
@@ -173,7 +179,8 @@ export class Attempt {
       acceptedAt: fact.ts,
       attempt,
       target: fact.target,
-      traceparent: fact.request.correlation?.traceparent,
+      traceparent: undefined,
+      ...traceOf(fact.request.correlation),
       signal: this.#abort.signal,
       progress: (data) => this.#progress(data),
       waitFor: (promise, options) => this.#waitFor(promise, { ...options }),
@@ -190,8 +197,12 @@ export class Attempt {
     }
     assertExactJson(data, "progress");
     const topic = progressTopic({ ...this.delivery.work, endpoint, goalId });
-    const trace = correlation && { traceparent: correlation.traceparent, tracestate: correlation.tracestate };
-    const bytes = Buffer.from(JSON.stringify({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data, correlation: trace }));
+    const trace = copyCorrelation(correlation);
+    const encode = (fields: TraceContext | undefined): Buffer =>
+      Buffer.from(JSON.stringify({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data, correlation: fields }));
+    let bytes = encode(trace);
+    // A caller's baggage can take half of the limit, and must not make the action fail.
+    if (bytes.length > MAX_PROGRESS_BYTES) bytes = encode(traceOf({ ...trace, baggage: undefined }));
     if (bytes.length > MAX_PROGRESS_BYTES || !isBounded(JSON.parse(bytes.toString()), ENVELOPE_DEPTH)) {
       throw badRequest(
         `a progress event exceeds ${MAX_PROGRESS_BYTES} bytes or is nested too deeply`,

@@ -29,6 +29,7 @@ import { waitAtCheckpoint } from "../../actions/server/checkpoint.ts";
 import type { CallContext } from "../../endpoints/server/handlers.ts";
 import { verifyArtifact } from "../client/artifacts.ts";
 import { type GovernedHost, currentAnchor, isGoal, requestOf } from "./context.ts";
+import { traceOf } from "../../endpoints/contract/wire/envelope.ts";
 
 type Check = {
   readonly host: GovernedHost;
@@ -103,8 +104,8 @@ async function decide(check: Check): Promise<ArgumentLimits> {
   return awaitApproval(check, { token, deadline: Date.now() + timeoutMs, approval });
 }
 
-async function askGuard({ host, guard, request, call: { traceparent } }: Check): Promise<GuardAnswer> {
-  const options = { deadlineMs: guard.timeoutMs, retry: true, ...(traceparent && { traceparent }) };
+async function askGuard({ host, guard, request, call }: Check): Promise<GuardAnswer> {
+  const options = { deadlineMs: guard.timeoutMs, retry: true, ...traceOf(call) };
   try {
     return GuardAnswer.parse((await host.session.endpoints.call(guard.endpoint, "decide", request, options)).data);
   } catch (thrown) {

@@ -4,7 +4,7 @@
  * Both sides have the contract in their source, so a request can carry its schema digests without calling `describe`.
  * Use `endpoint-client.ts` for other endpoints.
  */
-import { DEFAULT_DEADLINE_MS, replyError } from "../contract/wire/envelope.ts";
+import { DEFAULT_DEADLINE_MS, replyError, type TraceContext, traceOf } from "../contract/wire/envelope.ts";
 import { Route } from "../contract/wire/grammar.ts";
 import { addBuiltinEndpoint, builtinDigests, explainMismatch } from "./builtin-digests.ts";
 import { type TransportResponse, type RequestTransport, type TransportOptions, createTransport } from "./transport.ts";
@@ -26,7 +26,7 @@ export type Call = (
   endpoint: string,
   command: string,
   args: unknown,
-  options?: { readonly deadlineMs?: number; readonly traceparent?: string },
+  options?: TraceContext & { readonly deadlineMs?: number },
 ) => Promise<CallResult>;
 
 /** A caller bound to one connection and one identity. */
@@ -36,14 +36,14 @@ export function createCaller(options: CallerOptions): Call {
 
 /** Like `createCaller`, but shares an existing request transport. */
 export function callOn(transport: RequestTransport, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
-  return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, traceparent } = {}) => {
+  return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, ...trace } = {}) => {
     const digests = digestsOf(endpoint, command, args) ?? RESERVED_DIGESTS.get(command);
     const response = await transport.ask(
       {
         address: { route: Route.One, endpoint, command },
         args,
         ...(digests === undefined ? {} : { digests }),
-        ...(traceparent === undefined ? {} : { traceparent }),
+        correlation: traceOf(trace),
       },
       deadlineMs,
     );

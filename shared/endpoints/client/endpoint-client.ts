@@ -15,7 +15,13 @@ import { timerDelay } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../core/contract/errors.ts";
 import { type Principal, dotForm, isLifecycleUid } from "../../core/contract/principals.ts";
 import { type Validators, createValidators } from "../contract/schema/validators.ts";
-import { type Bind, DEFAULT_DEADLINE_MS, DeliveryClass } from "../contract/wire/envelope.ts";
+import {
+  type Bind,
+  DEFAULT_DEADLINE_MS,
+  DeliveryClass,
+  type TraceContext,
+  traceOf,
+} from "../contract/wire/envelope.ts";
 import { DetailKind } from "../contract/wire/error-codes.ts";
 import { DESCRIBE, Route } from "../contract/wire/grammar.ts";
 import type { RouteTo } from "../contract/wire/request-subject.ts";
@@ -46,11 +52,9 @@ export type EndpointClientOptions = {
 };
 
 /** Options of `session.endpoints.call` and `cast`. */
-export type CommandOptions = {
+export type CommandOptions = TraceContext & {
   /** Total time allowed in milliseconds, including contract lookup and retries. */
   readonly deadlineMs?: number;
-  /** A W3C Trace Context value to send with the request. */
-  readonly traceparent?: string;
   /** 1 to 64 letters, digits, `_` or `-`. The handler can use it to recognise a repeated call. Default: a new id. */
   readonly requestId?: string;
   /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
@@ -75,7 +79,7 @@ export type RepeatOptions = {
 };
 
 /** Options of `session.endpoints.scatter`. */
-export type ScatterOptions = Pick<CommandOptions, "deadlineMs" | "traceparent" | "target"> & {
+export type ScatterOptions = Pick<CommandOptions, "deadlineMs" | keyof TraceContext | "target"> & {
   /** How long to collect late replies after the deadline, in milliseconds. Default: 250. */
   readonly graceMs?: number;
 };
@@ -132,7 +136,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     resolved: VerifiedCommand,
     to: RouteTo,
     args: unknown,
-    { target, traceparent, bind, requestId, auth }: CommandOptions,
+    { target, bind, requestId, auth, ...trace }: CommandOptions,
   ): Promise<TransportRequest> => {
     const { command } = resolved;
     checkClass(endpoint, resolved);
@@ -149,7 +153,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       args: checkArgs(validators, resolved, args, `${endpoint} ${command.name}`),
       ...(addressed.body === undefined ? {} : { target: addressed.body }),
       ...(bind === undefined ? {} : { bind: bind === "described" ? resolved.by : bind }),
-      ...(traceparent === undefined ? {} : { traceparent }),
+      correlation: traceOf(trace),
       ...(auth === undefined ? {} : { auth }),
       ...(requestId === undefined ? {} : { id: requestId }),
     };

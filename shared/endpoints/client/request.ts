@@ -8,6 +8,7 @@ import {
   DeliveryClass,
   ENVELOPE_VERSION,
   MAX_DEADLINE_MS,
+  type TraceContext,
 } from "../contract/wire/envelope.ts";
 import type { CallAddress } from "../contract/wire/grammar.ts";
 import { notSerialisableError, tooLarge } from "./call-errors.ts";
@@ -23,7 +24,7 @@ export type TransportRequest = {
   readonly target?: BodyTarget;
   /** Restricts the request to one instance at one epoch. */
   readonly bind?: Bind;
-  readonly traceparent?: string;
+  readonly correlation?: TraceContext | undefined;
   /** Authorization data, such as a handle. */
   readonly auth?: string;
   /** Replaces the generated request id. */
@@ -50,7 +51,7 @@ export function encodeRequest(
   head: Head,
   label: string,
 ): Uint8Array {
-  const { address, args, digests, target, bind, traceparent } = request;
+  const { address, args, digests, target, bind, correlation } = request;
   const envelope = {
     v: ENVELOPE_VERSION,
     id: head.id,
@@ -68,7 +69,7 @@ export function encodeRequest(
     args,
     from: { id: dotForm(caller.principal), name },
     deadlineMs: head.deadlineMs,
-    correlation: traceparent === undefined ? undefined : { traceparent },
+    correlation,
   };
   let bytes: Uint8Array;
   try {

@@ -3,6 +3,7 @@
  * marks all endpoint events, and `ev` the declared ones.
  */
 import { ROOT, spaceToken } from "../../core/contract/subjects.ts";
+import type { TraceContext } from "./wire/envelope.ts";
 import { type Values, joinSubject, writeToken } from "./wire/forms.ts";
 import { endpointToken } from "./wire/names.ts";
 import { type EventTopic, eventTopic } from "./wire/topics.ts";
@@ -25,10 +26,11 @@ export function encodeEvent(
   { endpoint, instanceId, epoch }: Values<"endpoint" | "instanceId" | "epoch">,
   about: EventTopic,
   data: object,
+  correlation?: TraceContext,
 ): [subject: string, body: string] {
   const topic = eventTopic(about);
   return [
     dataSubject(space, { category: "epe", endpoint, instanceId, epoch, topic }),
-    JSON.stringify({ v: 1, topic, ts: Date.now(), data }),
+    JSON.stringify({ v: 1, topic, ts: Date.now(), data, correlation }),
   ];
 }

@@ -173,6 +173,8 @@ class LazyCallContext implements CallContext {
   readonly requestId: string;
   readonly target: BodyTarget | undefined;
   readonly traceparent: string | undefined;
+  readonly tracestate: string | undefined;
+  readonly baggage: string | undefined;
   readonly #end: number;
   #signal: AbortSignal | undefined;
 
@@ -183,6 +185,8 @@ class LazyCallContext implements CallContext {
     this.requestId = request.id;
     this.target = target;
     this.traceparent = request.correlation?.traceparent;
+    this.tracestate = request.correlation?.tracestate;
+    this.baggage = request.correlation?.baggage;
     this.#end = end;
   }
 

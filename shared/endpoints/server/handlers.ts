@@ -1,11 +1,11 @@
 /** Handler types, inferred from a cluster's declaration. */
 import type { z } from "zod";
 import type { Args, ClusterDeclaration, Command, CommandName, Result } from "../contract/schema/declare.ts";
-import type { BodyTarget } from "../contract/wire/envelope.ts";
+import type { BodyTarget, TraceContext } from "../contract/wire/envelope.ts";
 import type { Caller } from "../../core/contract/principals.ts";
 
 /** The second argument of a command's handler. */
-export type CallContext = {
+export type CallContext = TraceContext & {
   readonly caller: Caller;
   /** The authenticated caller, as `owner.actor`. */
   readonly from: string;

@@ -29,6 +29,8 @@ export const Lease = LeaseRef.extend({
   worker: z.object({ id: z.string(), lifecycleUid: z.string() }).optional(),
   args: z.unknown().optional(),
   traceparent: z.string().optional(),
+  tracestate: z.string().optional(),
+  baggage: z.string().optional(),
 });
 export type Lease = z.infer<typeof Lease>;
 

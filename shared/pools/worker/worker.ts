@@ -18,9 +18,10 @@ import { failed, succeeded } from "../../actions/server/outcome.ts";
 import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
 import { parseArgs, parseResult } from "../../endpoints/server/payloads.ts";
 import { type PoolClient, createPoolClient } from "./requests.ts";
+import { type TraceContext, traceOf } from "../../endpoints/contract/wire/envelope.ts";
 
 /** The second argument of a worker's function. */
-export type WorkItem = {
+export type WorkItem = TraceContext & {
   /** Chosen by the submitter, and unique only among its own items. */
   readonly id: string;
   /** The submitter, as `owner.actor`. */
@@ -171,10 +172,10 @@ class WorkLoop {
     return setInterval(() => void renew(), leaseMs / 4);
   }
 
-  async #invoke({ item, args, fencingToken, traceparent }: Lease, signal: AbortSignal): Promise<GoalOutcome> {
+  async #invoke({ item, args, fencingToken, ...trace }: Lease, signal: AbortSignal): Promise<GoalOutcome> {
     const command = { declaration: this.#options.pool, isUserDefined: true };
     const ref = submissionOfItem(this.#options.endpoint, item);
-    const context = { id: ref.id, from: dotForm(ref), fencingToken, signal, traceparent };
+    const context = { id: ref.id, from: dotForm(ref), fencingToken, signal, traceparent: undefined, ...traceOf(trace) };
     try {
       return succeeded(
         await parseResult(command, await this.#work((await parseArgs(command, args)) as never, context)),

@@ -9,7 +9,13 @@ import { badRequest } from "../../core/contract/errors.ts";
 import { encodeJson, parseJson } from "../../core/contract/json.ts";
 import { spaceNames } from "../../core/contract/names.ts";
 import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
-import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, type EndpointEvent } from "../../endpoints/contract/wire/envelope.ts";
+import {
+  DEFAULT_DEADLINE_MS,
+  ENVELOPE_VERSION,
+  type EndpointEvent,
+  type TraceContext,
+  traceOf,
+} from "../../endpoints/contract/wire/envelope.ts";
 import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { declaredEventTopic } from "../../endpoints/contract/events.ts";
 import { assertStorable } from "../../endpoints/contract/storable.ts";
@@ -19,6 +25,8 @@ import { declaringCluster, parseDeclared } from "./declared.ts";
 export type Emit = <Schema extends z.ZodType>(
   event: { readonly name: string; readonly schema: Schema },
   data: z.input<Schema>,
+  /** Pass the handler's context, if a request caused the event. */
+  trace?: TraceContext,
 ) => Promise<number>;
 
 type Publisher = {
@@ -31,10 +39,11 @@ type Publisher = {
 };
 
 export function createEmit({ space, instance, clusters, nc, stopping }: Publisher): Emit {
-  return async (event, value) => {
+  return async (event, value, trace) => {
     const topic = declaredEventTopic(declaringCluster(clusters, "events", event).urn, event.name);
     const data = await parseDeclared(event.schema, value, event.name);
-    const body = encodeJson({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data } satisfies EndpointEvent);
+    const correlation = traceOf(trace);
+    const body = encodeJson({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data, correlation } satisfies EndpointEvent);
     if (body.length > MAX_RECORD_BYTES) throw badRequest(`the event exceeds the limit of ${MAX_RECORD_BYTES} bytes`);
     assertStorable(parseJson(body));
     // `epe` is the subject family and stream of endpoint events.

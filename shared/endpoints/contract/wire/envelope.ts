@@ -45,6 +45,18 @@ export const Correlation = z.looseObject({
 });
 export type Correlation = z.infer<typeof Correlation>;
 
+/** W3C Trace Context and Baggage. A handler's context has the caller's, to pass on to its own calls and events. */
+export type TraceContext = {
+  readonly traceparent?: string | undefined;
+  readonly tracestate?: string | undefined;
+  readonly baggage?: string | undefined;
+};
+
+/** Picks these fields out of options or a handler's context. Returns `undefined` if none is set. */
+export function traceOf({ traceparent, tracestate, baggage }: TraceContext = {}): TraceContext | undefined {
+  return (traceparent ?? tracestate ?? baggage) === undefined ? undefined : { traceparent, tracestate, baggage };
+}
+
 /** The fields that are copied to a request's facts. Other text would be malformed, and might not fit beside a result. */
 export function copyCorrelation(correlation: Correlation | undefined): Record<string, string> | undefined {
   if (correlation === undefined) return undefined;
