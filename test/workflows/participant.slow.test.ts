@@ -1,6 +1,7 @@
 /** Turns of the actor that started a run. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
@@ -8,6 +9,7 @@ import { type Session, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { RUN_TOOL } from "../../shared/mcp/run-tool.ts";
 import type { ToolContext } from "../../shared/mcp/tool.ts";
+import { connectStoreObserver } from "../support/store-observer.ts";
 import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflow-host.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
@@ -77,18 +79,30 @@ test("the starter takes turns, also across a restart of the host", async () => {
   });
 });
 
-test("the tool cannot answer a checkpoint, and cancelling a run withdraws its turn", async () => {
+test("W136A.09 the tool cannot answer a checkpoint, and cancelling a run withdraws its turn", async () => {
   const session = await onlineActor("leaver");
   const source = `const me = await participant();
     await parallel({ a: () => turn(me, { name: "work", prompt: "Stay." }), b: () => checkpoint("gate", "Go?") });`;
   const { runId } = await runsOf(session).start({ source });
   const id = await untilAsked("Stay.");
   await untilAsked("Go?");
+  const open = await approvalsOf(space.session).list();
+  const observer = await connectStoreObserver(space.state, space.url);
+  onTestFinished(() => observer.close());
+  const lastEvent = async (prompt) => {
+    const { token } = open.find(({ approval }) => approval.prompt === prompt);
+    const { streams } = await jetstreamManager(observer.nc);
+    const last_by_subj = `cotal.main.epe.workflow.*.*.cp.${token}.*`;
+    return (await streams.getMessage("EPE_main", { last_by_subj }))?.subject.split(".").at(-1);
+  };
   const reply = { action: "reply", id: runId, step: "/parallel#0/b:b/checkpoint:gate#0" };
   await expect(useTool(session, reply)).rejects.toThrow("not an open turn");
   await space.runs.cancel(runId);
   await space.untilState(runId, "cancelled");
   expect((await approvalsOf(space.session).list()).map((each) => each.id)).not.toContain(id);
+  // Only the turn has a holder, who can read its events.
+  await expect.poll(() => lastEvent("Stay.")).toBe("cancelled");
+  expect(await lastEvent("Go?")).toBeUndefined();
 });
 
 test("there is no participant if the starter is offline, a schedule or another run", async () => {

@@ -111,15 +111,15 @@ export async function createCheckpoint(context: CheckpointStore, wanted: Checkpo
 }
 
 /**
- * Publishes the event of a status that was just written. A crash can lose it. Built-in endpoints have no such events,
- * which nobody could read and which would outlast a run's retention.
+ * Publishes the event of a status that was just written. A crash can lose it. Only a holder can read it, so a built-in
+ * endpoint's checkpoint without one has no events. They would outlast a run's retention.
  */
 function announced({ store, space }: CheckpointStore, stored: StoredCheckpoint): StoredCheckpoint {
   const {
     spec,
     status: { state, generation, deadline },
   } = stored;
-  if (isCoreEndpoint(spec.endpoint)) return stored;
+  if (isCoreEndpoint(spec.endpoint) && spec.holder === undefined) return stored;
   store.publish(
     ...encodeEvent(space, spec, { family: "cp", token: spec.token, step: state }, { generation, deadline }),
   );
