@@ -22,7 +22,7 @@ export const RESERVED_DIGESTS: ReadonlyMap<string, { readonly inputDigest: strin
       "lease",
       {
         inputDigest: "sha256:f75ccff85fc468e68057e473f13021c389f162894fded51927ae8d2a6f291e0f",
-        outputDigest: "sha256:031e1757857ac67efd564dbd845439501cdc85f1474dfdd56325636c017014d9",
+        outputDigest: "sha256:23e27925ac7c5da07f0861dc27e3d91819b93d5cce0476d9b026d3af897365a8",
       },
     ],
     [

@@ -60,7 +60,11 @@ describe("files and folders", () => {
       [join(root, "new", "exchange.json"), "700"],
     ] as const) {
       writePrivateInSharedFolder(path, "secret");
-      expect([mode(path), mode(dirname(path)), readdirSync(dirname(path))]).toEqual(["600", expected, ["exchange.json"]]);
+      expect([mode(path), mode(dirname(path)), readdirSync(dirname(path))]).toEqual([
+        "600",
+        expected,
+        ["exchange.json"],
+      ]);
     }
   });
 
