@@ -40,10 +40,10 @@ beforeAll(async () => {
 });
 afterAll(() => space.stop());
 
-/** Connects with the credentials that the manager gave to `lead`. */
-function openAsLead(): Promise<Session> {
+/** Connects with the credentials that the manager gave to an agent. */
+function openAs(agent: AgentInfo): Promise<Session> {
   const all = globSync(join(space.state, "spaces/main/managed/agents/*/access.json")).map((file) => managedAgent(file));
-  const credentials = all.find(({ name }) => name === lead.name)?.credentials;
+  const credentials = all.find(({ name }) => name === agent.name)?.credentials;
   if (credentials === undefined) throw new Error("the agent has no access file");
   return space.openSession(credentials);
 }
@@ -99,7 +99,7 @@ describe("a running agent", () => {
   });
 
   test("asks its owner for permission, and cannot approve the request itself", async () => {
-    const [owner, itself] = [approvalsOf(space.session), await openAsLead()];
+    const [owner, itself] = [approvalsOf(space.session), await openAs(lead)];
     for (const [decision, note] of [
       ["approve", /approved/],
       ["deny", /denied/],
@@ -183,7 +183,7 @@ describe("access", () => {
   });
 
   test("an agent controls only its children, which have no more rights and end with it", async () => {
-    const itself = agentsOf(await openAsLead());
+    const itself = agentsOf(await openAs(lead));
     await expect(itself.spawn({ persona: "helper", join: ["secrets"] })).rejects.toMatchObject(DENIED);
     await expect(itself.definePersona("mine", personaText("agent: scripted"))).rejects.toMatchObject(DENIED);
     await expect(itself.control(lead, "resume")).rejects.toMatchObject(DENIED);
@@ -383,7 +383,10 @@ test("A.10 a program takes turns with turn-yield, again after a crash, and nobod
   await expect.poll(heldId, POLL).toBeDefined();
   const ended = { id: await heldId(), note: "forged" };
   await expect(space.session.call("manager", "turn-yield", { ended })).rejects.toMatchObject({ code: "not-found" });
-  await expect((await openAsLead()).call("manager", "turn-yield", { ended })).rejects.toThrow("does not support");
+  space.writePersona("bystander", "agent: scripted");
+  const other = await agents.spawn({ persona: "bystander" });
+  onTestFinished(async () => void (await agents.despawn(other)));
+  await expect((await openAs(other)).call("manager", "turn-yield", { ended })).rejects.toThrow("does not support");
   await agents.cancel("taker-hold");
   expect(await held).toMatchObject({ code: "cancelled" });
   await space.json("dm", agent.name, "go on");
