@@ -53,9 +53,12 @@ export type SecretOptions = {
  * @example const credentials = withSecret("notes.secret"); // from cotal actor secret notes --out notes.secret
  */
 export function withSecret(file: string, options: SecretOptions = {}): AgentCredentials {
-  const stored = SecretFile.safeParse(parseJson(tryReadFile(file) ?? "")).data;
+  const text = tryReadFile(file);
+  const stored = SecretFile.safeParse(parseJson(text ?? "")).data;
   if (stored === undefined) {
-    throw notExecuted(ErrorCode.FailedPrecondition, `cannot read a secret from ${file}`, "see cotal actor secret");
+    const why = text === undefined ? "the file is missing or not readable" : "the file is damaged or of another kind";
+    const next = "have the operator write a new one with cotal actor secret";
+    throw notExecuted(ErrorCode.FailedPrecondition, `cannot read a secret from ${file}: ${why}`, next);
   }
   const { state = defaultState(process.env), exchange = exchangeUrl(readLogin({ state, space: stored.space })) } =
     options;

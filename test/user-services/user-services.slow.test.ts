@@ -348,11 +348,15 @@ test("W131S.32 a service with a secret needs no sign-in, and ends when the secre
   expect(await restarted.closed).toBeDefined();
   const replaced = await hostAs(second, endpoint, "v3").started;
   expect(await read()).toBe("v3");
+  const listed = async () =>
+    (await cotal("service", "list", "--operator")).out.split("\n").find((row) => row.includes(endpoint));
+  expect(await listed()).toContain(" ready ");
 
   await callAuth("actor-revoke", session.me.principal);
   expect(await replaced.closed).toBeDefined();
   await expect(connect(second)).rejects.toThrow(/revoked|secret/);
   await expect(read()).rejects.toMatchObject({ code: "unavailable" });
+  await expect.poll(listed).toContain(" not running ");
 });
 
 test("W131S.32 revoking a person disconnects the service that has a secret of theirs", async () => {
@@ -372,7 +376,7 @@ test("a person's own actor gets no secret, and no file is overwritten", async ()
   const [file, { owner }] = [join(space.state, "refused.secret"), ann.me.principal];
   expect((await cotal("actor", "secret", `${owner}.cli`, "--out", file)).err).toContain("a person's own actor");
   expect(existsSync(file)).toBe(false);
-  expect(() => withSecret(file)).toThrow("cannot read a secret");
+  expect(() => withSecret(file)).toThrow(/cannot read a secret .* missing/);
   await issueSecret(ann, "spare", "refused.secret");
   expect((await cotal("actor", "secret", `${owner}.spare`, "--out", file)).err).toContain("already exists");
 });

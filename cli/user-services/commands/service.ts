@@ -1,5 +1,9 @@
 /** `cotal service`: lists and revokes user-owned services, and sets who may call them. */
 import type { Command } from "commander";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type Services, servicesOf } from "../../../shared/user-services/client.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
@@ -8,6 +12,9 @@ import { examples } from "../../core/output/help.ts";
 import { tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "../../endpoints/commands/endpoints.ts";
+
+const PROBE_MS = 2000;
+const PROBES_AT_ONCE = 8;
 
 type Options = { readonly operator?: boolean; readonly command?: string[]; readonly name?: string };
 
@@ -44,25 +51,36 @@ export function registerService(program: Command): void {
 /** `qualify` prefixes a bare actor name with the user's owner. With `--operator` it leaves the name as given. */
 async function withServices<T>(
   { options, out, target: getTarget }: Invocation<Options>,
-  run: (services: Services, qualify: (actor: string) => string) => Promise<T>,
+  run: (services: Services, qualify: (actor: string) => string, call: Call) => Promise<T>,
 ): Promise<T> {
   const target = getTarget();
   const credentials = options.operator ? operatorCredentials(target) : await memberCredentials(target, options, out);
   return withClient(target, credentials, (client) =>
-    run(servicesOf(client), (actor) =>
-      actor.includes(".") || options.operator ? actor : `${client.me.owner}.${actor}`,
+    run(
+      servicesOf(client),
+      (actor) => (actor.includes(".") || options.operator ? actor : `${client.me.owner}.${actor}`),
+      client.call,
     ),
   );
 }
 
 async function list(invocation: Invocation<Options>): Promise<void> {
   const { out } = invocation;
-  const found = await withServices(invocation, (services) => services.list());
+  const found = await withServices(invocation, async (services, _qualify, call) => {
+    const all = await services.list();
+    // `ready` is only an instance's last report. One that was killed or disconnected could not report that.
+    const isDown = (endpoint: string): Promise<boolean> =>
+      call(endpoint, DESCRIBE, undefined, { deadlineMs: PROBE_MS }).then(() => false, isNoRespondersError);
+    return mapConcurrent(all, PROBES_AT_ONCE, async (service) => ({
+      ...service,
+      down: service.state === "ready" && (await isDown(service.endpoint)) ? true : undefined,
+    }));
+  });
   for (const service of found) out.item({ kind: "service", ...service });
-  const rows = found.map(({ endpoint, name, state, approval, host, commands }) => [
+  const rows = found.map(({ endpoint, name, state, approval, host, commands, down }) => [
     endpoint,
     name,
-    approval === undefined ? state : `${state} (cotal approve ${approval})`,
+    down ? "not running" : approval === undefined ? state : `${state} (cotal approve ${approval})`,
     host,
     commands.join(", "),
   ]);

@@ -215,8 +215,8 @@ function assertSecret(row: ActorRow, secret: string): void {
 const invalidAgentSecret = (): CotalError =>
   notExecuted(
     ErrorCode.Unauthenticated,
-    "invalid managed agent name or secret",
-    "use the secret that was given to the agent's manager",
+    "invalid actor name or secret",
+    "use the newest secret from cotal actor secret, or for a managed agent the one that its manager has",
   );
 
 /** Rejects reserved names, which could collide with the lifecycle of a chat session, service or run. */
