@@ -11,22 +11,25 @@ import { merged, shareOf } from "./spread.ts";
 const BUDGET_MS = 100;
 const MEMBERS = 25;
 const FIRST_CHANNELS = 16;
-const PROBES = sized(4, 6);
+const PROBES = sized(3, 6);
+/** A probe far beyond the capacity takes minutes to drain. */
+const GROWTH = 1.5;
 
-/** Doubles, and then bisects. Returns the largest count that passed, or 0, and the smallest that did not. */
+/** Grows the count, and then bisects. Returns the largest count that passed, or 0, and the smallest that did not. */
 export async function searchCapacity(first: number, probes: number, passes: (count: number) => Promise<boolean>) {
   let [most, tooMany, next] = [0, Infinity, first];
   for (let left = probes; left > 0 && next > most; left -= 1) {
     if (await passes(next)) most = next;
     else tooMany = next;
-    next = tooMany === Infinity ? 2 * most : Math.floor((most + tooMany) / 2);
+    next = tooMany === Infinity ? Math.ceil(GROWTH * most) : Math.floor((most + tooMany) / 2);
   }
   return { most, tooMany };
 }
 
 async function probe(side: SideName, channels: number) {
   const agents = channels * MEMBERS;
-  const sizes = { ...LOAD_SIZES, agents, channels, warmSeconds: sized(5, 15), seconds: sized(8, 20) };
+  const sizes = { ...LOAD_SIZES, agents, channels, warmSeconds: sized(4, 15), seconds: sized(6, 20) };
+  const start = performance.now();
   const { shifts } = await measure(side, sizes);
   const at = (field: "receipt" | "shown", share: number): number =>
     shareOf(merged(shifts.map((shift) => shift[field])), share);
@@ -38,7 +41,10 @@ async function probe(side: SideName, channels: number) {
   };
   const [failed, missing] = [failedSends(shifts), missingMessages(side, sizes, shifts)];
   const p99 = Math.max(times.receipt_p99, times.shown_p99);
-  console.error(`${side}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing`);
+  const seconds = Math.round((performance.now() - start) / 1000);
+  console.error(
+    `${side}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing (${seconds} s)`,
+  );
   return { times, passes: p99 < BUDGET_MS && failed === 0 && missing === 0 };
 }
 

@@ -80,8 +80,8 @@ test.each([[[]], [["nothing"]], [["live", "more"]], [["toString"]]])(
 test.each([
   [0, { most: 0, tooMany: 1 }],
   [11, { most: 11, tooMany: 12 }],
-  [40, { most: 40, tooMany: 44 }],
-  [9999, { most: 512, tooMany: Infinity }],
+  [40, { most: 40, tooMany: 45 }],
+  [9999, { most: 122, tooMany: Infinity }],
 ])("six probes of a capacity of %d report only counts that they tried", async (capacity, expected) => {
   expect(await searchCapacity(16, 6, async (count) => count <= capacity)).toEqual(expected);
 });
