@@ -38,7 +38,12 @@ export async function plan(report: Report): Promise<void> {
   const rounds: [number, number][] = [];
   for (let round = 1; round <= size("ROUNDS", 1); round += 1)
     rounds.push(await Promise.all([secondsWith(parallel, 4, round), secondsWith(serial, 1, round)]));
-  const metric = { metric: "a plan with --jobs 4", unit: "s", aim: "at most 0.4×", note: "bare: with --jobs 1" };
+  const metric = {
+    metric: "a plan with --jobs 4",
+    unit: "s",
+    aim: sized(undefined, "at most 0.4×"),
+    note: "bare: with --jobs 1",
+  };
   report(
     benchLine(
       "plan",
