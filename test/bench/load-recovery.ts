@@ -6,9 +6,9 @@ import { spawn } from "node:child_process";
 import { startSpace } from "../support/space.ts";
 import { type Metric, type Report, benchLine } from "./line.ts";
 import type { Shift } from "./load-crew.ts";
-import { LOAD_SIZES, crowd } from "./load.ts";
+import { LOAD_SIZES, crowd, missingMessages } from "./load.ts";
 import { sized } from "./rounds.ts";
-import { countOf, merged, shareOf } from "./spread.ts";
+import { merged, shareOf } from "./spread.ts";
 
 const OUTAGE = { from: 10, until: sized(40, 70), channels: LOAD_SIZES.channels };
 const SECONDS = sized(120, 180);
@@ -27,9 +27,7 @@ export async function loadRecovery(report: Report): Promise<void> {
   const drained = Math.max(...shifts.map(({ lastLateAt }) => lastLateAt)) / 1000 - OUTAGE.until;
   const note = "from the agents' return to the last message that was over 10 s old";
   single({ metric: "drained", unit: "s", aim: `< ${SECONDS - OUTAGE.until}`, note }, drained);
-  // A session does not show its own posts.
-  const readers = LOAD_SIZES.agents / LOAD_SIZES.channels - 1;
-  const missing = sum(({ posted, written, shown }) => posted * readers + written - countOf(shown));
+  const missing = missingMessages("ours", LOAD_SIZES, shifts);
   single({ metric: "missing", unit: "", aim: "0", note: "undelivered at the end, less any repeated" }, missing);
 }
 

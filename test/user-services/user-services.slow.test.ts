@@ -356,7 +356,7 @@ test("W131S.32 a service with a secret needs no sign-in, and ends when the secre
   expect(await replaced.closed).toBeDefined();
   await expect(connect(second)).rejects.toThrow(/revoked|secret/);
   await expect(read()).rejects.toMatchObject({ code: "unavailable" });
-  await expect.poll(listed).toContain(" not running ");
+  await expect.poll(listed).toContain(" not answering ");
 });
 
 test("W131S.32 revoking a person disconnects the service that has a secret of theirs", async () => {

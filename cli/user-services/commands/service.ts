@@ -1,6 +1,7 @@
 /** `cotal service`: lists and revokes user-owned services, and sets who may call them. */
 import type { Command } from "commander";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -13,7 +14,6 @@ import { tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "../../endpoints/commands/endpoints.ts";
 
-const PROBE_MS = 2000;
 const PROBES_AT_ONCE = 8;
 
 type Options = { readonly operator?: boolean; readonly command?: string[]; readonly name?: string };
@@ -64,13 +64,16 @@ async function withServices<T>(
   );
 }
 
+const isUnanswered = (thrown: unknown): boolean =>
+  isNoRespondersError(thrown) || toCotalError(thrown).code === ErrorCode.DeadlineExceeded;
+
 async function list(invocation: Invocation<Options>): Promise<void> {
   const { out } = invocation;
   const found = await withServices(invocation, async (services, _qualify, call) => {
     const all = await services.list();
     // `ready` is only an instance's last report. One that was killed or disconnected could not report that.
     const isDown = (endpoint: string): Promise<boolean> =>
-      call(endpoint, DESCRIBE, undefined, { deadlineMs: PROBE_MS }).then(() => false, isNoRespondersError);
+      call(endpoint, DESCRIBE, undefined).then(() => false, isUnanswered);
     return mapConcurrent(all, PROBES_AT_ONCE, async (service) => ({
       ...service,
       down: service.state === "ready" && (await isDown(service.endpoint)) ? true : undefined,
@@ -80,7 +83,7 @@ async function list(invocation: Invocation<Options>): Promise<void> {
   const rows = found.map(({ endpoint, name, state, approval, host, commands, down }) => [
     endpoint,
     name,
-    down ? "not running" : approval === undefined ? state : `${state} (cotal approve ${approval})`,
+    down ? "not answering" : approval === undefined ? state : `${state} (cotal approve ${approval})`,
     host,
     commands.join(", "),
   ]);
