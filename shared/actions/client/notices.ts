@@ -8,6 +8,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
 import { GoalStatus } from "../contract/goal-shapes.ts";
+import { withFastPath } from "../../core/contract/hot-schema.ts";
 import { parseJson } from "../../core/contract/json.ts";
 import { isTerminal } from "../contract/goal.ts";
 import { type Submitter, noticeFilter, noticeSubject } from "../contract/subjects.ts";
@@ -35,7 +36,7 @@ export function subscribeToNotices(nc: NatsConnection, space: string, submitter:
   const recent = new LRUCache<string, GoalStatus>(RECENT);
   nc.subscribe(noticeFilter(space, { submitter }), {
     callback: (error, message) => {
-      const status = error === null ? GoalStatus.safeParse(parseJson(message.data)).data : undefined;
+      const status = error === null ? withFastPath(GoalStatus).safeParse(parseJson(message.data)).data : undefined;
       if (status === undefined) return;
       if (isFinal(status)) recent.set(message.subject, status, { size: message.data.length });
       for (const listener of listeners.get(message.subject) ?? []) listener(status);

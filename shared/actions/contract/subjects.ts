@@ -59,16 +59,20 @@ export const factSubject = (space: string, endpoint: string, topic: FactTopic): 
   subject(space, "epf", endpointToken(endpoint), factTopic(topic));
 
 type Prefixes = Submitter & Readonly<Record<"space" | "endpoint" | "fact" | "caller" | "notice", string>>;
-let lastPrefixes: Prefixes | undefined;
+const MAX_CACHED_CALLERS = 1024;
+const prefixesByUid = new Map<string, Prefixes>();
 
-/** Caches the last result: validating tokens is costly, and consecutive subjects usually differ only in their id. */
+/** Caches each caller's last result: validating tokens is costly, and its subjects usually differ only in their id. */
 function prefixesOf(space: string, { endpoint, owner, actor, uid }: Omit<SubmissionRef, "id">): Prefixes {
-  const last = lastPrefixes;
-  const isSameCaller = last !== undefined && last.uid === uid && last.actor === actor && last.owner === owner;
+  const last = prefixesByUid.get(uid);
+  const isSameCaller = last !== undefined && last.actor === actor && last.owner === owner;
   if (isSameCaller && last.endpoint === endpoint && last.space === space) return last;
   const [name, caller] = [endpointToken(endpoint), SUBMITTER.write({ owner, actor, uid }).join(".")];
   const [fact, notice] = [subject(space, "epf", name), subject(space, "epn", name, caller)];
-  return (lastPrefixes = { space, endpoint, owner, actor, uid, fact, caller, notice });
+  const prefixes = { space, endpoint, owner, actor, uid, fact, caller, notice };
+  if (prefixesByUid.size >= MAX_CACHED_CALLERS) prefixesByUid.clear();
+  prefixesByUid.set(uid, prefixes);
+  return prefixes;
 }
 
 function callerFact(space: string, ref: Omit<SubmissionRef, "id">, family: FactTopic["family"], id: string): string {

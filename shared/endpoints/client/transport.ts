@@ -87,7 +87,12 @@ type RequestHandlers = {
   readonly onNoResponders: () => void;
   readonly onEnd: (error: CotalError) => void;
 };
-type PendingRequest = { readonly handlers: RequestHandlers; readonly subjects: CallSubjects; readonly label: string };
+type PendingRequest = {
+  readonly handlers: RequestHandlers;
+  readonly subjects: CallSubjects;
+  readonly label: string;
+  readonly onReply: ((message: Msg) => void) | undefined;
+};
 
 export function createTransport(options: TransportOptions): RequestTransport {
   const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
@@ -95,7 +100,8 @@ export function createTransport(options: TransportOptions): RequestTransport {
   const subjectsOf = createCallSubjects(space, caller);
   const unsubscribes = createUnsubscribeBatcher();
   const deadlines = createDeadlines();
-  const epochs = new LRUCache<string, number>({ max: MAX_EPOCHS });
+  // With `max`, the cache would allocate all its slots now.
+  const epochs = new LRUCache<string, number>({ maxSize: MAX_EPOCHS, sizeCalculation: () => 1 });
   /** Saves the lookup in `epochs` while one instance keeps answering. */
   let lastAccepted: (Incarnation & { readonly endpoint: string }) | undefined;
   /** Pending requests by nonce. */
@@ -130,6 +136,14 @@ export function createTransport(options: TransportOptions): RequestTransport {
     });
   };
 
+  /** The subscription outlives its request, so its callback refers only to the nonce. */
+  const subscribeToReply = (subject: string, nonce: string): Subscription =>
+    nc.subscribe(subject, {
+      callback: (error, message) => {
+        if (error === null) pending.get(nonce)?.onReply?.(message);
+      },
+    });
+
   /** Subscribes to the reply subject, then publishes. The caller must call `close` on the result. */
   const send = (
     request: TransportRequest,
@@ -147,19 +161,13 @@ export function createTransport(options: TransportOptions): RequestTransport {
     const subjects = subjectsOf(address, nonce);
     const payload = encodeRequest(options, request, { id, replyExpected, deadlineMs }, label);
     listen();
-    pending.set(nonce, { handlers, subjects, label });
+    pending.set(nonce, { handlers, subjects, label, onReply });
     let reply: Subscription | undefined;
     const close = (): void => {
       if (pending.delete(nonce) && reply !== undefined) unsubscribes.add(reply);
     };
     try {
-      if (onReply !== undefined) {
-        reply = nc.subscribe(subjects.reply, {
-          callback: (error, message) => {
-            if (error === null && pending.has(nonce)) onReply(message);
-          },
-        });
-      }
+      if (onReply !== undefined) reply = subscribeToReply(subjects.reply, nonce);
       nc.publish(subjects.request, payload, { reply: `${noRespondersPrefix}${nonce}` });
       unsubscribes.flush();
     } catch (cause) {

@@ -6,7 +6,9 @@
  * 2. The timer does not keep the process alive. The connection does that.
  */
 import { timerDelay } from "../../async/wait.ts";
-type Deadline = { readonly at: number; readonly onTimeout: () => void };
+
+/** Cancelling drops the callback, because a set can keep a deleted entry alive for long (see `TransientMap`). */
+type Deadline = { readonly at: number; onTimeout: (() => void) | undefined };
 
 export type Deadlines = {
   /** Calls the callback after `ms`. Returns a function that cancels it. */
@@ -27,17 +29,20 @@ export function createDeadlines(): Deadlines {
     let next = Number.POSITIVE_INFINITY;
     for (const deadline of deadlines) {
       if (deadline.at > now) next = Math.min(next, deadline.at);
-      else if (deadlines.delete(deadline)) deadline.onTimeout();
+      else if (deadlines.delete(deadline)) deadline.onTimeout?.();
     }
     if (next < Number.POSITIVE_INFINITY) schedule(next, now);
   };
   return {
     add: (ms, onTimeout) => {
       const now = performance.now();
-      const deadline = { at: now + ms, onTimeout };
+      const deadline: Deadline = { at: now + ms, onTimeout };
       deadlines.add(deadline);
       schedule(deadline.at, now);
-      return () => void deadlines.delete(deadline);
+      return () => {
+        deadlines.delete(deadline);
+        deadline.onTimeout = undefined;
+      };
     },
   };
 }

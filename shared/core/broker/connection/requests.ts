@@ -20,6 +20,7 @@ import {
   RequestError,
   TimeoutError,
 } from "@nats-io/transport-node";
+import { TransientMap } from "../../async/transient-map.ts";
 import { BrokerStatus, statusOf } from "../headers.ts";
 import { createDeadlines } from "./deadlines.ts";
 import { newInbox } from "./inbox.ts";
@@ -40,11 +41,11 @@ export function request(
   nc: NatsConnection,
   subject: string,
   data: Uint8Array | string,
-  { timeoutMs, headers }: RequestOptions,
+  options: RequestOptions,
 ): Promise<Msg> {
   const requester = requesters.get(nc);
-  if (requester !== undefined)
-    return requester(subject, data, { timeoutMs, ...(headers === undefined ? {} : { headers }) });
+  if (requester !== undefined) return requester(subject, data, options);
+  const { timeoutMs, headers } = options;
   return nc.request(subject, data, { timeout: timeoutMs, ...(headers === undefined ? {} : { headers }) });
 }
 
@@ -57,7 +58,7 @@ type PendingRequest = {
 
 /** Replies arrive under `replyBase`, by default a new subject in the connection's inbox. */
 export function createRequester(nc: NatsConnection, replyBase?: string): Requester {
-  const pending = new Map<string, PendingRequest>();
+  const pending = new TransientMap<string, PendingRequest>();
   const deadlines = createDeadlines();
   let replyPrefix: string | undefined;
   let count = 0;
@@ -107,7 +108,8 @@ export function createRequester(nc: NatsConnection, replyBase?: string): Request
       const cancelDeadline = deadlines.add(timeoutMs, () => removePending(token)?.reject(new TimeoutError()));
       pending.set(token, { subject, resolve, reject, cancelDeadline });
       try {
-        nc.publish(subject, data, { reply: `${replyPrefix}${token}`, ...(headers === undefined ? {} : { headers }) });
+        const reply = `${replyPrefix}${token}`;
+        nc.publish(subject, data, headers === undefined ? { reply } : { reply, headers });
       } catch (thrown) {
         removePending(token);
         reject(thrown instanceof Error ? thrown : new RequestError(String(thrown)));

@@ -10,7 +10,7 @@
  * 4. Writes are numbered from 1, so that tests can simulate a crash before or after any of them. A crashed writer
  *    performs no further writes.
  */
-import { type MsgHdrs, type NatsConnection, TimeoutError, headers } from "@nats-io/transport-node";
+import { type MsgHdrs, MsgHdrsImpl, type NatsConnection, TimeoutError, headers } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
 import { Header } from "../../contract/headers.ts";
 import { type Json, numberIn, parseApiResponse } from "../api.ts";
@@ -91,18 +91,9 @@ export function createWriter({ nc, crashAt }: WriterOptions): Writer {
     return result;
   };
 
-  // nats.js validates each header as it is set, so creates without extra headers share one block per stream.
-  const createBlocks = new Map<string, MsgHdrs>();
-  const createHeaders = (stream: string, options?: WriteOptions): MsgHdrs => {
-    if (options?.headers !== undefined) return casHeaders(stream, 0, options);
-    const block = createBlocks.get(stream) ?? casHeaders(stream, 0);
-    createBlocks.set(stream, block);
-    return block;
-  };
-
   return {
     create: (stream, subject, data, options) =>
-      effect(async () => (await publish(nc, stream, subject, data, createHeaders(stream, options), options)).seq),
+      effect(async () => (await publish(nc, stream, subject, data, casHeaders(stream, 0, options), options)).seq),
     cas: (stream, subject, data, expectedSeq, options) => {
       if (!Number.isSafeInteger(expectedSeq) || expectedSeq < 1) {
         return Promise.reject(
@@ -152,7 +143,20 @@ function baseHeaders(stream: string, options?: WriteOptions): MsgHdrs {
   return block;
 }
 
+/** The usual headers of a conditional write. nats.js would validate them, and allocate a buffer outside Node's pool. */
+class ConditionHeaders extends MsgHdrsImpl {
+  constructor(stream: string, seq: number) {
+    super();
+    this.headers.set(Header.ExpectedStream, [stream]).set(Header.ExpectedLastSubjectSequence, [String(seq)]);
+  }
+
+  override encode(): Uint8Array {
+    return Buffer.from(this.toString());
+  }
+}
+
 function casHeaders(stream: string, seq: number, options?: WriteOptions): MsgHdrs {
+  if (options?.headers === undefined) return new ConditionHeaders(stream, seq);
   const block = baseHeaders(stream, options);
   block.set(Header.ExpectedLastSubjectSequence, String(seq));
   return block;

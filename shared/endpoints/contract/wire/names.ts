@@ -44,15 +44,19 @@ export function isDeclarableCommand(name: string): boolean {
   return COMMAND_TOKEN.test(name) && !RESERVED.has(name);
 }
 
+let lastEndpoint: { readonly name: string; readonly token: string } | undefined;
+
 /** An endpoint name as a subject token: `.` becomes `_`. */
 export function endpointToken(name: string): string {
+  if (lastEndpoint !== undefined && lastEndpoint.name === name) return lastEndpoint.token;
   if (typeof name !== "string" || !isEndpointName(name)) {
     throw badRequest(
       `${JSON.stringify(String(name).slice(0, 80))} is not an endpoint name`,
       "use DNS labels of a-z, 0-9 and inner dashes, at most 64 characters: com.acme.deploy",
     );
   }
-  return name.replaceAll(".", "_");
+  lastEndpoint = { name, token: name.replaceAll(".", "_") };
+  return lastEndpoint.token;
 }
 
 /** Reverses `endpointToken`. The result is not validated. */

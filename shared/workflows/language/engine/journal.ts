@@ -20,6 +20,7 @@ export function branchPath(scopeKey: string, key: string): string {
 
 /** Whether a step's key, or a branch's path, lies inside a scope of this kind. */
 export const isInside = (kind: "once" | "race" | "defer", path: string): boolean =>
+  path.includes(kind) &&
   path
     .split("/")
     .slice(0, -1)
