@@ -39,7 +39,7 @@ import {
 } from "./state-folder.ts";
 import { GATEWAY, endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "./standby.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
-import { TrustCommand, runTrust } from "./trust-program.ts";
+import { TrustCommand, type TrustProgram, startTrust } from "./trust-program.ts";
 import { programPath } from "./program-path.ts";
 import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
 import { managerStart } from "./manager-start.ts";
@@ -176,7 +176,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   const untilRegistered = (names: readonly DaemonName[]): Promise<void> =>
     waitForRegistration(names, { space, healthPort: recorder.healthPort, report, signal });
 
-  // Daemons load their code during the earlier steps, one at a time so that they do not slow those down.
+  // Daemons load their code during the earlier steps, two at a time so that they do not slow those down.
   const accountsReady = deferred<void>();
   const loading = new Map<DaemonName, Promise<void>>();
   const loadNext = (): void => {
@@ -189,9 +189,11 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   };
 
   const binary = findBroker(process.env);
+  const trust = startTrust(signal, reportWaiting(report, TRUST));
   const version = await timed("trust", "keys and broker configuration", async () => {
     const found = await brokerVersion(binary);
-    const initialised = initTrust(options, port, isOpen, found);
+    const initialised = initTrust(trust, state, port, isOpen, found);
+    loadNext();
     loadNext();
     await initialised;
     return found;
@@ -216,23 +218,19 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     children: [],
   });
 
-  // The trust program retries its first connection, so it can start alongside the broker. `auth` is passed only for a
-  // new space, because an existing one keeps its mode.
-  const isNew = storedAuthMode(state, space) === undefined;
-  const spaceOptions = { state, space, server, ...(isNew ? { auth } : {}) };
-  const createSpace = () => runTrust(TrustCommand.Space, spaceOptions, signal, reportWaiting(report, TRUST));
-  const spaceCreated = isOpen ? undefined : createSpace();
-  let hasFailedEarly = false;
-  spaceCreated?.catch(() => (hasFailedEarly = true));
   await timed("broker", `${binary.from} nats-server ${version}, ${server}`, () =>
     startChild(BROKER, () =>
       launchBroker({ ...brokerOptions(state, binary, port), waiting: reportWaiting(report, BROKER) }),
     ),
   );
-  if (spaceCreated !== undefined) {
-    // A slow broker can outlast the trust program's retries.
-    await timed("space", `accounts and keys for ${space}`, () => (hasFailedEarly ? createSpace() : spaceCreated));
+  if (!isOpen) {
+    // `auth` is passed only for a new space, because an existing one keeps its mode.
+    const isNew = storedAuthMode(state, space) === undefined;
+    await timed("space", `accounts and keys for ${space}`, () =>
+      trust.run(TrustCommand.Space, { state, space, server, ...(isNew ? { auth } : {}) }),
+    );
   }
+  void trust.close();
   if (!isOpen) void renewUntilStopped(options);
   writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : {}) });
   while (loading.size < daemons.length) loadNext();
@@ -251,21 +249,22 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }
 
-function initTrust(options: StackOptions, port: number, isOpen: boolean, version: string): Promise<unknown> {
-  return runTrust(
-    TrustCommand.Init,
-    {
-      state: options.state,
-      host: LOOPBACK,
-      port: String(port),
-      ...(isOpen ? { open: true } : {}),
-      // nats-server 2.15 limits consumers per stream by default, and older versions reject the option that lifts this.
-      // With authentication, each account lifts the limit instead.
-      ...(isOpen && compareVersions(version, "2.15") >= 0 ? { "unlimited-consumers": true } : {}),
-    },
-    options.signal,
-    reportWaiting(options.report, TRUST),
-  );
+function initTrust(
+  trust: TrustProgram,
+  state: string,
+  port: number,
+  isOpen: boolean,
+  version: string,
+): Promise<unknown> {
+  return trust.run(TrustCommand.Init, {
+    state,
+    host: LOOPBACK,
+    port: String(port),
+    ...(isOpen ? { open: true } : {}),
+    // nats-server 2.15 limits consumers per stream by default, and older versions reject the option that lifts this.
+    // With authentication, each account lifts the limit instead.
+    ...(isOpen && compareVersions(version, "2.15") >= 0 ? { "unlimited-consumers": true } : {}),
+  });
 }
 
 function reportWaiting(report: Report, child: string): (why: string) => void {

@@ -23,10 +23,16 @@
  *
  * Prints one line of JSON. Exits with 0 on success, 3 if the broker is unreachable, and otherwise 1. Commands are safe
  * to repeat, and those that make changes run one at a time.
+ *
+ * With the single argument `-`, each line of standard input is a command, as a JSON array of its arguments. The program
+ * replies to each, and exits after the last or after a failure.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
+import { z } from "zod";
+import { parseJson } from "../../shared/core/contract/json.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { publishKeyFolders } from "./daemon-trust.ts";
@@ -322,7 +328,15 @@ function required(options: Options, name: string): string {
 }
 
 async function main(): Promise<number> {
-  const [command = "", ...rest] = process.argv.slice(2);
+  if (process.argv[2] !== "-") return runCommand(process.argv.slice(2));
+  for await (const line of createInterface({ input: process.stdin })) {
+    const code = await runCommand(z.array(z.string()).safeParse(parseJson(line)).data ?? [line]);
+    if (code !== 0) return code;
+  }
+  return 0;
+}
+
+async function runCommand([command = "", ...rest]: readonly string[]): Promise<number> {
   try {
     const run = Object.hasOwn(COMMANDS, command) ? COMMANDS[command] : undefined;
     if (run === undefined)

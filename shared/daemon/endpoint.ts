@@ -25,10 +25,12 @@ import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
 const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
 /** The first retries are quick, because `cotal up` waits for them while the provisioner starts. */
-const QUICK_RETRIES = 50;
+const QUICK_RETRIES = 70;
 const registerDelay = (retries: number): number =>
   retries < QUICK_RETRIES
-    ? Math.min(20 * (retries + 1), 200)
+    ? retries < 25
+      ? 30
+      : 200
     : backoffDelay({ baseMs: 200, capMs: 10_000 }, retries - QUICK_RETRIES);
 
 export type DaemonEndpoint = {

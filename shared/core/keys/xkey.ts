@@ -10,14 +10,17 @@
  * 2. At most `MAX_PEERS` shared keys are cached, and a sender's only after a successful decryption.
  * 3. A seed is exported only through `seedText`, for writing to a 0600 file.
  */
-import { randomBytes } from "node:crypto";
-import { createCurve, fromCurveSeed } from "@nats-io/nkeys";
+import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
+import { Prefix, createCurve, fromCurveSeed } from "@nats-io/nkeys";
+import { Codec } from "@nats-io/nkeys/lib/codec.js";
 import { LRUCache } from "lru-cache";
 import nacl from "tweetnacl";
 import { badRequest } from "../contract/errors.ts";
 import { CURVE_NKEY } from "../contract/grammar.ts";
 import { isCanonicalSeed, isPublicKey, invalidSeed, rawPublicKey, rawSeed } from "./keys.ts";
 
+/** The DER prefix of an X25519 private key (PKCS#8). The 32 raw bytes follow. */
+const PKCS8_PREFIX = Buffer.from("302e020100300506032b656e04220420", "hex");
 const MAX_PEERS = 64;
 const VERSION = Buffer.from("xkv1");
 const NONCE_BYTES = 24;
@@ -53,9 +56,16 @@ export function curveKeyFromSeed(text: string): CurveKey {
   return wrap(seed);
 }
 
+/** The library's JavaScript would delay the start of a space. */
+function publicKeyOf(secret: Buffer): string {
+  const key = createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, secret]), format: "der", type: "pkcs8" });
+  const raw = createPublicKey(key).export({ format: "der", type: "spki" }).subarray(-secret.length);
+  return Buffer.from(Codec.encode(Prefix.Curve, raw)).toString();
+}
+
 function wrap(seed: string): CurveKey {
-  const publicKey = fromCurveSeed(Buffer.from(seed)).getPublicKey();
   const secret = rawSeed(seed);
+  const publicKey = publicKeyOf(secret);
   const sharedKeys = new LRUCache<string, Uint8Array>({ max: MAX_PEERS });
   const sharedWith = (peer: string): Uint8Array => sharedKeys.get(peer) ?? nacl.box.before(rawPublicKey(peer), secret);
   return {

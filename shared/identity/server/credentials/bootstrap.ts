@@ -10,7 +10,9 @@
  *    operator would take the whole space down.
  */
 import { recordRootCredential } from "./record.ts";
-import { type LedgerStore, createOrRead, readRow } from "../store.ts";
+import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
+import { createKeyedTaskQueue } from "../keyed-queue.ts";
+import { LEDGER_CONCURRENCY, type LedgerStore, createOrRead, readRow } from "../store.ts";
 import { CotalError } from "../../../core/contract/errors.ts";
 import { dotForm, principal } from "../../../core/contract/principals.ts";
 import { AclRow, CredentialRow, GateRow, HeadRow, ledgerKey } from "../../rows/ledger.ts";
@@ -31,12 +33,15 @@ export function createBootstrapRecorder(
   const recorded = new Set<string>();
   return async (read) => {
     const skipped: SkippedCredential[] = [];
-    for (const credential of readList(read, skipped)) {
-      if (credential.expires <= nowSeconds() || recorded.has(credential.credentialId)) continue;
-      const reason = await recordOne(ledger, credential);
+    // A principal's credentials are recorded in order, because each rewrites its gate and head.
+    const enqueue = createKeyedTaskQueue();
+    await mapConcurrent(readList(read, skipped), LEDGER_CONCURRENCY, async (credential) => {
+      if (credential.expires <= nowSeconds() || recorded.has(credential.credentialId)) return;
+      const name = `${credential.owner}.${credential.actor}`;
+      const reason = await enqueue(name, () => recordOne(ledger, credential));
       if (reason === undefined) recorded.add(credential.credentialId);
-      else skipped.push({ principal: `${credential.owner}.${credential.actor}`, why: reason });
-    }
+      else skipped.push({ principal: name, why: reason });
+    });
     return skipped;
   };
 }
