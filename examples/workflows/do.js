@@ -406,14 +406,26 @@ if (baseTests?.before.status === "cannot-run") {
 }
 const style = ` Follow the repository's conventions. Its latest subjects are:\n${recentSubjects.join("\n")}`;
 
-async function startCoder(index) {
+async function prepareCoder(index) {
   const [{ coder: persona, coderName: name }, worktree] = [coders[index], worktreeOf(index)];
   if (index > 0) {
     await cotal.diff(worktree, { name: "prepare", persona, ...route });
   }
   const conflicts = earlier.change === undefined ? "" : await rebase(worktree, { reset: earlier.change });
-  const agent = await spawn(persona, { name: "coder", worktree, onFork: "adopt" });
-  return { coder: agent, coderName: name, prompt: firstPrompt(baseTests?.before, conflicts), rounds: 0 };
+  return { coderName: name, prompt: firstPrompt(baseTests?.before, conflicts), rounds: 0 };
+}
+
+const spawnCoder = (index) =>
+  spawn(coders[index].coder, { name: "coder", worktree: worktreeOf(index), onFork: "adopt" });
+const spawnReviewer = (index) => spawn(reviewer, { name: "reviewer", worktree: worktreeOf(index), onFork: "adopt" });
+
+// Returns a failure instead of throwing it, so that an agent that started at the same time can be stopped.
+async function tryToStart(spawnAgent) {
+  try {
+    return { agent: await spawnAgent(0) };
+  } catch (error) {
+    return { error };
+  }
 }
 
 async function takeRound(agents, prompt, isFirst) {
@@ -427,7 +439,7 @@ async function runAttempt(start) {
   let attempt = { ...start, failure: null };
   try {
     if (attempt.coder === undefined) {
-      attempt = { ...attempt, ...(await startCoder(attempt.index)) };
+      attempt = { ...attempt, ...(await prepareCoder(attempt.index)), coder: await spawnCoder(attempt.index) };
     }
     for (let left = MAX_ROUNDS; left > 0; left -= 1) {
       const { work, checked } = await takeRound(attempt, attempt.prompt, attempt.rounds === 0);
@@ -585,7 +597,15 @@ let running = [];
 try {
   let chosen = null;
   if (coders.length === 1) {
-    chosen = await startCoder(0);
+    chosen = await prepareCoder(0);
+    const both = await parallel(
+      { code: () => tryToStart(spawnCoder), review: () => tryToStart(spawnReviewer) },
+      { name: "agents" },
+    );
+    running = [both.code, both.review].flatMap(({ agent }) => agent ?? []);
+    if (running.length < 2) {
+      throw both.code.error ?? both.review.error;
+    }
   } else {
     const all = await fanOut(range(coders.length), (index) => runAttempt({ index }), {
       name: "attempts",
@@ -596,11 +616,10 @@ try {
     for (const other of all.filter(({ index }) => index !== chosen.index)) {
       await removeAttempt(other);
     }
+    running = [chosen.coder];
+    running.push(await spawnReviewer(chosen.index));
   }
-  running = [chosen.coder];
-  const agents = { coder: chosen.coder, coderName: chosen.coderName };
-  agents.reviewer = await spawn(reviewer, { name: "reviewer", worktree: agents.coder.worktree, onFork: "adopt" });
-  running.push(agents.reviewer);
+  const agents = { coder: running[0], reviewer: running[1], coderName: chosen.coderName };
   const progress = { rounds: chosen.rounds, roundsLeft: MAX_ROUNDS, state: null };
   const first = chosen.rounds === 0 ? { prompt: chosen.prompt } : await settle(agents, chosen, style, progress);
   const done = await finish(agents, first, progress);

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { assetPath } from "../../../launcher/program-path.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { readTextFile } from "../../../shared/core/text-file.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/workflows/contract/task.ts";
@@ -39,7 +40,8 @@ export async function prepareTask(
   const branch = local === undefined ? undefined : requireBranch(local);
   const own = join(local ?? ".", WORKFLOW);
   const file = existsSync(own) ? own : assetPath(`examples/workflows/${WORKFLOW}`);
-  const workflow = loadProgram(file, out);
+  // The workflow host checks the program too. Only the user's own copy can have errors to show here.
+  const workflow = file === own ? loadProgram(file, out) : { source: readTextFile(file) };
   if (workflow === undefined) return undefined;
   const { named, count } = parseAttempts(given);
   const { files = [] } = given;

@@ -3,6 +3,7 @@ import { Option } from "commander";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
 import {
   type Diagnostic,
+  LanguageError,
   type Program,
   check,
   compile,
@@ -35,10 +36,17 @@ export function loadReplacement(file: string, out: Output): Program | undefined 
 }
 
 function load(source: string, file: string, out: Output, language: string | undefined): Program | undefined {
+  try {
+    const program = compile(source, file, language);
+    for (const warning of program.warnings) printDiagnostic(warning, out);
+    return program;
+  } catch (thrown) {
+    if (!(thrown instanceof LanguageError)) throw thrown;
+  }
+  // The error does not have the warnings.
   const diagnostics = check(source, file, language);
   for (const diagnostic of diagnostics) printDiagnostic(diagnostic, out);
   const errors = diagnostics.filter(({ severity }) => severity === "error").length;
-  if (errors === 0) return compile(source, file, language);
   out.item({ kind: "checked", file, valid: false, errors }, `${oneLine(file)} has ${plural(errors, "error")}.`);
   return undefined;
 }

@@ -234,10 +234,14 @@ export async function followRun(
     budgetApproval: () => budgetApproval,
   });
   const printHeld = heldAgentsPrinter(session, runId, out, { ended: ended.signal, withRequests: !askQuestions });
+  /** Aborted and replaced when a checkpoint begins, so that its question need not wait for the next poll. */
+  let announced = new AbortController();
+  ended.signal.addEventListener("abort", () => announced.abort());
   const watch = async (pollMs: number, isDue: () => boolean, act?: () => Promise<void>): Promise<void> => {
     while (act !== undefined && !ended.signal.aborted) {
+      const { signal } = announced;
       if (isDue()) await act();
-      await pause(pollMs, ended.signal);
+      await pause(pollMs, signal);
     }
   };
   void watch(AGENT_POLL_MS, () => hasPending(waitsForAgent), printHeld);
@@ -263,6 +267,10 @@ export async function followRun(
         out.lines(...describeBase(event.step));
         if (event.step.state === "pending") pending.set(event.step.key, event.step);
         else pending.delete(event.step.key);
+        if (event.step.state === "pending" && takesKey(event.step)) {
+          announced.abort();
+          announced = new AbortController();
+        }
       } else {
         ended.abort();
         await asking;

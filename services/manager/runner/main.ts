@@ -103,6 +103,8 @@ function programControls(context: RunnerContext): Controls {
 }
 
 async function main(): Promise<void> {
+  // The ACP SDK then yields with `setImmediate`. A channel's first message would load all of Node's `fetch`.
+  Reflect.deleteProperty(globalThis, "MessageChannel");
   // Without complete input, the manager died before it could record this process.
   const input = parseOwn<RunnerInput>(await text(process.stdin));
   if (input !== undefined) await run(process.argv[2] ?? "", input);

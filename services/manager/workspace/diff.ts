@@ -82,8 +82,7 @@ async function commitWork(worktrees: Worktrees, record: WorktreeRecord, request:
   const { name, path, repository, branch } = record;
   const { message = `Commit the work in ${name}`, squash = false, rebase = false, signal } = request;
   const tip = (): Promise<string> => git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
-  const before = await tip();
-  const heads = [before, await git.commitOf(path, "MERGE_HEAD")].filter((each) => each !== undefined);
+  const heads = (await Promise.all([tip(), git.commitOf(path, "MERGE_HEAD")])).filter((each) => each !== undefined);
   let base = await baseOf(git, record, heads);
   await stageWork(worktrees, record, base);
   let conflicts: string[] | undefined;
@@ -116,7 +115,8 @@ async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]
   // With several commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.
   const common = async (commit: string | undefined): Promise<string | undefined> =>
     commit && git.query(repository, ["merge-base", commit, ...heads]);
-  const [merged, kept] = await Promise.all([common(newest), common(first)]);
+  const merged = await common(newest);
+  const kept = first === newest ? merged : await common(first);
   const refuse = (problem: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, problem, next);
   if (merged === undefined || kept === undefined) {
     const base = merged ?? kept;
@@ -139,7 +139,12 @@ async function describe(
   const { name, run, branch, path, repository } = record;
   const counts = { added: 0, removed: 0 };
   const paths: string[] = [];
-  for (const entry of await git.list(repository, ["diff-tree", "-r", "-z", "--numstat", base, commit])) {
+  const [entries, behind, allIgnored] = await Promise.all([
+    git.list(repository, ["diff-tree", "-r", "-z", "--numstat", base, commit]),
+    worktrees.countBehind(record, commit),
+    git.ignored(path),
+  ]);
+  for (const entry of entries) {
     // The counts of a binary file are `-`.
     const [added, removed, ...file] = entry.split("\t");
     counts.added += Number(added) || 0;
@@ -147,7 +152,6 @@ async function describe(
     paths.push(file.join("\t"));
   }
   const files = fitPaths(paths);
-  const [behind, allIgnored] = await Promise.all([worktrees.countBehind(record, commit), git.ignored(path)]);
   const findPrepared = entryFinder([...(record.prepared ?? []), ...(record.copied ?? [])]);
   const ignored = fitPaths(
     allIgnored.filter((entry) => findPrepared(entry) === undefined),
@@ -166,8 +170,14 @@ async function evidenceOf(
 ): Promise<Evidence> {
   const { repository, nested = [], leftOut = [], setup = [], refused } = record;
   const { base, commit, conflicts } = committed;
+  const [found, subjects, tree, message] = await Promise.all([
+    findInChange(git, record, committed, tests?.command),
+    git.list(repository, ["log", "-z", "--no-show-signature", "--no-merges", "-10", "--format=%s", base, "--"]),
+    git.treeOf(repository, commit),
+    base === commit ? undefined : git.messages(repository, "-1", commit),
+  ]);
   const all: Evidence["findings"] = [
-    ...(await findInChange(git, record, committed, tests?.command)),
+    ...found,
     ...nested.flatMap((path) =>
       paths.some((each) => each.startsWith(path)) ? { kind: "nested-repository" as const, path } : [],
     ),
@@ -179,22 +189,9 @@ async function evidenceOf(
     all.toSorted((a, b) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)),
     MAX_FINDING_BYTES,
   );
-  const subjects = await git.list(repository, [
-    "log",
-    "-z",
-    "--no-show-signature",
-    "--no-merges",
-    "-10",
-    "--format=%s",
-    base,
-    "--",
-  ]);
   return {
-    tree: await git.treeOf(repository, commit),
-    message:
-      base === commit
-        ? undefined
-        : (await git.messages(repository, "-1", commit)).slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed(),
+    tree,
+    message: message?.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed(),
     recentSubjects: subjects.map((subject) => subject.slice(0, 200).toWellFormed()),
     setup,
     tests,

@@ -10,7 +10,16 @@
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { closeSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  closeSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { Writable } from "node:stream";
 import { z } from "zod";
@@ -104,7 +113,8 @@ export function processRunner(directory: string, { users, closing, log }: Contex
       const user = request.asManager === true ? undefined : users && (kind === "git" ? NOBODY : users.acquire(file));
       const signals = [...(signal === undefined ? [] : [signal]), ...(kind === "git" ? [] : [closing])];
       const result = await run(request, user, signals, (identity) => {
-        writeFileSync(file, JSON.stringify({ kind, identity }));
+        // Truncating the empty file would make ext4 write it to the disk at once.
+        appendFileSync(file, JSON.stringify({ kind, identity }));
         request.beforeStart?.();
       });
       if (result.stopped !== undefined) closing.throwIfAborted();

@@ -152,6 +152,23 @@ test.each([
   expect((await runCommand([...args, JSON.stringify(script)])).items().at(-1)).toMatchObject(result);
 });
 
+test.each([
+  [[], 0],
+  [["coder"], 1],
+  [["reviewer"], 1],
+  [["coder", "reviewer"], 0],
+])("the coder and the reviewer start together, and if %j cannot, %d are stopped", async (failing, stopped) => {
+  const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
+  const script = Object.fromEntries(failing.map((name) => [name, { error: `${name} has no login` }]));
+  const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script"];
+  const items = (await runCommand([...args, JSON.stringify(script)])).items();
+  const count = (pattern) => items.filter((item) => pattern.test(item["key"])).length;
+  expect([count(/^\/parallel.*\/spawn:/), count(/despawn/)]).toEqual([2, stopped]);
+  expect(items.at(-1)).toMatchObject(
+    failing.length === 0 ? { state: "completed" } : { error: { message: `${failing[0]} has no login` } },
+  );
+});
+
 test("the number of attempts, and the number and size of files, are limited", () => {
   expect(parseAttempts({ coder: "claude, codex" })).toEqual({ named: ["claude", "codex"], count: 2 });
   for (const attempts of [0, 6, 1.5, NaN]) expect(() => parseAttempts({ attempts })).toThrow("1 to 5 attempts");
