@@ -1,10 +1,10 @@
 /**
- * A machine-readable benchmark result: `bench, metric, value, unit, bare, ratio, n`.
+ * A machine-readable benchmark result: `bench, metric, value, unit, bare, ratio, n, range, bareRange`.
  *
  * Invariants
  * 1. `value` and `bare` are medians over the same number of rounds, and `ratio` is value / bare. `bare` and `ratio` are
  *    null if there is no baseline.
- * 2. A result has exactly these seven fields. Remarks appear only in the table.
+ * 2. A result has exactly these fields. Remarks appear only in the table.
  */
 
 export type BenchLine = {
@@ -16,7 +16,12 @@ export type BenchLine = {
   readonly ratio: number | null;
   /** Rounds that each median is taken over. */
   readonly n: number;
+  readonly range: Range;
+  readonly bareRange: Range;
 };
+
+/** The lowest and the highest round. Null without several rounds. */
+type Range = readonly [number, number] | null;
 
 /** A metric's unit and explanatory notes. */
 export type Metric = {
@@ -47,8 +52,13 @@ export function benchLine(
     bare: beside === null ? null : rounded(beside),
     ratio,
     n: ours.length,
+    range: rangeOf(ours),
+    bareRange: rangeOf(bare),
   };
 }
+
+const rangeOf = (values: readonly number[]): Range =>
+  values.length < 2 ? null : [rounded(percentile(values, 0)), rounded(percentile(values, 1))];
 
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
@@ -75,9 +85,10 @@ const COLUMNS = [7, 22, 10, 6, 10, 7, 3] as const;
 export const TABLE_HEAD = cells(["bench", "metric", "value", "unit", "bare", "ratio", "n"]);
 
 export function tableRow(line: BenchLine, { aim, note }: Metric): string {
-  const { bench, metric, value, unit, bare, ratio, n } = line;
+  const { bench, metric, value, unit, bare, ratio, n, range, bareRange } = line;
   const row = cells([bench, metric, value, unit, bare ?? "-", ratio?.toFixed(2) ?? "-", n].map(String));
-  const remarks = [aim === undefined ? "" : `aim ${aim}`, note ?? ""].filter((text) => text !== "");
+  const ranges = range === null ? "" : `(${range.join(" to ")}${bareRange ? `; bare ${bareRange.join(" to ")}` : ""})`;
+  const remarks = [ranges, aim === undefined ? "" : `aim ${aim}`, note ?? ""].filter((text) => text !== "");
   return [row, ...remarks].join("  ");
 }
 

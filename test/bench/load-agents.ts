@@ -3,9 +3,10 @@
  * the SDK or plain nats.js with one durable per agent.
  */
 import { AckPolicy, jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { type NatsConnection, connect as dial, credsAuthenticator, nuid } from "@nats-io/transport-node";
+import { type NatsConnection, connect as dial, nuid } from "@nats-io/transport-node";
 import { DEFAULT_LIMITS, connect } from "../../shared/sdk/index.ts";
 import { AckBody, jsApi } from "../../shared/core/contract/broker-subjects.ts";
+import { keyFromSeed } from "../../shared/core/keys/keys.ts";
 import { answerParent } from "./child.ts";
 import { type SideName, pause, sinceStamp, stamp } from "./jobs.ts";
 import { type Crew, type Outage, type Shift, type Told, actorOf } from "./load-crew.ts";
@@ -57,7 +58,11 @@ const SIDES: Readonly<Record<SideName, (crew: Crew, at: number, isReturning?: tr
   },
   bare: async ({ url, creds, channels, peers, first, stream }, at) => {
     const [text = ""] = creds;
-    const nc = await dial({ servers: url, authenticator: credsAuthenticator(new TextEncoder().encode(text)) });
+    // nats.js signs in JavaScript, which would take most of a probe's time.
+    const [jwt = "", seed = ""] = text.match(/^(?:eyJ|SU)\S+$/gm) ?? [];
+    const { sign } = keyFromSeed(seed);
+    const authenticator = (nonce = "") => ({ jwt, sig: Buffer.from(sign(Buffer.from(nonce))).toString("base64url") });
+    const nc = await dial({ servers: url, authenticator });
     const subject = `${stream}.${channels[at] ?? ""}`;
     const durable = nuid.next();
     const { consumers } = await jetstreamManager(nc);

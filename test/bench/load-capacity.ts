@@ -49,12 +49,15 @@ async function probe(side: SideName, channels: number) {
 }
 
 export async function loadCapacity(report: Report): Promise<void> {
-  const search = (side: SideName) =>
-    searchCapacity(FIRST_CHANNELS, PROBES, async (channels) => (await probe(side, channels)).passes);
+  const search = (side: SideName, first: number) =>
+    searchCapacity(first, PROBES, async (channels) => (await probe(side, channels)).passes);
   const compare = (about: Metric, value: number, baseline: number): void =>
     report(benchLine("load", about, [value], [baseline]), about);
-  const [ours, bare] = [await search("ours"), await search("bare")];
-  const note = `too many: ${ours.tooMany * MEMBERS}, and ${bare.tooMany * MEMBERS} bare`;
+  const ours = await search("ours", FIRST_CHANNELS);
+  const bare = await search("bare", Math.max(FIRST_CHANNELS, 2 * ours.most));
+  const limitOf = ({ tooMany }: typeof ours): string =>
+    tooMany === Infinity ? "no probe failed, so the limit is higher" : `${tooMany * MEMBERS} are too many`;
+  const note = `Cotal: ${limitOf(ours)}; bare: ${limitOf(bare)}`;
   compare({ metric: "most_agents", unit: "", aim: "ratio >= 0.8", note }, ours.most * MEMBERS, bare.most * MEMBERS);
   const half = Math.max(1, Math.round(ours.most / 2));
   const [own, plain] = [await probe("ours", half), await probe("bare", half)];

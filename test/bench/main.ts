@@ -2,7 +2,7 @@
  * `npm run bench -- NAME [--json] [--full]` prints one line per metric as results arrive, and each round on standard
  * error. Without `--full`, it is stopped after five minutes.
  *
- * With `--json` each line is an object with `bench, metric, value, unit, bare, ratio, n`. Otherwise the output is a
+ * With `--json` each line is a `BenchLine`. Otherwise the output is a
  * table with targets and baseline descriptions. Exits with 2 on a usage error.
  */
 import { join } from "node:path";

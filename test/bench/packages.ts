@@ -1,10 +1,10 @@
-/** Builds the package of this checkout and that of the last release, for benchmarks that compare the two. */
+/** Builds the package of this checkout and that of a release or of `BENCH_BASELINE`, for benchmarks that compare them. */
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 
-export const BASELINE = "3b646858";
+export const BASELINE = process.env["BENCH_BASELINE"] ?? "3b646858";
 type Option = "--js-only" | "--console";
 const ROOT = join(import.meta.dirname, "..", "..");
 

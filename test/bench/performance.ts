@@ -1,6 +1,6 @@
 /**
  * Updates the fan-out tables in docs/performance.md. Usage: `node test/bench/performance.ts FILE`, where FILE holds the
- * output of `npm run bench -- fanout --json`.
+ * output of `npm run bench -- fanout --json`. Pass `--full` to both or to neither.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +22,11 @@ const shown = (value: number | null | undefined, digits = 0): string =>
   value === null || value === undefined
     ? NONE
     : value.toLocaleString("en", { maximumFractionDigits: digits, minimumFractionDigits: digits });
-const value = (metric: string, digits = 0): string => shown(byMetric.get(metric)?.value, digits);
+function value(metric: string, digits = 0): string {
+  const line = byMetric.get(metric);
+  const range = line?.range?.map((end) => shown(end, digits)).join("–");
+  return `${shown(line?.value, digits)}${range === undefined || metric.startsWith("peer_") ? "" : ` (${range})`}`;
+}
 const bare = (metric: string, digits = 0): string => shown(byMetric.get(metric)?.bare, digits);
 const ratio = (metric: string): string => shown(byMetric.get(metric)?.ratio, 2);
 /** Cotal's result divided by the other broker's. */

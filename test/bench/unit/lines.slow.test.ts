@@ -9,9 +9,9 @@ import { inTurn } from "../rounds.ts";
 const RATE = { metric: "publish_rate", unit: "1/s", aim: ">= 0.65", note: "beside one account" };
 
 describe("a benchmark result", () => {
-  test("has exactly bench, metric, value, unit, bare, ratio and n, in that order", () => {
+  test("has exactly bench, metric, value, unit, bare, ratio, n and the ranges, in that order", () => {
     const line = benchLine("live", RATE, [30, 10, 20], [40, 20, 80]);
-    expect(Object.keys(line)).toEqual(["bench", "metric", "value", "unit", "bare", "ratio", "n"]);
+    expect(Object.keys(line)).toEqual(["bench", "metric", "value", "unit", "bare", "ratio", "n", "range", "bareRange"]);
     expect(line).toEqual({
       bench: "live",
       metric: "publish_rate",
@@ -20,6 +20,8 @@ describe("a benchmark result", () => {
       bare: 40,
       ratio: 0.5,
       n: 3,
+      range: [10, 30],
+      bareRange: [20, 80],
     });
   });
 
@@ -33,6 +35,10 @@ describe("a benchmark result", () => {
 
   test("is rejected without a measurement", () => {
     expect(() => benchLine("live", RATE, [])).toThrow("a median of nothing");
+  });
+
+  test("shows the range of its rounds in the table", () => {
+    expect(tableRow(benchLine("live", RATE, [30, 10, 20], [40, 20, 80]), RATE)).toContain("(10 to 30; bare 20 to 80)");
   });
 
   test("shows the target and baseline description only in the table", () => {
