@@ -14,7 +14,6 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import type { Holder } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
-import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
@@ -119,15 +118,27 @@ export function createChatDeps(source: AuthoritySource, deps: AuthorityDeps, slo
   return { ...deps, slotsPerOwner, holderPage };
 }
 
-/** A run has few ledger rows and no consumers, so retiring it needs neither the scanners nor another connection. */
-export function createRunDeps(source: AuthoritySource, deps: AuthorityDeps, keys: AuthKeys): RunDeps {
-  const { space, store, writer, limits } = source;
+/**
+ * A run has few ledger rows and no consumers, so retiring it needs neither the scanners nor a cleaner's connection.
+ * `reader` has cheaper reads, but none of the bucket `acl`.
+ */
+export function createRunDeps(
+  source: AuthoritySource,
+  deps: AuthorityDeps,
+  keys: AuthKeys,
+  reader: LedgerStore,
+): RunDeps {
+  const { space, store, ledger, limits } = source;
   return {
     ...deps,
     evictAndVerify: evictViaDelivery(source.calls, createConnectionCheck(source.front), RUN_EVICTIONS),
     keys,
     limits,
-    ledger: brokerLedgerStore(store.nc, writer, space),
+    ledger: {
+      ...reader,
+      read: (bucket, key) => (bucket === "acl" ? ledger : reader).read(bucket, key),
+      keys: (bucket, filter) => (bucket === "acl" ? ledger : reader).keys(bucket, filter),
+    },
     removeResources: (principal, uid) => removeReadList(store.nc, store.nc, { space, principal, uid }),
   };
 }

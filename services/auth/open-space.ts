@@ -91,6 +91,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const incarnation = { instanceId: me.uid, epoch: await identity.begin(daemonLedger) };
   const frontProfile = roles.primary ? "auth-server" : "auth-edge";
   const front = await connect("front", await credential(frontProfile, identity.front, incarnation));
+  combineWrites(front.nc);
   scope.onRenew(() => assertClocksAgree(store.nc, space, Date.now));
   scope.onRenew(limits.refresh);
 
@@ -117,12 +118,14 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const authorityDeps = createAuthorityDeps(source);
   // A leader read costs the broker much less on a connection with a small JWT.
   const reader = roles.edge ? await connect("logins", await credential("ledger-reader", identity.store, {})) : store;
-  const authority = createAuthority(authorityDeps, brokerLedgerStore(reader.nc, writer, space).read);
+  if (reader !== store) combineWrites(reader.nc);
+  const readerLedger = brokerLedgerStore(reader.nc, writer, space);
+  const authority = createAuthority(authorityDeps, readerLedger.read);
   const chatDeps = createChatDeps(source, authorityDeps, options.chat.slotsPerOwner);
   if (roles.primary) {
     const managed = managedCommands(
       authorityDeps,
-      createRunDeps(source, authorityDeps, keys),
+      createRunDeps(source, authorityDeps, keys, readerLedger),
       options.onResume,
       async () => (await readWorkLimits(store.nc, space)).agentsPerOwner,
     );

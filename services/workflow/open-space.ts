@@ -86,7 +86,7 @@ async function createHost(
   const store = openStore(nc, scope.space);
   const journalLogin = await credential({ profile: "journal-writer", account: "store", ...incarnation });
   const journals = await scope.connect("journals", journalLogin);
-  for (const shared of [nc, journals.nc]) combineWrites(shared);
+  for (const shared of [nc, front.nc, journals.nc]) combineWrites(shared);
   const now = await brokerClock(scope, store);
   addBuiltinEndpoint(EndpointName.Provisioner, RETENTION_CLUSTER);
   const call = daemonCalls(front, scope.space, me);

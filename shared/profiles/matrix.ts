@@ -226,7 +226,7 @@ export const PROFILES = {
     rows: combine(authLedgerRows, delegationRecordRows, obligationDrainRows),
   }),
   "ledger-reader": built<HolderScope>({
-    summary: "reads the ledger rows that decide a login",
+    summary: "reads the ledger rows that decide a login, and those of workflow runs",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,

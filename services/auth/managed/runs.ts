@@ -108,7 +108,13 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const holder = { principal: principal(run.owner, run.actor), uid: run.uid };
   // Recording the credential ends with a compare-and-set on the gate, which fails if these rows have changed.
   const lifecycle = operationStore(ledger);
-  if ((await readGate(lifecycle, run.uid))?.value.state !== "open") {
+  const gate = await readGate(lifecycle, run.uid);
+  if (gate === undefined) {
+    lifecycle.expectAbsent("records", ledgerKey.head(holder.principal));
+    lifecycle.expectAbsent("acl", ledgerKey.acl(holder.principal, run.uid));
+    lifecycle.expectAbsent("auth", ledgerKey.cred(run.uid, userKey));
+  }
+  if (gate?.value.state !== "open") {
     await activate(lifecycle, activationRequestFor(deps, "enrol", holder.principal, run.uid), () => Promise.resolve());
   }
   const lifeSeconds = limitLifetime(CredentialLifetime.OneShot);
@@ -117,7 +123,7 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const { jwt } = await mintUser<"agent" | "run-journal">({
     // A `takeoverId` requests a credential for the run's journal. Without one, the run acts in the front account.
     ...(takeoverId === undefined
-      ? await prepareFrontLogin(deps, scope, lists, starter.kind === "managed")
+      ? await prepareFrontLogin({ ...deps, ledger: lifecycle }, scope, lists, starter.kind === "managed")
       : { ...signerFor(keys, "store"), profile: "run-journal", scope: { ...scope, runId }, limits: UNLIMITED }),
     userKey,
     expires,

@@ -68,12 +68,17 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   let client: Promise<RunClient> | undefined;
   const renewedFor = new Set<string>();
 
+  /** The status as it was last read or written. It is read again after a failed write. */
+  let lastStatus: { readonly row: typeof status } | undefined = { row: status };
   const putStatus: LoadedRun["writeStatus"] = (state) =>
     retryOnConflict(4, async () => {
-      const current = await store.records.read(statusKey, RunStatus);
+      const current = lastStatus ? lastStatus.row : await store.records.read(statusKey, RunStatus);
+      lastStatus = undefined;
       if (current !== undefined && current.value.fencingToken > fencingToken) return;
       const position = { observedSpecRevision: spec.revision, journalHigh: progress.high, at: now() };
-      await store.records.put(statusKey, { v: 1, state, ...driver, ...position }, { ifRevision: current?.revision });
+      const value: RunStatus = { v: 1, state, ...driver, ...position };
+      const revision = await store.records.put(statusKey, value, { ifRevision: current?.revision });
+      lastStatus = { row: { value, revision } };
     });
   const openJournal = async (): Promise<JournalWriter> => {
     const connectWriter = async () => {

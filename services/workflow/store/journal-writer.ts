@@ -11,7 +11,7 @@ import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Driver, journalSubject, mayActivate } from "../../../shared/workflows/rows/records.ts";
-import { type Journal, writeChunkIfDue } from "./journal-chunks.ts";
+import { type Journal, emptyJournal, writeChunkIfDue } from "./journal-chunks.ts";
 import { damagedJournal, readJournal } from "./journal-reader.ts";
 import type { Store } from "./store.ts";
 
@@ -41,9 +41,12 @@ export function takeOverJournal(store: Store, takeover: Takeover): Promise<Journ
   const { runId: run, driver, journalHigh, now } = takeover;
   const [stream, subject] = [spaceNames(store.space).wfj, journalSubject(store.space, run)];
   const connecting = takeover.connect();
+  // The first driver need not read the journal: if it has records after all, the activation is a conflict.
+  let expectsEmpty = driver.fencingToken === 1 && journalHigh < 0;
   // A conflict means that the previous driver appended during the read.
   return retryOnConflict(ACTIVATION_ATTEMPTS, async () => {
-    const [stored, writer] = await Promise.all([readJournal(store, run), connecting]);
+    const [stored, writer] = await Promise.all([expectsEmpty ? emptyJournal() : readJournal(store, run), connecting]);
+    expectsEmpty = false;
     if (stored.high < journalHigh) throw damagedJournal(`it ends at record ${stored.high} instead of ${journalHigh}`);
     if (!mayActivate(driver, stored.activation)) throw notExecuted(ErrorCode.Expired, "another host drives this run");
     const write = async (record: object): Promise<void> => {

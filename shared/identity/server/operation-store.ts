@@ -8,7 +8,12 @@
  */
 import type { LedgerBucket, LedgerStore, RawRow } from "./store.ts";
 
-export function operationStore(ledger: LedgerStore): LedgerStore {
+export type OperationStore = LedgerStore & {
+  /** Saves the read of a row that the operation is about to create. If the row exists, creating it is a conflict. */
+  readonly expectAbsent: (bucket: LedgerBucket, key: string) => void;
+};
+
+export function operationStore(ledger: LedgerStore): OperationStore {
   const rows = new Map<string, RawRow>();
   const remember = async (bucket: LedgerBucket, key: string, value: object, write: Promise<number>) => {
     try {
@@ -22,6 +27,7 @@ export function operationStore(ledger: LedgerStore): LedgerStore {
   };
   return {
     ...ledger,
+    expectAbsent: (bucket, key) => void rows.set(`${bucket} ${key}`, { kind: "absent" }),
     read: async (bucket, key) => {
       const row = rows.get(`${bucket} ${key}`) ?? (await ledger.read(bucket, key));
       rows.set(`${bucket} ${key}`, row);

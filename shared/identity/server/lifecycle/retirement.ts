@@ -22,6 +22,7 @@ import { FrontierRow, type GateRow, ledgerKey } from "../../rows/ledger.ts";
 import { revokeFamily } from "../credentials/family.ts";
 import { type Settle, drainObligations, failOnUnsettledObligation } from "./obligations.ts";
 import { requireHeadTransition, describeGate, moveGate, moveHead, readGate, readHead } from "../transitions.ts";
+import { operationStore } from "../operation-store.ts";
 import { readReservation } from "./reservation.ts";
 import { type LedgerStore, createOrRead } from "../store.ts";
 
@@ -99,7 +100,9 @@ export async function completeRetirement(
   settle: Settle = failOnUnsettledObligation,
 ): Promise<void> {
   const op = { opId, kind: "retirement" } as const;
-  const [head, gate] = await Promise.all([readHead(store, principal), readGate(store, uid)]);
+  // The gate never reopens, and both rows are changed by compare-and-set, so each is read only once.
+  const rows = operationStore(store);
+  const [head, gate] = await Promise.all([readHead(rows, principal), readGate(rows, uid)]);
   const retireHeadStep = { kind: "free", lifecycleUid: uid, op } as const;
   const retireGateStep = { to: "retired", op } as const;
   // Before any write, check that this operation may retire both the gate and the head, or already has.
@@ -111,14 +114,14 @@ export async function completeRetirement(
     throw notExecuted(ErrorCode.FailedPrecondition, `${dotForm(principal)} is not being retired by this operation`);
   }
   // A mint that raced with the freeze may have crashed before revoking its row. Its credential was never handed out.
-  await revokeFamily(store, uid);
+  await revokeFamily(rows, uid);
   // Settle the work that endpoints accepted for the actor before recording the final stream positions (§13.8).
   const retiringHead = { key: ledgerKey.head(principal), revision: head.revision };
   await drainObligations(store, uid, retiringHead, settle);
   await createOrRead(store, "records", ledgerKey.frontier(uid), FrontierRow, { lifecycleUid: uid, opId, streams });
   await cleanUp();
   // Retire the gate first: retiring the head frees the alias, after which this operation could not be resumed.
-  const closed = await moveGate(store, uid, retireGateStep);
+  const closed = await moveGate(rows, uid, retireGateStep);
   if (closed.kind === "refused") throw gateHeld(uid, closed.now?.value);
-  requireHeadTransition(await moveHead(store, principal, retireHeadStep), principal);
+  requireHeadTransition(await moveHead(rows, principal, retireHeadStep), principal);
 }
