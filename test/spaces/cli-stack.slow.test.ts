@@ -192,6 +192,7 @@ describe("rejected starts", () => {
     await cli(space.upArgs("--auth", "static", "--detach"));
     await space.json("send", "general", "kept", "--as", "alice");
     expect((await space.json("space", "add", "lab"))[0]).toMatchObject({ space: "lab", auth: "static" });
+    expect((await space.run("space", "add", "lab")).err).toContain("Space lab already exists");
     await space.run("down");
     const ran = await cli(space.upArgs("--auth", "user", "--json"));
     expect([ran.code, ran.items()[0]?.["code"]]).toEqual([1, "failed-precondition"]);

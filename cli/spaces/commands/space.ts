@@ -60,7 +60,7 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
   }
   if (isNew) recordCurrentProject(target);
   await runTrust(TrustCommand.Space, { state: target.state, space, server: target.server, ...authField });
-  out.note(`Created accounts and keys for ${space}.`);
+  out.note(isNew ? `Created accounts and keys for ${space}.` : `Space ${space} already exists. Updated its accounts.`);
   const settings = await waitForSpace(target);
   printSettings(out, settings);
 }
