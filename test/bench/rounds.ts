@@ -33,6 +33,8 @@ export async function inTurn<T>(rounds: number, ours: () => Promise<T>, bare: ()
   return results;
 }
 
+const worstOf = (counts: number[]): number[] => counts.toSorted((a, b) => Math.abs(b) - Math.abs(a)).slice(0, 1);
+
 /** Repeats a benchmark of one round, and reports medians. A count that should be 0 is reported at its worst. */
 export async function repeated(
   rounds: number,
@@ -52,12 +54,11 @@ export async function repeated(
     });
   }
   for (const { about, lines } of results.values()) {
-    const column = (field: "value" | "bare"): number[] => {
-      const values = lines.flatMap((line) => line[field] ?? []);
-      const [worst = 0] = values.toSorted((a, b) => Math.abs(b) - Math.abs(a));
-      return about.aim === "0" ? values.map(() => worst) : values;
-    };
-    report(benchLine(lines[0]?.bench ?? "", about, column("value"), column("bare")), about);
+    const column = (field: "value" | "bare"): number[] => lines.flatMap((line) => line[field] ?? []);
+    const summarise = (of: typeof column) => benchLine(lines[0]?.bench ?? "", about, of("value"), of("bare"));
+    const all = summarise(column);
+    const { value, bare, ratio } = about.aim === "0" ? summarise((field) => worstOf(column(field))) : all;
+    report({ ...all, value, bare, ratio }, about);
   }
 }
 

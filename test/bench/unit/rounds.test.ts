@@ -17,7 +17,17 @@ test("repeated rounds report medians, but never hide a round with failures", asy
     },
   );
   expect(lines).toEqual([
-    { bench: "load", metric: "time", unit: "ms", value: 4, bare: 2, ratio: 2, n: 3 },
-    { bench: "load", metric: "failed", unit: "", value: 7, bare: null, ratio: null, n: 3 },
+    { bench: "load", metric: "time", unit: "ms", value: 4, bare: 2, ratio: 2, n: 3, range: [1, 9], bareRange: [2, 2] },
+    {
+      bench: "load",
+      metric: "failed",
+      unit: "",
+      value: 7,
+      bare: null,
+      ratio: null,
+      n: 3,
+      range: [0, 7],
+      bareRange: null,
+    },
   ]);
 });
