@@ -599,12 +599,12 @@ try {
   if (coders.length === 1) {
     chosen = await prepareCoder(0);
     const both = await parallel(
-      { code: () => tryToStart(spawnCoder), review: () => tryToStart(spawnReviewer) },
-      { name: "agents" },
+      { coding: () => tryToStart(spawnCoder), reviewing: () => tryToStart(spawnReviewer) },
+      { name: "try-to-start" },
     );
-    running = [both.code, both.review].flatMap(({ agent }) => agent ?? []);
+    running = [both.coding, both.reviewing].flatMap(({ agent }) => agent ?? []);
     if (running.length < 2) {
-      throw both.code.error ?? both.review.error;
+      throw both.coding.error ?? both.reviewing.error;
     }
   } else {
     const all = await fanOut(range(coders.length), (index) => runAttempt({ index }), {

@@ -73,6 +73,7 @@ test("an issue that is delivered twice lands one commit, through a fallback, a k
     steps: [
       "report",
       "base",
+      "try-to-start",
       "coder",
       "reviewer",
       "code",

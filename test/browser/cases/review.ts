@@ -144,7 +144,15 @@ export function reviewCases(): void {
     expect((await space.runs.get(runId)).output).toMatchObject({ landed: true, rounds: 2 });
     const round = ["code", "message", "change", "test", "review", "restore", "accept"];
     const { steps } = await space.runs.steps(runId);
-    expect(steps.map(({ name }) => name)).toEqual(["base", "coder", "reviewer", ...round, ...round, "land"]);
+    expect(steps.map(({ name }) => name)).toEqual([
+      "base",
+      "try-to-start",
+      "coder",
+      "reviewer",
+      ...round,
+      ...round,
+      "land",
+    ]);
     expect(git(space.workspace, "log", "--format=%s", `${before}..main`).split("\n")).toEqual([
       `[scripted] Greet ${MARKUP}`,
     ]);
