@@ -120,7 +120,7 @@ export function createChatDeps(source: AuthoritySource, deps: AuthorityDeps, slo
 
 /**
  * A run has few ledger rows and no consumers, so retiring it needs neither the scanners nor a cleaner's connection.
- * `reader` has cheaper reads, but none of the bucket `acl`.
+ * Reads through `reader` cost the broker less, but it may not read the bucket `acl`.
  */
 export function createRunDeps(
   source: AuthoritySource,

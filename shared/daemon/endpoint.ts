@@ -25,13 +25,13 @@ import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
 const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
 /** The first retries are quick, because `cotal up` waits for them while the provisioner starts. */
-const QUICK_RETRIES = 70;
-const registerDelay = (retries: number): number =>
-  retries < QUICK_RETRIES
-    ? retries < 25
-      ? 30
-      : 200
-    : backoffDelay({ baseMs: 200, capMs: 10_000 }, retries - QUICK_RETRIES);
+const QUICK_RETRIES = 25;
+const RETRIES_BEFORE_BACKOFF = 70;
+const registerDelay = (retries: number): number => {
+  if (retries < QUICK_RETRIES) return 30;
+  if (retries < RETRIES_BEFORE_BACKOFF) return 200;
+  return backoffDelay({ baseMs: 200, capMs: 10_000 }, retries - RETRIES_BEFORE_BACKOFF);
+};
 
 export type DaemonEndpoint = {
   readonly endpoint: EndpointName;
