@@ -13,9 +13,9 @@ import {
   checkFact,
   comparisonFacts,
   findingFacts,
-} from "../../shared/agents/contract/evidence-text.ts";
-import type { CheckStatus, TestEvidence, Verdict } from "../../shared/agents/contract/evidence.ts";
-import { Change, ExecResult } from "../../shared/agents/contract/workspace.ts";
+} from "../../shared/changes/contract/evidence-text.ts";
+import type { CheckStatus, TestEvidence, Verdict } from "../../shared/changes/contract/evidence.ts";
+import { Change, ExecResult } from "../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../shared/core/contract/json.ts";
 import type { RunStep } from "../../shared/workflows/contract/shapes.ts";
 import { agentLabel } from "../../shared/agents/contract/persona-label.ts";

@@ -2,7 +2,7 @@
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
 import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
-import { FORGE_SETTINGS } from "./workspace/forge/settings.ts";
+import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };

@@ -1,6 +1,6 @@
 /** Errors that several parts of the manager throw or recognise. */
 import { AGENT_FAILURE, type AgentFailure } from "../../shared/agents/contract/manager-shapes.ts";
-import type { WorktreeRef } from "../../shared/agents/contract/workspace.ts";
+import type { WorktreeRef } from "../../shared/changes/contract/workspace.ts";
 import { CotalError, ErrorCode, isUnreachable, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Failure } from "./runner/control/protocol.ts";
 import { isOverQuota } from "../../shared/daemon/retention.ts";

@@ -5,9 +5,9 @@
  * Operations that wait return after `WAIT_MS` at the latest, and are safe to repeat.
  */
 import { z } from "zod";
-import { CommentArgs, IssuesArgs, RepositoryArgs } from "../../shared/agents/contract/forge.ts";
+import { CommentArgs, IssuesArgs, RepositoryArgs } from "../../shared/changes/contract/forge.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
-import * as workspace from "../../shared/agents/contract/workspace.ts";
+import * as workspace from "../../shared/changes/contract/workspace.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { olderDaemonError } from "../../shared/endpoints/client/builtin-digests.ts";
 import { addedFields, usedFields } from "../../shared/endpoints/contract/schema/added.ts";

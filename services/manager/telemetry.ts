@@ -1,7 +1,7 @@
 /** The manager's metrics. */
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
-import type { RequestResult } from "../../shared/agents/forge/http.ts";
+import type { RequestResult } from "../../shared/changes/forge/http.ts";
 import type { Step } from "./host-api.ts";
 import { FinalState } from "./host/agent-files.ts";
 import type { RunnerEvent } from "./runner/control/protocol.ts";

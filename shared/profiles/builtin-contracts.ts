@@ -14,7 +14,7 @@ import { STATE_CLUSTER } from "../checkpoints/contract/commands.ts";
 import { WORKFLOW_CLUSTER } from "../workflows/contract/commands.ts";
 import { SERVING_CLUSTER } from "../serving/contract/commands.ts";
 import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../agents/contract/manager.ts";
-import { WORKSPACE_CLUSTER } from "../agents/contract/workspace.ts";
+import { WORKSPACE_CLUSTER } from "../changes/contract/workspace.ts";
 import { ANCHOR_CLUSTER } from "../delegation/contract/anchor-commands.ts";
 import { TRAIT_CLUSTER } from "../delegation/contract/traits.ts";
 import { ATTACH_CLUSTER } from "../agents/contract/attach.ts";

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { runsOf } from "../../shared/workflows/client/index.ts";
-import { scriptedTask, startPlanProject } from "../workflows/support/plans.ts";
+import { scriptedTask, startPlanProject } from "../changes/support/plans.ts";
 import { type Report, benchLine } from "./line.ts";
 import { sized } from "./rounds.ts";
 

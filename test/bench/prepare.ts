@@ -3,7 +3,7 @@ import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { openTestWorkspace } from "../agents/support/workspace.ts";
+import { openTestWorkspace } from "../changes/support/workspace.ts";
 import { createRepository, git } from "../support/repository.ts";
 import { type Report, benchLine } from "./line.ts";
 import { inTurn, timed } from "./rounds.ts";

@@ -23,7 +23,7 @@ import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nat
 import { fixedKey } from "../support/fixed-keys.ts";
 import type { Targets } from "./target.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
-import { parseChecklist } from "../../cli/workflows/plan/checklist.ts";
+import { parseChecklist } from "../../cli/changes/plan/checklist.ts";
 
 const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
 

@@ -1,7 +1,7 @@
 /** What an event of GitHub or Gitea says about its issue, its labels and its sender. */
 import { z } from "zod";
-import { Author, IssueRef } from "../../../shared/agents/contract/forge.ts";
-import { MARKER } from "../../../shared/agents/forge/forge.ts";
+import { Author, IssueRef } from "../../../shared/changes/contract/forge.ts";
+import { MARKER } from "../../../shared/changes/forge/forge.ts";
 
 const MAX_TITLE_LENGTH = 256;
 

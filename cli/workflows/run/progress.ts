@@ -3,9 +3,9 @@ import { agentLabel, personaLabel } from "../../../shared/agents/contract/person
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
-import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
-import { checkFact } from "../../../shared/agents/contract/evidence-text.ts";
-import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
+import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
 import { questionIn, questionSummary } from "../../../shared/workflows/contract/question.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";

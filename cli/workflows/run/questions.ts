@@ -5,11 +5,11 @@ import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
-import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { CheckpointResponse } from "../../../shared/checkpoints/contract/shapes.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { totalUsage } from "../../../shared/agents/contract/usage.ts";
-import { Change } from "../../../shared/agents/contract/workspace.ts";
+import { Change } from "../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -20,7 +20,7 @@ import { colourDiff } from "../../core/output/diff.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { answerLines, canApproveAlways } from "../../checkpoints/commands/approvals.ts";
-import { readDiff } from "./diff.ts";
+import { readDiff } from "../../changes/commands/diff.ts";
 import { isRequestOf, labelAmong } from "./held-agents.ts";
 import { hasKeyboard, readKey, readLine } from "./keyboard.ts";
 

@@ -1,7 +1,7 @@
 /** `cotal run list` and `show`: list workflow runs, and print one run's timeline and result. */
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
-import { PLAN_WORKFLOW } from "../../../shared/workflows/contract/plan.ts";
+import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
@@ -11,7 +11,7 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { followPlan } from "../plan/follow.ts";
+import { followPlan } from "../../changes/plan/follow.ts";
 import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";

@@ -8,7 +8,7 @@ import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
-import { taskOf } from "../../../shared/workflows/contract/task.ts";
+import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { procedure } from "./procedure.ts";
 import { failedLandings } from "../runs/outcome.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";

@@ -1,8 +1,8 @@
 /** The console's procedures for the board of a plan. */
 import { LRUCache } from "lru-cache";
 import { z } from "zod";
-import { PlanClient } from "../../../cli/workflows/plan/board.ts";
-import { TaskFields } from "../../../cli/workflows/plan/updates.ts";
+import { PlanClient } from "../../../cli/changes/plan/board.ts";
+import { TaskFields } from "../../../cli/changes/plan/updates.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { RunArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { procedure } from "./procedure.ts";

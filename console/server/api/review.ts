@@ -1,8 +1,8 @@
 /** The console's procedures for reviewing a change that waits for approval. */
 import { z } from "zod";
 import { agentsOf } from "../../../shared/agents/client/index.ts";
-import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
-import { ChangeRef } from "../../../shared/agents/contract/workspace.ts";
+import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
+import { ChangeRef } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";

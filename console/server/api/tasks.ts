@@ -1,7 +1,7 @@
 /** The console's procedures for the project: its workflows, and tasks as with `cotal do`. */
 import { z } from "zod";
 import { PROJECT_REQUESTS } from "../../../cli/console/project-messages.ts";
-import { parseTask } from "../../../cli/workflows/do/task.ts";
+import { parseTask } from "../../../cli/changes/task/task.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { StartArgs } from "../../../shared/workflows/contract/shapes.ts";

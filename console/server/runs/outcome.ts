@@ -1,12 +1,12 @@
 /** Finds which task a run works on, and whether its changes landed. A run can complete although they did not. */
 import { LRUCache } from "lru-cache";
-import { Feedback } from "../../../shared/agents/contract/forge.ts";
-import { LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { Feedback } from "../../../shared/changes/contract/forge.ts";
+import { LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { type RunStep, type RunSummary, runsOf } from "../../../shared/workflows/client/index.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
-import { taskOf } from "../../../shared/workflows/contract/task.ts";
+import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 

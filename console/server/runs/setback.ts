@@ -1,6 +1,6 @@
 /** Finds the steps that ended normally but with bad news, so that the timeline does not show them as successes. */
-import { checkFact } from "../../../shared/agents/contract/evidence-text.ts";
-import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { RunStep } from "../../../shared/workflows/client/index.ts";
 

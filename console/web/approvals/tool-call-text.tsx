@@ -1,6 +1,6 @@
 /** An agent's permission request as plain lines. */
 import type { VNode } from "preact";
-import { diffLines } from "../../../shared/agents/files/diff-lines.ts";
+import { diffLines } from "../../../shared/changes/contract/diff-lines.ts";
 import { Revealed } from "../review/revealed.tsx";
 
 export function ToolCallText({ text }: { text: string }): VNode {

@@ -8,7 +8,7 @@
  */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { Change } from "../../../shared/agents/contract/workspace.ts";
+import type { Change } from "../../../shared/changes/contract/workspace.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import { type Result, call } from "../data/api.ts";
 import { type Live, useLive, useQuery } from "../data/live.ts";

@@ -1,7 +1,7 @@
 /** The tasks of a plan, in a column for each state. */
 import type { VNode } from "preact";
 import type { Run } from "../../../shared/workflows/client/index.ts";
-import { type PlanEdit, type PlanTask, freeId, parseIds, titleOf } from "../../../shared/workflows/contract/plan.ts";
+import { type PlanEdit, type PlanTask, freeId, parseIds, titleOf } from "../../../shared/changes/contract/plan.ts";
 import { isChange, runOf } from "../approvals/approvals.tsx";
 import { type Result, call } from "../data/api.ts";
 import { useAction, useQuery } from "../data/live.ts";

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
-import { PLAN_WORKFLOW } from "../../../shared/workflows/contract/plan.ts";
+import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import type { Outcome } from "../../server/runs/outcome.ts";

@@ -1,7 +1,7 @@
 /** What the code that hosts agents depends on. */
 import { chmodSync, mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { defaultWorktreeRoot } from "../../../shared/agents/files/worktree-folder.ts";
+import { defaultWorktreeRoot } from "../../../shared/changes/worktrees/folder.ts";
 import type { ConnectOptions } from "../../../shared/core/broker/connection/connect.ts";
 import type { CheckpointRequest, Checkpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
@@ -15,10 +15,10 @@ import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
 import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
-import type { ForgeSettings } from "../workspace/forge/settings.ts";
-import type { Jobs } from "../workspace/jobs.ts";
-import { openWorkspace } from "../workspace/open.ts";
-import type { Worktrees } from "../workspace/worktrees.ts";
+import type { ForgeSettings } from "../changes/forge/settings.ts";
+import type { Jobs } from "../changes/jobs.ts";
+import { openWorkspace } from "../changes/open.ts";
+import type { Worktrees } from "../changes/worktrees/worktrees.ts";
 import type { SandboxPlace } from "../sandbox/place.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {

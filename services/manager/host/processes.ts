@@ -3,7 +3,7 @@ import type { AgentAccess } from "../../../shared/identity/client/managed-agent.
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
 import { RUNNER_EVENTS } from "../runner/control/protocol.ts";
 import { writeAccess } from "../runner/files.ts";
-import { settingsOf } from "../workspace/worktree-environment.ts";
+import { settingsOf } from "../changes/worktrees/environment.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
 import { currentPersona, fallbackLaunch } from "./fallback.ts";

@@ -14,8 +14,8 @@ import {
   ExecResult,
   LandResult,
   WORKSPACE_CLUSTER,
-} from "../../../shared/agents/contract/workspace.ts";
-import { CommentAnswer, Feedback, IssuesAnswer, RepositoryInfo } from "../../../shared/agents/contract/forge.ts";
+} from "../../../shared/changes/contract/workspace.ts";
+import { CommentAnswer, Feedback, IssuesAnswer, RepositoryInfo } from "../../../shared/changes/contract/forge.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";

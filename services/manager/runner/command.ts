@@ -12,7 +12,7 @@ import { baseInstructions } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
 import { serverCommands } from "./mcp-server/servers.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
-import { withVariables, worktreeEnvironment } from "../workspace/worktree-environment.ts";
+import { withVariables, worktreeEnvironment } from "../changes/worktrees/environment.ts";
 import { sandboxed } from "../sandbox/agent.ts";
 
 /**

@@ -10,7 +10,7 @@ import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
-import { cacheOf, scratchOf } from "../../../shared/agents/files/worktree-folder.ts";
+import { cacheOf, scratchOf } from "../../../shared/changes/worktrees/folder.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { managerProgram } from "../../../shared/agents/programs/manager-programs.ts";
 import type { CommandLine } from "../runner/shared-workspace.ts";

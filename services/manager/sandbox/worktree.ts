@@ -7,9 +7,9 @@ import { confine } from "./confine.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { isWithin } from "../../../shared/agents/sandbox/mounts.ts";
 import { openProxy } from "./proxy.ts";
-import type { RunProcess } from "../workspace/processes.ts";
-import { withVariables, worktreeEnvironment } from "../workspace/worktree-environment.ts";
-import type { Preparation, WorktreeRecord, WorktreeRecords } from "../workspace/worktree-records.ts";
+import type { RunProcess } from "../changes/processes/processes.ts";
+import { withVariables, worktreeEnvironment } from "../changes/worktrees/environment.ts";
+import type { Preparation, WorktreeRecord, WorktreeRecords } from "../changes/worktrees/records.ts";
 
 const MAX_STARTS = 5;
 

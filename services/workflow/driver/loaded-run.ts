@@ -11,7 +11,7 @@ import { type EndpointClient, createEndpointClient } from "../../../shared/endpo
 import { createTransport } from "../../../shared/endpoints/client/transport.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
 import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
-import { WORKSPACE_CLUSTER } from "../../../shared/agents/contract/workspace.ts";
+import { WORKSPACE_CLUSTER } from "../../../shared/changes/contract/workspace.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { type Admission, RunSpec, RunStatus, runRecordKey } from "../../../shared/workflows/rows/records.ts";

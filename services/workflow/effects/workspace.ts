@@ -1,7 +1,7 @@
 /** The effects that use a manager's workspace: `exec`, `diff` and `land`. Each is one goal of the manager. */
 import { z } from "zod";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
-import { DiffArgs, ExecArgs, LandArgs } from "../../../shared/agents/contract/workspace.ts";
+import { DiffArgs, ExecArgs, LandArgs } from "../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";

@@ -40,7 +40,7 @@ export type {
   WorktreeInfo,
   WorktreeRef,
   WorktreesAnswer,
-} from "../contract/workspace.ts";
+} from "../../changes/contract/workspace.ts";
 export type {
   ChangeFinding,
   CheckRun,
@@ -49,7 +49,7 @@ export type {
   HookRefusal,
   TestEvidence,
   Verdict,
-} from "../contract/evidence.ts";
+} from "../../changes/contract/evidence.ts";
 export type {
   CommentAnswer,
   CommentArgs,
@@ -58,7 +58,7 @@ export type {
   IssuesArgs,
   RepositoryArgs,
   RepositoryInfo,
-} from "../contract/forge.ts";
+} from "../../changes/contract/forge.ts";
 export type { UploadedFile } from "../contract/uploads.ts";
 export type { Usage } from "../contract/usage.ts";
 export { attach } from "./attach.ts";

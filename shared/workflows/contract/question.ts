@@ -1,8 +1,8 @@
 /** The text of the approval with which a checkpoint asks a person. */
-import { describeChange } from "../../agents/contract/change-summary.ts";
-import { describeEvidence } from "../../agents/contract/evidence-text.ts";
-import { Verdict } from "../../agents/contract/evidence.ts";
-import { Change } from "../../agents/contract/workspace.ts";
+import { describeChange } from "../../changes/contract/change-summary.ts";
+import { describeEvidence } from "../../changes/contract/evidence-text.ts";
+import { Verdict } from "../../changes/contract/evidence.ts";
+import { Change } from "../../changes/contract/workspace.ts";
 import { MAX_PROMPT_LENGTH } from "../../checkpoints/contract/shapes.ts";
 import { isObject } from "../../core/contract/json.ts";
 

@@ -5,8 +5,8 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
-import type { Verdict } from "../../agents/contract/evidence.ts";
-import type { Change, ChangeRef } from "../../agents/contract/workspace.ts";
+import type { Verdict } from "../../changes/contract/evidence.ts";
+import type { Change, ChangeRef } from "../../changes/contract/workspace.ts";
 import type { Json } from "../../core/contract/canonical.ts";
 
 export type JsonRecord = { [key: string]: Json };

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { ownCommand } from "../../../cli/core/own-command.ts";
 import { findProject } from "../../../launcher/project.ts";
-import { worktreeFolder } from "../../../shared/agents/files/worktree-folder.ts";
+import { worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
 import { writeFiles } from "../../support/repository.ts";
 
 /** Creates files, and directories for paths that end in a slash. Returns a function that makes paths absolute. */

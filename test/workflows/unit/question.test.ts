@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { waitingLines } from "../../../cli/workflows/run/progress.ts";
 import { menuOf } from "../../../cli/workflows/run/questions.ts";
 import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
-import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { questionSummary } from "../../../shared/workflows/contract/question.ts";
-import { CHANGE, changeWith, stepsOf } from "../support/changes.ts";
+import { CHANGE, changeWith, stepsOf } from "../../changes/support/changes.ts";
 
 test("a change without evidence is described as in released versions", () => {
   expect(questionSummary({ prompt: "Land?", change: CHANGE })).toBe(`\n\n${describeChange(CHANGE)}`);

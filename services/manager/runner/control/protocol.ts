@@ -3,7 +3,7 @@
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
-import type { WorktreeSettings } from "../../workspace/worktree-environment.ts";
+import type { WorktreeSettings } from "../../changes/worktrees/environment.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
 import type { ProcessIdentity } from "../../../../shared/daemon/process/process-identity.ts";

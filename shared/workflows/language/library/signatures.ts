@@ -3,8 +3,8 @@
  * (`syntax/calls.ts`), and all arguments when the step runs (`engine/arguments.ts`).
  */
 import { z } from "zod";
-import { Verdict } from "../../../agents/contract/evidence.ts";
-import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../../agents/contract/workspace.ts";
+import { Verdict } from "../../../changes/contract/evidence.ts";
+import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../../changes/contract/workspace.ts";
 import { containedIn, isChannel, isChannelPattern } from "../../../core/contract/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
 import { isObject } from "../../../core/contract/json.ts";

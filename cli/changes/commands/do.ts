@@ -1,0 +1,154 @@
+/** `cotal do`: takes a task to a landed commit, by running the workflow `do.js`. */
+import { type Command, Option } from "commander";
+import { z } from "zod";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
+import { CheckStatus } from "../../../shared/changes/contract/evidence.ts";
+import { LandResult } from "../../../shared/changes/contract/workspace.ts";
+import type { Run } from "../../../shared/workflows/contract/shapes.ts";
+import { choosesSpace } from "../../core/connection/target.ts";
+import { Exit, UsageError } from "../../core/exit.ts";
+import { examples } from "../../core/output/help.ts";
+import type { Output } from "../../core/output/output.ts";
+import { indented, oneLine, table } from "../../core/output/text.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { readAttached } from "../task/attach.ts";
+import { requireBranch } from "../task/checkout.ts";
+import { prepareTask } from "../task/prepare.ts";
+import { startSpace } from "../task/start-space.ts";
+import { MAX_ATTEMPTS, type TaskOptions, parseAttempts, parseTask } from "../task/task.ts";
+import { type PlanFlags, doPlan, planOptions, wantsPlan } from "../plan/start.ts";
+import { budgetOption } from "../../workflows/run/budget.ts";
+import { withProjectRuns } from "../../workflows/run/connect.ts";
+import { followRun, printRun, runItem } from "../../workflows/run/progress.ts";
+
+type DoOptions = TaskOptions & {
+  readonly detach?: boolean;
+  readonly continue?: string | true;
+  readonly attach?: string[];
+};
+
+const Outcome = LandResult.extend({ tested: z.boolean().optional(), tests: CheckStatus.nullish().catch(null) });
+const RUN_ID = /^[a-z2-7]{16}$/;
+
+export function registerDo(program: Command): void {
+  const command = program
+    .command("do [task]")
+    // The task is required, but `--continue` may take it as its value.
+    .usage("[options] <task>")
+    .description("Have agents code, test and review a task on a branch, and land the change if you accept it.")
+    .option(
+      "--continue [run]",
+      "follow up on a task that has ended, with its conversation, work and options (default: your latest)",
+    )
+    .option("--coder <agent>", "a preset or persona, or a list for attempts (default: an installed agent, or scripted)")
+    .option("--attempts <n>", `give the task to n coders, at most ${MAX_ATTEMPTS}, and pick one result`, Number)
+    .option(
+      "--attach <file>",
+      "give the coder a screenshot or log; up to 5 files of 10 MiB each",
+      (file: string, files: string[] | undefined) => [...(files ?? []), file],
+    )
+    .option("--reviewer <agent>", "a preset or persona (default: another installed agent, if there is one)")
+    .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
+    .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
+    .option("--sandbox", "confine the agents and the tests to the task's worktree, so that they need no approvals")
+    .addOption(
+      new Option(
+        "--permissions <mode>",
+        "what happens when an agent wants to use a tool (default: allow with --sandbox, or its persona's, or ask)",
+      ).choices(["ask", "allow", "deny"]),
+    )
+    .addOption(budgetOption())
+    .option("--pr", "open a pull request on GitHub or Gitea instead of landing")
+    .option("--follow", "like --pr, and have the coder address failed checks, conflicts and comments until the merge")
+    .option("-d, --detach", "print the run's id and return at once")
+    .addHelpText(
+      "after",
+      examples(
+        'do "Make the login test pass" --sandbox',
+        'do "Add a --verbose flag" --coder claude --check "make test" --pr',
+        'do "Fix this layout" --attach screenshot.png --attempts 2 --coder claude,codex',
+        'do --plan "Move the API from callbacks to promises"',
+        'do --continue "Also update the README"',
+      ),
+    );
+  for (const option of planOptions()) command.addOption(option);
+  handle<DoOptions & PlanFlags>(command, (invocation, task) =>
+    (wantsPlan(invocation.options) ? doPlan : doTask)(invocation, task),
+  );
+}
+
+/** With `store`, it prepares the run and passes it on instead of starting it. */
+export async function doTask(
+  invocation: Invocation<DoOptions>,
+  text?: string,
+  store?: (args: object, plan: string[][]) => Promise<Exit>,
+): Promise<Exit> {
+  const { options, out } = invocation;
+  // In `--continue TEXT`, the option has taken the task as its value.
+  const value = options.continue === true ? undefined : options.continue;
+  if (text === undefined && RUN_ID.test(value ?? ""))
+    throw new UsageError("--continue needs a text after the run", { next: "say what the coder should do next" });
+  const task = parseTask(text ?? value ?? "");
+  const follows = options.continue === undefined ? undefined : { run: text === undefined ? undefined : value };
+  if (options.check?.trim() === "") throw new UsageError("--check is empty", { next: "give a command, or omit it" });
+  if (options.fallback?.trim() === "")
+    throw new UsageError("--fallback is empty", { next: "name an agent, or omit it" });
+  parseAttempts(options);
+  if (store !== undefined && options.attach !== undefined)
+    throw new UsageError("a trigger cannot have --attach", { next: "commit the file, and name it in the task" });
+  const attached = readAttached(options.attach);
+  if (!choosesSpace(options)) requireBranch(".");
+  if (!(await startSpace(options, out))) return Exit.Refused;
+
+  return withProjectRuns(invocation, async (runs, project, session) => {
+    const target = invocation.target();
+    const files =
+      session && (await Promise.all(attached.map(({ name, bytes }) => agentsOf(session).upload(name, bytes))));
+    const prepared =
+      session && (await prepareTask({ target, session, project, out }, task, { ...options, files }, follows));
+    if (prepared === undefined) return Exit.Refused;
+    const { args, plan, branch, lacksSandbox } = prepared;
+    if (store !== undefined) return store(args, plan);
+    const started = await runs.start(args);
+    out.item(
+      { ...runItem(started), output: null, project },
+      `Started run ${started.runId}.`,
+      ...table(plan.map(([name = "", value = ""]) => [`  ${name}`, oneLine(value)])),
+    );
+    if (lacksSandbox)
+      out.note("The coder's code runs with your rights. With --sandbox it is confined, and needs no approvals.");
+    if (options.detach === true) {
+      out.note(`Follow it with: cotal run show ${started.runId} --follow`);
+      return Exit.Done;
+    }
+    out.note("The run continues if you press Ctrl-C.");
+    return followRun({ runs, session, target, out }, started.runId, (run) => reportEnd(out, run, branch));
+  });
+}
+
+/** Succeeds only if the run's output says that the change landed or was pushed. */
+export function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
+  const { log: _log, ...fields } = run;
+  const { landed, commit = "", url, pushed, tested, tests } = Outcome.safeParse(run.output).data ?? {};
+  if (run.state === "completed" && (landed === true || (url ?? pushed) !== undefined)) {
+    const on = pushed ? ` on ${pushed.branch}, and pushed it` : branch === undefined ? "" : ` on ${branch}`;
+    const withUrl = `${landed === true ? "Merged" : "Opened"} the pull request ${url}`;
+    const onlyPushed = `Pushed the branch ${pushed?.branch} to ${pushed?.remote}. Open its pull request yourself.`;
+    const done = url === undefined ? (landed === true ? `Landed ${commit.slice(0, 12)}${on}.` : onlyPushed) : withUrl;
+    const result = tests && tests !== "passed" ? checkFact({ status: tests, output: "" }).text : undefined;
+    const caveat = result && out.style("yellow", `Its tests did not pass: ${result}.`);
+    const last = caveat ?? (tested === false ? "No tests were run." : undefined);
+    out.item(runItem(fields), out.style("green", oneLine(done)), ...(last === undefined ? [] : [last]));
+    return Exit.Done;
+  }
+  if (run.state === "failed" && run.error !== undefined) {
+    out.item(runItem(fields), out.style("red", `The run failed: ${indented(run.error.message, 4)}`));
+  } else printRun(out, run);
+  out.note(
+    `See its steps with: cotal run show ${run.runId}`,
+    "Any work that has not landed is kept. List it with: cotal run worktree list",
+    ...(run.endedAt === undefined ? [] : [`Follow up with: cotal do --continue ${run.runId} "WHAT TO DO NEXT"`]),
+  );
+  return Exit.Refused;
+}

@@ -1,0 +1,86 @@
+/** Shows a plan until it ends, and on a terminal asks its questions and those of its tasks. */
+import { type Approval, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import { retryOutages } from "../../../shared/workflows/client/runs.ts";
+import { titleOf } from "../../../shared/changes/contract/plan.ts";
+import { isActive } from "../../../shared/workflows/contract/shapes.ts";
+import { answerLines } from "../../checkpoints/commands/approvals.ts";
+import { Exit } from "../../core/exit.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
+import { hasKeyboard } from "../../workflows/run/keyboard.ts";
+import { noteOnInterrupt } from "../../workflows/run/progress.ts";
+import { type RunContext, askAbout } from "../../workflows/run/questions.ts";
+import { type Board, type BoardTask, PlanClient } from "./board.ts";
+import { formatChecklist } from "./checklist.ts";
+import { editInEditor } from "./editor.ts";
+import { liveTable, printBoard } from "./table.ts";
+
+type Context = RunContext & { readonly session: Session };
+type Question = { readonly item: Approval; readonly task?: BoardTask };
+
+const POLL_MS = 500;
+
+export const questionsOf = ({ approvals, tasks }: Board): Question[] => [
+  ...approvals.map((item) => ({ item })),
+  ...tasks.flatMap((task) => task.approvals.map((item) => ({ item, task }))),
+];
+
+/** The question about a proposal has only the titles of its tasks. */
+function introduction({ phase, tasks }: Board, { task }: Question): string[] {
+  if (task !== undefined) return ["", oneLine(`Task ${task.id}: ${titleOf(task)}`)];
+  const proposed = tasks.filter(({ state }) => state === "waiting");
+  return phase === "proposed" ? ["", `  ${indented(formatChecklist(proposed).trimEnd(), 2)}`] : [];
+}
+
+export const questionLines = (board: Board, question: Question): string[] => [
+  ...introduction(board, question),
+  `Waiting for you: ${indented(question.item.approval.prompt, 4)}`,
+  ...answerLines(question.item),
+];
+
+async function ask(context: Context, plan: PlanClient, board: Board, question: Question): Promise<void> {
+  const { out, session } = context;
+  const { item, task } = question;
+  const runId = task?.runs.at(-1) ?? board.run.runId;
+  if (out.json || !hasKeyboard())
+    return out.item(
+      { kind: "question", id: item.id, runId, task: task?.id, prompt: item.approval.prompt },
+      ...questionLines(board, question),
+    );
+  out.lines(...introduction(board, question));
+  const agents = board.agents.filter(({ run }) => run === runId);
+  const isOwn = task === undefined && item.id !== board.run.budget?.question?.id;
+  const edit = (): Promise<void> => editInEditor(plan, out);
+  await askAbout({ ...context, runId, approvals: approvalsOf(session) }, item, agents, isOwn ? edit : undefined);
+}
+
+export async function followPlan(context: Context, runId: string): Promise<Exit> {
+  const { session, out } = context;
+  const [plan, table, asked] = [new PlanClient(session, runId), liveTable(out), new Set<string>()];
+  const stopListening = noteOnInterrupt(out, runId);
+  try {
+    for (; ; await pause(POLL_MS, undefined)) {
+      const board = await retryOutages(() => plan.read(), {});
+      if (!isActive(board.run.state)) {
+        table.clear();
+        printBoard(out, board);
+        if (board.run.state === "completed") return Exit.Done;
+        if (board.phase === "running")
+          out.note("Any work that has not landed is kept. List it with: cotal run worktree list");
+        return Exit.Refused;
+      }
+      table.show(board);
+      const question = questionsOf(board).find(({ item }) => !asked.has(item.id));
+      if (question === undefined) continue;
+      table.clear();
+      await ask(context, plan, board, question).then(
+        () => asked.add(question.item.id),
+        (thrown: unknown) => out.error(toCotalError(thrown)),
+      );
+    }
+  } finally {
+    stopListening();
+  }
+}

@@ -1,0 +1,73 @@
+/** Prepares the run of a plan, for `cotal do --plan` and the console. */
+import { assetPath } from "../../../launcher/program-path.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
+import { PLAN_WORKFLOW, type PlanTask } from "../../../shared/changes/contract/plan.ts";
+import { isLocal } from "../../agents/team-personas.ts";
+import { checkAgents, installAgent } from "../task/agents.ts";
+import { type Chosen, readsField } from "../task/earlier.ts";
+import { prepareTask } from "../task/prepare.ts";
+import type { Context, TaskOptions } from "../task/task.ts";
+
+export const DEFAULT_JOBS = 3;
+/** The workflow's own limit is lower. This one keeps the request small enough to reach it. */
+const MAX_BYTES = 180_000;
+
+export type PlanOptions = TaskOptions & {
+  readonly planner?: string;
+  readonly jobs?: number;
+  readonly approve?: "each" | "end" | undefined;
+  /** Without them, the planner writes the plan. */
+  readonly tasks?: readonly PlanTask[] | undefined;
+};
+
+export async function preparePlan(
+  context: Context,
+  goal: string,
+  options: PlanOptions,
+): ReturnType<typeof prepareTask> {
+  const { target, session, project, out } = context;
+  const { jobs = DEFAULT_JOBS, pr = false, approve = pr ? "end" : "each", tasks = null, sandbox, fallback } = options;
+  if (options.files?.length)
+    throw badRequest("a plan cannot have attached files", "commit them, and name them in the goal");
+  if (Buffer.byteLength(JSON.stringify(tasks)) > MAX_BYTES)
+    throw badRequest("the plan has more than 150 kB", "split it, or put details in a committed file");
+  const prepared = await prepareTask(context, goal, options);
+  if (prepared === undefined) return undefined;
+  const { source: taskSource, input: shared, budget } = prepared.args;
+  if (!readsField(taskSource, "partOfPlan")) {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      "the project's do.js cannot run the tasks of a plan: it does not read the input's field partOfPlan",
+      "delete it to use the built-in workflow, or move it away, run cotal init and copy your edits to the new one",
+    );
+  }
+  const {
+    task,
+    commitMessage: _message,
+    chosen,
+    ...taskInput
+  } = shared as Record<string, unknown> & { chosen: Chosen };
+  const place = {
+    agents: agentsOf(session),
+    target,
+    project: isLocal(target) ? project : undefined,
+    sandbox,
+    fallback,
+  };
+  const planner = await installAgent(place, "planner", options.planner ?? chosen.reviewer);
+  await checkAgents(place, { planner: planner.persona }, out);
+  const commitPrefix = taskInput["coderName"] === "scripted" ? "[scripted] " : "";
+  const input = { task, tasks, planner: planner.persona, jobs, approve, pr, commitPrefix, taskInput, taskSource };
+  return {
+    ...prepared,
+    args: { ...readWorkflow(assetPath(`examples/workflows/${PLAN_WORKFLOW}`)), input, budget },
+    plan: [
+      ...(tasks === null ? [["planner", planner.label]] : []),
+      ...prepared.plan,
+      ["jobs", String(jobs)],
+      ["you decide", approve === "each" ? "on the plan, and on each change" : "on the plan, and once at the end"],
+    ],
+  };
+}

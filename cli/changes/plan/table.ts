@@ -1,0 +1,106 @@
+/** Prints a plan as a table, once or live. */
+import { titleOf } from "../../../shared/changes/contract/plan.ts";
+import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { formatCost } from "../../agents/format.ts";
+import type { Item, Output } from "../../core/output/output.ts";
+import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
+import { budgetLines } from "../../workflows/run/budget.ts";
+import { runItem } from "../../workflows/run/progress.ts";
+import type { Board, BoardTask } from "./board.ts";
+
+/** A terminal that is too short for all tasks shows the first of these states. */
+const STYLES = {
+  "needs-you": "yellow",
+  working: "bold",
+  failed: "red",
+  waiting: "dim",
+  landed: "green",
+  dropped: "dim",
+} as const;
+const HEADER = ["id", "state", "task", "cost", "detail"];
+const TEXT_WIDTH = 40;
+const [WRAP_OFF, WRAP_ON] = ["\u001b[?7l", "\u001b[?7h"];
+
+const taskItem = ({ approvals, ...task }: BoardTask): Item => ({
+  kind: "task",
+  ...task,
+  approvals: approvals.map(({ id }) => id),
+});
+
+const cellsOf = (out: Output, task: BoardTask): string[] => [
+  oneLine(task.id),
+  out.style(STYLES[task.state], task.state.replace("-", " ")),
+  oneLine(truncate(titleOf(task), TEXT_WIDTH)),
+  task.usage === undefined ? "" : formatCost(task.usage.cost),
+  oneLine(truncate(task.detail.split("\n", 1)[0] ?? "", 2 * TEXT_WIDTH)),
+];
+
+const tableOf = (out: Output, tasks: readonly BoardTask[]): string[] =>
+  tableWithHeader(
+    HEADER,
+    tasks.map((task) => cellsOf(out, task)),
+  );
+
+const footerOf = ({ summary, usage, run }: Board): string[] =>
+  [summary, ...(usage === undefined ? [] : [`Cost: ${formatCost(usage.cost)}`]), ...budgetLines(run.budget)].map(
+    oneLine,
+  );
+
+/** For a plan that has ended, this is its report. */
+export function printBoard(out: Output, board: Board): void {
+  const { tasks, summary, usage, integrationBranch, delivery } = board;
+  const { log: _log, ...run } = board.run;
+  for (const task of tasks) out.item(taskItem(task));
+  const isDelivered = integrationBranch === undefined || delivery?.landed === true;
+  const notLanded = tasks.filter(({ state }) => state !== "landed" || !isDelivered);
+  const lines = [...tableOf(out, tasks), ...footerOf(board)];
+  const isProposed = delivery?.url !== undefined;
+  const missing = notLanded.filter(({ state }) => state !== "landed" || !isProposed);
+  if (run.endedAt !== undefined && missing.length > 0) {
+    const describe = (task: BoardTask): string =>
+      `${task.id}: ${titleOf(task)}: ${task.detail || (task.state === "waiting" ? "not started" : task.state)}`;
+    lines.push(
+      isProposed ? "Not in the pull request:" : "Not landed:",
+      ...missing.map((task) => `  ${indented(describe(task).trim(), 6)}`),
+    );
+  }
+  if (run.error !== undefined || run.state === "cancelled") {
+    const verb = run.state === "failed" ? "failed" : `is ${run.state}`;
+    lines.push(
+      out.style("red", oneLine(`The run ${verb}: ${run.error?.message.split("\n", 1)[0] ?? `by ${run.cancelledBy}`}`)),
+    );
+  }
+  out.item({ ...runItem(run), summary, usage, integrationBranch, notLanded: notLanded.map(({ id }) => id) }, ...lines);
+}
+
+/** Redraws the table on a terminal, and elsewhere prints each task whose state changes. Call `clear` before other output. */
+export function liveTable(out: Output): { readonly show: (board: Board) => void; readonly clear: () => void } {
+  const { stdout } = process;
+  const states = new Map<string, string>();
+  let shown: string[] = [];
+  const clear = (): void => {
+    if (shown.length > 0) stdout.write(`\u001b[${shown.length}F\u001b[J`);
+    shown = [];
+  };
+  const redraw = (board: Board): void => {
+    const [footer, order] = [footerOf(board), Object.keys(STYLES)];
+    const room = Math.max(1, (stdout.rows || 24) - footer.length - 3);
+    const hidden = board.tasks.length - room;
+    const urgent = board.tasks.toSorted((a, b) => order.indexOf(a.state) - order.indexOf(b.state)).slice(0, room);
+    const lines = [
+      ...(hidden > 0 ? [...tableOf(out, urgent), `and ${hidden} more`] : tableOf(out, board.tasks)),
+      ...footer,
+    ];
+    if (lines.join("\n") === shown.join("\n")) return;
+    clear();
+    stdout.write(`${WRAP_OFF}${lines.join("\n")}\n${WRAP_ON}`);
+    shown = lines;
+  };
+  const printChanges = ({ tasks }: Board): void => {
+    for (const task of tasks.filter(({ id, state }) => states.get(id) !== state)) {
+      states.set(task.id, task.state);
+      out.item(taskItem(task), cellsOf(out, task).filter(Boolean).join("  "));
+    }
+  };
+  return { show: stdout.isTTY && !out.json && process.env["TERM"] !== "dumb" ? redraw : printChanges, clear };
+}

@@ -1,0 +1,219 @@
+/** Chooses the coder and the reviewer of `cotal do`, and stores their personas in a local manager's state directory. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { runningStack } from "../../../launcher/stack-record.ts";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
+import { groupFindings } from "../../../shared/agents/programs/launch-check.ts";
+import { SIGN_IN_CHECKS } from "../../../shared/agents/programs/sign-in.ts";
+import { isOnPath } from "../../../shared/agents/programs/find.ts";
+import { PROGRAMS, type Program, installCommand, EDIT_OPTION } from "../../../shared/agents/programs/programs.ts";
+import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
+import { COMMAND_PRESETS, PRESET_NAMES, type Persona } from "../../../shared/agents/files/persona.ts";
+import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
+import type { Agents } from "../../../shared/agents/client/agents.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { offerInstall } from "../../agents/install-program.ts";
+import { printLaunchFindings } from "../../agents/launch-findings.ts";
+import { storePersona } from "../../agents/team-personas.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { UsageError } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+
+export type AgentOptions = {
+  readonly coder?: string;
+  readonly reviewer?: string;
+  readonly fallback?: string | undefined;
+  readonly permissions?: Persona["permissions"] | undefined;
+  readonly sandbox?: boolean | undefined;
+};
+type Job = "coder" | "reviewer";
+/** `project` is undefined if the manager is not local. */
+type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox"> & {
+  readonly agents: Agents;
+  readonly target: Target;
+  readonly project: string | undefined;
+};
+
+const PRESETS = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
+const EDIT_WORKTREE = { decision: "allow", tool: "edit", path: "**" } as const;
+const INSTRUCTIONS = {
+  coder: "You implement changes in this project. Keep each change small, and summarise what you did.",
+  reviewer: "You review changes in this project. Name the file and line of each problem. Do not edit files.",
+  planner: "You split goals into small tasks for coders in this project. You only read files.",
+};
+
+const presetNamed = (name: string | undefined): (typeof PRESETS)[number] | undefined =>
+  PRESETS.find((preset) => preset === name);
+
+const programOf = (name: string | undefined): Program | undefined => PROGRAMS[presetNamed(name) ?? "scripted"];
+
+export const personaDirectory = ({ state, space }: Target, project: string): string =>
+  resolve(project, (runningStack(state)?.manager?.personas ?? PERSONA_FOLDER).replaceAll("{space}", space));
+
+/** Returns the name of a preset or persona for each job. Throws if the coder's program lacks its adapter. */
+export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
+  // This machine's programs say nothing about those of another manager.
+  if (!isLocal) return { coder: given.coder ?? "coder", reviewer: given.reviewer ?? "reviewer" };
+  const having = (command: "program" | "vendorCommand"): (typeof PRESETS)[number][] =>
+    PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
+  const signIn = { env: process.env, cwd: process.cwd(), platform: process.platform };
+  const signedIn = having("program").filter((name) => SIGN_IN_CHECKS[name]?.(signIn) !== "missing");
+  const installed = signedIn.length > 0 ? signedIn : having("program");
+  const coder = given.coder ?? installed.find((name) => name !== given.reviewer) ?? installed[0];
+  if (coder !== undefined) {
+    const other = coder === "scripted" ? undefined : installed.find((name) => name !== coder);
+    const second = having("vendorCommand").find((name) => name !== coder && !having("program").includes(name));
+    const adapter = programOf(second);
+    if ((given.reviewer ?? other) === undefined && installed.some((name) => name === coder) && adapter !== undefined) {
+      out.note(`To have ${second} review instead, run: ${installCommand(adapter).join(" ")}`);
+    }
+    return { coder, reviewer: given.reviewer ?? other ?? coder };
+  }
+  const [preset = "scripted"] = having("vendorCommand");
+  const program = programOf(preset);
+  if (program !== undefined && (await offerInstall(program, out)) !== "installed") {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `${preset} is installed, but Cotal needs its adapter ${program.program}`,
+      `run ${installCommand(program).join(" ")}, or try Cotal with --coder scripted`,
+    );
+  }
+  return { coder: preset, reviewer: given.reviewer ?? preset };
+}
+
+function readFilePersona(directories: readonly string[], name: string): Persona | undefined {
+  const file = directories.map((directory) => join(directory, `${name}.md`)).find((path) => existsSync(path));
+  return file === undefined ? undefined : readPersonaFile(file).persona;
+}
+
+function forbidEdits(persona: Persona): void {
+  Object.assign(persona, { permissions: "deny" });
+  if (persona.permissionRules !== undefined)
+    persona.permissionRules = persona.permissionRules.filter(({ decision }) => decision === "deny");
+}
+
+/** Returns the persona that the workflow spawns for a job, given the name of a preset or persona. */
+export async function installAgent(
+  place: Place,
+  job: Job | "planner",
+  name: string,
+): Promise<{ persona: string; label: string; isScripted: boolean; isSandboxed: boolean }> {
+  const { agents, target, project, permissions, sandbox = false } = place;
+  const fallback = place.fallback === name ? undefined : place.fallback;
+  const unknown = new UsageError(`--${job}: no preset or persona is named ${name}`, {
+    next: `use ${PRESETS.join(", ")}, or a persona from cotal persona list`,
+  });
+  if (!ID_TOKEN.test(name)) throw unknown;
+  const preset = presetNamed(name);
+  const directories =
+    project === undefined
+      ? []
+      : [launcherPaths(target.state).installedPersonas(target.space), personaDirectory(target, project)];
+  const base =
+    preset === undefined
+      ? readFilePersona(directories, name)
+      : parsePersona(`---\nagent: ${preset}\n---\n${INSTRUCTIONS[job]}`, job).persona;
+  if (base === undefined) {
+    const [known] = (await agents.personas(name)).personas;
+    if (known === undefined) throw unknown;
+    if (fallback !== undefined) {
+      throw new UsageError(`--fallback cannot change the persona ${name}, which is not a file on this machine`, {
+        next: "set fallback in that persona, or use a preset",
+      });
+    }
+    if (permissions === undefined && !sandbox)
+      return { persona: name, label: name, isScripted: known.agent === "scripted", isSandboxed: false };
+    const flag = sandbox ? "--sandbox" : "--permissions";
+    throw new UsageError(`${flag} cannot change the persona ${name}, which is not a file on this machine`, {
+      next: `omit ${flag}, or use a preset`,
+    });
+  }
+  const isScripted = base.agent === "scripted";
+  // The sandbox takes the place of approvals, but a manager accepts `allow` only from a file.
+  const usual = sandbox && base.permissions === "ask" && project !== undefined ? "allow" : base.permissions;
+  const persona: Persona = { ...base, name: job, permissions: permissions ?? usual };
+  // A persona keeps its list of hosts.
+  if (sandbox && sandboxOf(base) === undefined) persona.sandbox = true;
+  // A manager accepts these two settings only from a file.
+  if (job === "coder" && project !== undefined) {
+    if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
+    if (isScripted) persona.launchOptions = { [EDIT_OPTION]: "true" };
+  }
+  if (job === "planner") forbidEdits(persona);
+  const next = fallback ?? base.fallback;
+  if (next !== undefined) persona.fallback = await installFallback(place, directories, persona, [name, next]);
+  const text = formatPersona(persona);
+  const shell = job === "coder" && project !== undefined ? JSON.stringify(captureShell(process.env)) : "";
+  // The name depends on the text, so that runs with different options never share a file.
+  const stored = `do-${job}-${digestHex(digestOf(text + shell)).slice(0, 8)}`;
+  if (shell !== "") writePrivate(shellFile(launcherPaths(target.state).managed(target.space), stored), shell);
+  await storePersona(agents, target, stored, text);
+  const program = preset === undefined && base.agent !== undefined ? `${name}, ${base.agent}` : name;
+  const label = isScripted ? `${program} (an example agent without a model)` : program;
+  return {
+    persona: stored,
+    label: next === undefined ? label : `${label}, then ${next} if its quota ends`,
+    isScripted,
+    isSandboxed: sandboxOf(persona) !== undefined,
+  };
+}
+
+/**
+ * Stores a copy of the last persona in `chain`, and of its own fallbacks, so that the options of this run apply to them
+ * too. Returns the name to fall back to. Without a file to copy, the manager resolves the name.
+ */
+async function installFallback(
+  place: Place,
+  directories: readonly string[],
+  own: Persona,
+  chain: readonly string[],
+): Promise<string> {
+  const name = chain.at(-1) ?? "";
+  if (place.project === undefined || !ID_TOKEN.test(name) || chain.indexOf(name) < chain.length - 1) return name;
+  const file = readFilePersona(directories, name);
+  if (file === undefined && presetNamed(name) === undefined) return name;
+  const copy = file ?? parsePersona(`---\nagent: ${name}\n---`, name).persona;
+  const isOverridden = place.permissions !== undefined || (place.sandbox === true && copy.permissions === "ask");
+  const persona = {
+    ...copy,
+    ...(file === undefined || isOverridden ? { permissions: own.permissions } : {}),
+  };
+  if (persona.agent === "scripted" && own.name === "coder") persona.launchOptions = { [EDIT_OPTION]: "true" };
+  if (own.name === "planner") forbidEdits(persona);
+  if (copy.fallback !== undefined) {
+    persona.fallback = await installFallback(place, directories, own, [...chain, copy.fallback]);
+  }
+  const text = formatPersona(persona);
+  const stored = `do-fallback-${digestHex(digestOf(text)).slice(0, 8)}`;
+  await storePersona(place.agents, place.target, stored, text);
+  return stored;
+}
+
+/** Throws if no manager can start one of the personas or `--fallback`, and prints warnings such as a missing sign-in. */
+export async function checkAgents(
+  { agents, fallback }: Place,
+  personas: Readonly<Record<string, string>>,
+  out: Output,
+): Promise<void> {
+  const checked = Object.entries(personas).map(async ([job, name]) => {
+    const checks = (await agents.personas(name)).personas.flatMap((persona) => persona.checks ?? []);
+    const findings = checks.flatMap((check) => check.findings);
+    const error = findings.find(({ level }) => level === "error");
+    if (error !== undefined && checks.every(({ agent }) => agent === undefined)) {
+      throw notExecuted(ErrorCode.FailedPrecondition, `cannot start the ${job}: ${error.message}`, error.next);
+    }
+    const unusable = findings.find(({ about }) => about === "fallback");
+    if (fallback !== undefined && unusable !== undefined) {
+      throw new UsageError(`--fallback: the ${job}: ${unusable.message}`, {
+        next: "choose another, or omit --fallback",
+      });
+    }
+    return [job, findings.filter(({ level }) => level === "warning")] as const;
+  });
+  printLaunchFindings(out, groupFindings(await Promise.all(checked)));
+}

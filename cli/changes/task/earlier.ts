@@ -1,0 +1,218 @@
+/** `cotal do --continue`: finds an earlier task, and what a follow-up takes over from it. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { tokenizer } from "acorn";
+import { z } from "zod";
+import { launcherPaths } from "../../../launcher/state-folder.ts";
+import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
+import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
+import { Change, ChangeRef, LandResult } from "../../../shared/changes/contract/workspace.ts";
+import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
+import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import { mainSource, unpack } from "../../../shared/workflows/language/syntax/bundle.ts";
+import { warn } from "../../core/connection/project-notices.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { UsageError } from "../../core/exit.ts";
+import { conversationOf } from "./conversation.ts";
+import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
+import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
+
+/** What a run's input records of the user's choices, because the names of stored personas do not tell them. */
+const Chosen = z.object({
+  coder: z.string(),
+  reviewer: z.string(),
+  fallback: z.string().optional(),
+  check: z.string().optional(),
+  permissions: z.enum(["ask", "allow", "deny"]).optional(),
+  sandbox: z.boolean(),
+  /** Also true if the coder's own persona has a sandbox. */
+  isSandboxed: z.boolean(),
+  project: z.string().optional(),
+});
+export type Chosen = z.infer<typeof Chosen>;
+
+/** `task` is that of the first run in a chain of follow-ups. `change` is the work that has not landed. */
+const Earlier = z.object({ run: z.string(), task: z.string(), conversation: z.string(), change: ChangeRef.optional() });
+type Earlier = z.infer<typeof Earlier>;
+
+const Input = z.object({
+  task: z.string(),
+  coder: z.string().regex(ID_TOKEN).default("coder"),
+  reviewer: z.string().default("reviewer"),
+  check: z.string().nullish(),
+  checkLabel: z.string().nullish(),
+  pr: z.boolean().optional(),
+  follow: z.boolean().optional(),
+  issue: IssueRef.optional().catch(undefined),
+  chosen: Chosen.optional(),
+  earlier: Earlier.optional(),
+  attachedFiles: TurnFiles.optional(),
+});
+type Input = z.infer<typeof Input>;
+type Task = { readonly run: Run; readonly input: Input };
+
+const STOP_WAIT = { attempts: 120, pauseMs: 500 };
+
+const refusal = (message: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, message, next);
+
+/** Comments and longer strings do not count: the released `do.js` has the word in one. */
+export const readsEarlier = (bundle: string): boolean => readsField(bundle, "earlier");
+
+export function readsField(bundle: string, name: string): boolean {
+  return [mainSource(bundle), ...Array.from(unpack(bundle).values(), ({ source }) => source)].some((source) =>
+    [...tokenizer(source, { ecmaVersion: "latest" })].some((token) => "value" in token && token.value === name),
+  );
+}
+
+/** Without `runId`, follows up on the caller's latest task in the project. */
+export async function followUp(
+  context: Context,
+  runId: string | undefined,
+  given: TaskOptions,
+): Promise<{ options: TaskOptions; earlier: Earlier; issue: IssueRef | undefined }> {
+  const [runs, agents] = [runsOf(context.session), agentsOf(context.session)];
+  const task = await findTask(context, runId);
+  const { run, input } = task;
+  if (run.endedAt === undefined) {
+    const next = `follow and answer it with cotal run show ${run.runId} --follow, or end it with cotal run cancel ${run.runId}`;
+    throw refusal(`the task of run ${run.runId} has not ended`, next);
+  }
+  const options = optionsOf(context, task, given);
+  if (input.attachedFiles !== undefined && (given.files ?? []).length === 0)
+    context.out.note("The earlier task's files are not attached again. Use --attach if the coder needs them.");
+  // Until its agents have stopped, they can still write to the worktree.
+  for (let attempt = 0; (await runs.get(run.runId)).stopping; attempt += 1) {
+    if (attempt === STOP_WAIT.attempts) throw refusal(`run ${run.runId} is still stopping`, "try again later");
+    await pause(STOP_WAIT.pauseMs, new AbortController().signal);
+  }
+  const steps = stepsOfLastAttempt((await readAllSteps(runs, run.runId)).steps);
+  const hasLanded = steps.some(({ kind, result }) =>
+    kind === "land"
+      ? LandResult.safeParse(result).data?.landed
+      : kind === "call" && Feedback.safeParse(result).data?.state === "merged",
+  );
+  const change = hasLanded ? undefined : await unlandedChange(context, task, steps);
+  const log = await lastActions(agents, run.runId, steps).catch(() => []);
+  const conversation = conversationOf({ ...input, steps, log, ending: endingOf(run, hasLanded) });
+  const earlier = { run: run.runId, task: input.earlier?.task ?? input.task, conversation, ...(change && { change }) };
+  return { options, earlier, issue: hasLanded ? undefined : input.issue };
+}
+
+/** Of several attempts, a follow-up continues the one that the user saw last, or else the first. */
+function stepsOfLastAttempt(steps: readonly RunStep[]): RunStep[] {
+  const Place = z.object({ agent: z.string(), worktree: z.string(), change: ChangeRef }).partial().catch({});
+  const handles = steps.flatMap(({ kind, result }) => (kind === "spawn" ? Place.parse(result) : []));
+  const worktreeOf = (step: RunStep | undefined): string | undefined => {
+    const { agent, worktree, change } = Place.parse(step?.input);
+    return worktree ?? change?.worktree ?? handles.find((each) => each.agent === agent)?.worktree;
+  };
+  const shown = worktreeOf(steps.findLast((step) => step.kind === "checkpoint" && worktreeOf(step)) ?? steps[0]);
+  return steps.filter((step) => shown === undefined || (worktreeOf(step) ?? shown) === shown);
+}
+
+const endingOf = ({ state, error }: Run, hasLanded: boolean): string =>
+  hasLanded ? "The change landed." : `Nothing landed. The run ended as ${state}. ${error?.message ?? ""}`;
+
+async function findTask({ session, project }: Context, runId: string | undefined): Promise<Task> {
+  const runs = runsOf(session);
+  const read = async (id: string): Promise<Task | undefined> => {
+    const run = await runs.get(id, { program: true });
+    const input = Input.safeParse(run.program?.input).data;
+    const place = input?.chosen?.project ?? project;
+    return input && run.name === WORKFLOW && (project ?? place) === place ? { run, input } : undefined;
+  };
+  if (runId !== undefined) {
+    const task = await read(runId);
+    if (task !== undefined) return task;
+    throw refusal(`run ${runId} is not a task of cotal do in this project`, "find the task with cotal run list");
+  }
+  let cursor: string | undefined;
+  do {
+    const page = await runs.list({ name: WORKFLOW, cursor });
+    for (const { runId: id, startedBy } of page.runs) {
+      const task = startedBy === session.me.id ? await read(id) : undefined;
+      if (task !== undefined) return task;
+    }
+    ({ cursor } = page);
+  } while (cursor !== undefined);
+  throw notExecuted(ErrorCode.NotFound, "you have no earlier task in this project", "start one without --continue");
+}
+
+/** Earlier releases recorded only the names of stored personas, which contain the options. */
+function storedChoices({ state, space }: Target, { coder, reviewer, check, checkLabel }: Input): Chosen {
+  const file = join(launcherPaths(state).installedPersonas(space), `${coder}.md`);
+  const isSandboxed = existsSync(file) && sandboxOf(readPersonaFile(file).persona) !== undefined;
+  const command = check?.startsWith("do-check-") === true ? checkLabel : check;
+  return { coder, reviewer, check: command ?? undefined, sandbox: false, isSandboxed };
+}
+
+export function optionsOf({ session, target }: Context, { run, input }: Task, given: TaskOptions): TaskOptions {
+  const before = input.chosen ?? storedChoices(target, input);
+  const { check = before.check, permissions = before.permissions, fallback = before.fallback } = given;
+  // Another actor, such as an agent, could have put anything in its run's input.
+  const flag = check !== given.check ? "--check" : permissions === "allow" && !given.permissions ? "--permissions" : "";
+  if (run.startedBy !== session.me.id && flag !== "") {
+    throw new UsageError(`run ${run.runId} was started by ${run.startedBy}, so its ${flag} is not taken over`, {
+      next: `give ${flag} yourself`,
+    });
+  }
+  const hasNewAgent = (given.coder ?? given.reviewer) !== undefined;
+  return {
+    coder: given.coder ?? before.coder,
+    reviewer: given.reviewer ?? before.reviewer,
+    ...(check !== undefined && { check }),
+    permissions,
+    fallback,
+    sandbox: given.sandbox === true || before.sandbox || (before.isSandboxed && hasNewAgent),
+    pr: given.pr === true || input.pr === true,
+    ...((given.follow === true || input.follow === true) && { follow: true }),
+    budget: given.budget ?? run.program?.budget,
+  };
+}
+
+async function unlandedChange(
+  { session, out }: Context,
+  { run: { runId }, input }: Task,
+  steps: readonly RunStep[],
+): Promise<ChangeRef | undefined> {
+  const agents = agentsOf(session);
+  const { worktrees, unreachable } = await agents.worktrees();
+  const isKept = ({ worktree, run }: ChangeRef): boolean =>
+    worktrees.some((each) => each.worktree === worktree && each.run === run);
+  const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
+  const lastWork = steps.findLast(({ kind, state }) => kind === "turn" || (kind === "diff" && state === "ok"));
+  const own = worktrees.find(
+    ({ run, worktree }) =>
+      run === (changes.at(-1)?.run ?? runId) && worktree === (changes.at(-1)?.worktree ?? worktree),
+  );
+  if (lastWork?.kind === "turn" && own !== undefined)
+    changes.push(
+      await agents.diff({ worktree: own.worktree, run: own.run, message: "Save unfinished work", squash: true }),
+    );
+  // A follow-up can fail before it has taken over the earlier work.
+  const change = changes.findLast(({ files }) => files.length > 0) ?? input.earlier?.change;
+  if (change !== undefined && isKept(change)) return ChangeRef.parse(change);
+  if (unreachable.length > 0) throw refusal("a manager that may have the earlier work is offline", "start it first");
+  if (change !== undefined)
+    warn(
+      out,
+      `the worktree of run ${runId} is gone, so this task starts without its work`,
+      "see cotal run worktree list",
+    );
+  return undefined;
+}
+
+/** A manager keeps only the end of an ended agent's log. That still shows what an interrupted turn did. */
+async function lastActions(agents: Agents, runId: string, steps: readonly RunStep[]): Promise<string[]> {
+  const name = steps.findLast(({ kind }) => kind === "turn")?.agent;
+  // A later agent can have the same name.
+  if (name === undefined || (await agents.get(name)).run !== runId) return [];
+  const lines: string[] = [];
+  for await (const { kind, text } of agents.logs(name)) if (kind === "text" || kind === "tool") lines.push(text);
+  return lines;
+}

@@ -1,0 +1,149 @@
+/** Prepares the run of a task, for `cotal do`, its triggers and the console: its workflow, agents and tests. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { assetPath } from "../../../launcher/program-path.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { readTextFile } from "../../../shared/core/text-file.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
+import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
+import { taskOf } from "../../../shared/changes/contract/task.ts";
+import { isLocal } from "../../agents/team-personas.ts";
+import { signedInAuthor } from "../../identity/sign-in.ts";
+import { loadProgram } from "../../workflows/run/program-file.ts";
+import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
+import { requireBranch, warnOfCheckout } from "./checkout.ts";
+import { checkDestination } from "./destination.ts";
+import { type Chosen, followUp, readsEarlier, readsField } from "./earlier.ts";
+import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
+import { chooseTestCommand } from "../setup/test-command.ts";
+
+type PreparedTask = {
+  readonly args: StartArgs & BudgetOption;
+  /** Pairs of a name and a value, which describe the choices to the user. */
+  readonly plan: string[][];
+  /** Where the change would land. Undefined if the manager is not local. */
+  readonly branch: string | undefined;
+  /** Whether the coder's code runs with this user's rights, although a sandbox could confine it. */
+  readonly lacksSandbox: boolean;
+};
+
+/** Returns undefined if the workflow has errors, after printing them. With `follows`, the task is a follow-up. */
+export async function prepareTask(
+  context: Context,
+  task: string,
+  given: TaskOptions,
+  follows?: { readonly run: string | undefined },
+): Promise<PreparedTask | undefined> {
+  const { target, session, project, out } = context;
+  const local = isLocal(target) ? project : undefined;
+  const branch = local === undefined ? undefined : requireBranch(local);
+  const own = join(local ?? ".", WORKFLOW);
+  const file = existsSync(own) ? own : assetPath(`examples/workflows/${WORKFLOW}`);
+  // The workflow host checks the program too. Only the user's own copy can have errors to show here.
+  const workflow = file === own ? loadProgram(file, out) : { source: readTextFile(file) };
+  if (workflow === undefined) return undefined;
+  const { named, count } = parseAttempts(given);
+  const { files = [] } = given;
+  const requireField = (field: string, action: string): void => {
+    if (readsField(workflow.source, field)) return;
+    const next =
+      "delete it to use the built-in workflow, or move it away, run cotal init and copy your edits to the new one";
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `${file} cannot ${action}: it does not read the input's field ${field}`,
+      next,
+    );
+  };
+  if (follows !== undefined) requireField("earlier", "continue a task");
+  if (count > 1) requireField("coders", "make several attempts");
+  if (files.length > 0) requireField("attachedFiles", "attach files");
+  if (!readsEarlier(workflow.source))
+    out.note(`${file} may be from an earlier release, and so lack evidence and squashing. Delete it to get them.`);
+  const { options = given, earlier, issue } = follows === undefined ? {} : await followUp(context, follows.run, given);
+  if (options.follow === true) requireField("follow", "follow a pull request");
+
+  const chosen = await chooseAgents(
+    { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
+    local !== undefined,
+    out,
+  );
+  const place = {
+    agents: agentsOf(session),
+    target,
+    project: local,
+    permissions: options.permissions,
+    fallback: options.fallback,
+    sandbox: options.sandbox,
+  };
+  const installCoder = async (name: string) => {
+    const agent = await installAgent(place, "coder", name);
+    const [known] = (await place.agents.personas(agent.persona)).personas;
+    return { ...agent, program: known?.agent ?? name };
+  };
+  const coder = await installCoder(chosen.coder);
+  const reviewer = await installAgent(place, "reviewer", chosen.reviewer);
+  await checkAgents(place, { coder: coder.persona, reviewer: reviewer.persona }, out);
+  // A reviewer that Cotal chose is a second installed program, and attempts gain from different ones.
+  const second = local !== undefined && options.reviewer === undefined ? [chosen.reviewer] : [];
+  const programs = [coder];
+  for (const name of (named.length > 0 ? named.slice(1) : second).slice(0, count - 1)) {
+    const other = await installCoder(name);
+    await checkAgents(place, { coder: other.persona }, out);
+    programs.push(other);
+  }
+  const coders = Array.from({ length: count }, (_, index) => programs[index % programs.length] ?? coder);
+  if (coders.some(({ isSandboxed }) => isSandboxed !== coder.isSandboxed))
+    throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
+  const destination = await checkDestination(context, options, coder.persona);
+  const tests = chooseTestCommand(target, local, options.check);
+  const { fallback, check, permissions, sandbox = false } = options;
+  const recorded: Chosen = {
+    ...chosen,
+    fallback,
+    check,
+    permissions,
+    sandbox,
+    isSandboxed: coder.isSandboxed,
+    project,
+  };
+  // A local manager commits with the identity of the user's own Git. A caller with a credentials file has no sign-in.
+  const author = local === undefined ? await signedInAuthor(target).catch(() => undefined) : undefined;
+  const input = {
+    task,
+    coder: coder.persona,
+    coderName: coder.program,
+    reviewer: reviewer.persona,
+    check: tests?.name ?? null,
+    checkLabel: tests?.label ?? null,
+    commitMessage: commitMessage(coder.isScripted ? `[scripted] ${task}` : task),
+    pr: options.pr === true || options.follow === true,
+    ...(options.follow === true && { follow: true }),
+    chosen: JSON.parse(JSON.stringify(recorded)) as Chosen,
+    ...(issue && { issue }),
+    ...(author && { author }),
+    ...(earlier && { earlier }),
+    ...(count > 1 && { coders: coders.map(({ persona, program }) => ({ coder: persona, coderName: program })) }),
+    ...(files.length > 0 && { attachedFiles: [...files] }),
+  };
+  if (local !== undefined) warnOfCheckout(out, local);
+  const args = { source: workflow.source, name: WORKFLOW, input, budget: options.budget };
+  const plan = [
+    ...(earlier
+      ? [["continues", `run ${earlier.run}${earlier.change ? ", with its work" : ""}: ${taskOf(earlier)}`]]
+      : []),
+    ...coders.map(({ label }, index) => [count === 1 ? "coder" : `attempt ${index + 1}`, label]),
+    ...(files.length > 0 ? [["attached", files.map(({ name }) => name).join(", ")]] : []),
+    ["reviewer", reviewer.label],
+    ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
+    ...(coder.isSandboxed
+      ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]
+      : []),
+    // Options that the earlier task supplied.
+    ...(permissions === given.permissions ? [] : [["permissions", String(permissions)]]),
+    ...(destination === undefined ? [] : [["result", destination]]),
+    ...(file === own ? [["workflow", own]] : []),
+  ];
+  const lacksSandbox = local !== undefined && process.platform === "linux" && !coder.isSandboxed;
+  return { args, plan, branch, lacksSandbox };
+}

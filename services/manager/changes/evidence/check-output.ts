@@ -1,0 +1,81 @@
+/** Reads what an exit code does not tell from the output of test runners and shells. */
+import type { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
+import { stripVTControlCharacters } from "node:util";
+
+/** A shell, `make`, `env`, Python or a package manager could not start a program. */
+const MISSING = [
+  /^(?:\S*\/)?(?:ba|da|z)?sh: (?:line )?(?:\d+: )?(?:exec: )?(\S+): (?:command )?not found$/,
+  /^\S+: (?:line )?\d+: (?:exec: )?(\S+): (?:command )?not found$/,
+  /^(?:make(?:\[\d+\])?|\S*env): ['‘]?([^\s'’]+)['’]?: (?:No such file or directory|Command not found)$/,
+  /^\S*python[\d.]*: No module named (\S+)$/,
+  /^pyenv: (\S+): command not found$/,
+  /^error: Failed to spawn: `(\S+)`$/,
+  /^error: (?:no such command:|linker) `(\S+)`/,
+  /^bwrap: execvp (\S+): /,
+  /^(?:npm (?:error|ERR!) )?npx canceled due to missing packages.*\["(\S+?)"/,
+];
+/** A failing test may print such a line too, but then more follows. */
+const LAST_LINES = 8;
+
+const NO_TESTS =
+  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests| *0 passing|No test(?:s| files) found)\b|\[no test(?: files|s to run)\]|\bno tests ran\b|^[= ]*\d+ skipped in |^ *Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
+const SOME_TESTS = /^(?:[#ℹ] pass|Ran) [1-9]|^ok +\t(?!.*no tests to run)|\b[1-9]\d* pass(?:ed|ing)\b|^--- PASS/m;
+
+export const plainText = (output: string): string => stripVTControlCharacters(output).replaceAll("\r\n", "\n");
+
+/** Returns the program that the end of one output stream says is missing. */
+export function missingProgram(output: string): string | undefined {
+  const lines = plainText(output)
+    .split("\n")
+    .filter((line) => line.trim() !== "" && line.length < 500);
+  return lines.slice(-LAST_LINES).flatMap((line) => MISSING.flatMap((pattern) => pattern.exec(line)?.[1] ?? []))[0];
+}
+
+/** Whether a known test runner says that no test passed, and none says otherwise. */
+export function ranNoTests(output: string): boolean {
+  const text = plainText(output).replaceAll(/^(.{300}).+$/gm, "$1");
+  return NO_TESTS.test(text) && !SOME_TESTS.test(text);
+}
+
+/** The summary lines of pytest, Jest, Vitest, Cargo and Mocha. */
+const SUMMARY = /^(?:=* ?\d+ \w+.* in [\d.]+ ?s|\s*Tests:? +\d+ |test result: |\s*\d+ (?:passing|pending|failing)\b)/;
+/** The summary lines of Node's test runner and TAP. */
+const TALLY = /^[#ℹ] (pass|fail|skip)(?:ped)? +(\d+)$/;
+const COUNTS = {
+  pass: "passed",
+  fail: "failed",
+  erro: "failed",
+  skip: "skipped",
+  pend: "skipped",
+  igno: "skipped",
+} as const;
+/** How Go, pytest, unittest, Cargo, Node, Jest, Vitest and Mocha name a test that failed. */
+const FAILURES = [
+  /^\s*--- FAIL: (\S+)/,
+  /^FAIL\t(\S+ \[\w+ failed\])/,
+  /^(?:FAILED|ERROR) (\S+?\.py.*?)(?: - |$)/s,
+  /^(?:FAIL|ERROR): (\w+ \(.*\))/,
+  /^test (.+) \.\.\. FAILED$/,
+  /^\s*not ok \d+ (?:- )?(.+)/,
+  /^\s*✖ (.+) \([\d.]+ms\)$/,
+  /^\s*● (?!Console$)(.+)/,
+  /^ FAIL {2}(.+)/,
+  /^ {4,}\d+\) (.+)/,
+];
+
+/** Returns the counts and the names of failed tests, as far as a known test runner printed them. */
+export function readResults(output: string): Pick<CheckRun, "counts" | "failures"> {
+  const lines = plainText(output).split("\n");
+  const pairs = lines.flatMap((line) => {
+    if (line.length >= 300) return [];
+    const [, word, number] = TALLY.exec(line) ?? [];
+    if (word !== undefined) return [[word, number]];
+    return SUMMARY.test(line)
+      ? [...line.matchAll(/(\d+) (pass|fail|erro|skip|pend|igno)/g)].map((match) => [match[2], match[1]])
+      : [];
+  });
+  const counts = { passed: 0, failed: 0, skipped: 0 };
+  for (const [word, number] of pairs) counts[COUNTS[word as keyof typeof COUNTS]] += Number(number);
+  const failures = lines.flatMap((line) => FAILURES.flatMap((pattern) => pattern.exec(line)?.[1] ?? []));
+  return { ...(pairs.length > 0 && { counts }), ...(failures.length > 0 && { failures }) };
+}

@@ -1,0 +1,120 @@
+/**
+ * Runs a project's tests in a checkout, and decides what the result shows.
+ *
+ * Invariants
+ * 1. The status is `passed` only if the dependencies match the manifests, and nothing leads to the user's checkout.
+ * 2. A repository's checks run one at a time. Two that use one port would fail, or test each other's server.
+ */
+import { existsSync } from "node:fs";
+import { isAbsolute, join } from "node:path";
+import { z } from "zod";
+import { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
+import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
+import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
+import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { missingProgram, plainText, ranNoTests, readResults } from "./check-output.ts";
+import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
+import { digestInstalled } from "../setup/installed.ts";
+import { endOf } from "../processes/output.ts";
+import { refreshSetup, siteOf } from "../setup/prepare.ts";
+import type { Copy } from "../../sandbox/worktree.ts";
+import { buildBeforeCheck, findLeaks } from "../setup/index.ts";
+import type { Preparation } from "../worktrees/records.ts";
+
+const STREAM_CHARACTERS = 4000;
+/** How much of each output stream is searched for results. */
+const SEARCHED_BYTES = 4 * 1024 * 1024;
+const NOT_STARTED = [126, 127];
+
+const oneAtATime = createKeyedTaskQueue();
+
+/** Its `failures` are all the names as printed, unless it `isPartial` because the output was too long. */
+export const FullRun = CheckRun.extend({ isPartial: z.boolean().optional() });
+export type FullRun = z.infer<typeof FullRun>;
+
+export type CheckRequest = {
+  readonly command: TeamCommand;
+  readonly signal: AbortSignal;
+  /** How much of the end of each output stream to return. */
+  readonly streamCharacters?: number;
+  /** Stores what a repeated setup or the tests changed, and returns the checkout with it. */
+  readonly onSetup: (preparation: Preparation) => Copy;
+};
+
+/** `cotal do` declares its commands as scripts for `sh`. */
+export const commandLine = ({ command }: TeamCommand): string =>
+  (command.length === 3 && command[0] === "sh" && command[1] === "-c" ? command.slice(2) : command).join(" ");
+
+export const hasPassed = ({ status }: CheckRun): boolean => status !== "failed" && status !== "cannot-run";
+
+/** Builds what the tests need, and runs them. */
+function runTests(tools: Tools, checkout: Copy, { command, signal }: CheckRequest): Promise<ExecResult> {
+  return oneAtATime(checkout.repository, async () => {
+    const isInferred = tools.commands.find("setup") === undefined;
+    const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
+    return (
+      failedBuild ??
+      tools.commands.run(command, commandDirectory(tools, checkout), { signal, keepBytes: SEARCHED_BYTES })
+    );
+  });
+}
+
+export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<FullRun> {
+  const { command, signal, onSetup, streamCharacters = STREAM_CHARACTERS } = request;
+  const { preparation, error } = await refreshSetup(tools, given, { signal });
+  const checkout = Object.keys(preparation).length === 0 ? given : onSetup(preparation);
+  // The tests would run with the dependencies of other manifests.
+  if (error !== undefined && given.dependencies !== undefined)
+    return { status: "failed", reason: "the dependencies cannot be installed", output: error.message };
+  const result = await runTests(tools, checkout, request);
+  onSetup({ installed: await digestInstalled(checkout) });
+  const output = [result.stdout, result.stderr]
+    .map((text) => endOf(plainText(text), streamCharacters).replace(/^….{0,200}\n/, "…\n"))
+    .join("\n")
+    .trim();
+  const { counts, failures } = readResults(`${result.stdout}\n${result.stderr}`);
+  if (result.ok) {
+    const [doubt] = await doubtsAbout(tools, checkout, request, result);
+    return {
+      ...(doubt === undefined ? { status: "passed" } : { status: "unconfirmed", reason: doubt }),
+      counts,
+      output,
+    };
+  }
+  if (error !== undefined) {
+    const reason = `the dependencies cannot be installed; ${error.next}`;
+    return { status: "cannot-run", reason, output: `${error.message}\n${output}` };
+  }
+  if (result.stopped !== undefined) return { status: "failed", reason: `stopped (${result.stopped})`, output };
+  const missing = missingProgram(result.stderr) ?? missingProgram(result.stdout);
+  if ((missing === undefined && !NOT_STARTED.includes(result.exitCode ?? 0)) || isToBeWritten(tools, checkout, missing))
+    return {
+      status: "failed",
+      reason: `exit code ${result.exitCode}`,
+      exitCode: result.exitCode ?? undefined,
+      counts,
+      failures,
+      isPartial: [result.stdout, result.stderr].some((text) => Buffer.byteLength(text) > SEARCHED_BYTES),
+      output,
+    };
+  const remedy = `install it, or declare a command setup in cotal.yaml that does; list ignored files that the tests need in .worktreeinclude`;
+  return {
+    status: "cannot-run",
+    reason: `${missing ?? command.command[0]} was not found or cannot be run; ${remedy}`,
+    output,
+  };
+}
+
+/** The task may be to write the script that the check runs. */
+function isToBeWritten({ workspace }: Tools, { repository }: Copy, program = ""): boolean {
+  const isScript = program.includes("/") && !isAbsolute(program) && !/node_modules|venv/.test(program);
+  return isScript && ![workspace, repository].some((directory) => existsSync(join(directory, program)));
+}
+
+async function doubtsAbout(tools: Tools, checkout: Copy, request: CheckRequest, result: ExecResult): Promise<string[]> {
+  if (isWithin(checkout.repository, checkout.path))
+    return ["the worktree is inside your checkout, so the tests may load the code there"];
+  if (ranNoTests(`${result.stdout}\n${result.stderr}`)) return ["the command reports that it ran no tests"];
+  return findLeaks(await siteOf(tools, checkout, request), request.command.command);
+}

@@ -1,0 +1,48 @@
+/** Lists and comments on the issues of the workspace's repository. */
+import type {
+  CommentAnswer,
+  CommentArgs,
+  IssuesAnswer,
+  IssuesArgs,
+} from "../../../../shared/changes/contract/forge.ts";
+import type { Forge } from "../../../../shared/changes/forge/forge.ts";
+import type { Patience } from "../../../../shared/changes/forge/http.ts";
+import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import type { Tools } from "../worktrees/checkouts.ts";
+import { noForgeError, requireTarget } from "./access.ts";
+import { publishable } from "./body.ts";
+import { refusal } from "./settings.ts";
+
+/** The result of a step must fit in a run's journal. */
+const MAX_ISSUES_BYTES = 200_000;
+
+const oneAtATime = createKeyedTaskQueue();
+
+async function workspaceForge(tools: Tools, patience: Patience): Promise<Forge> {
+  const { remotes, workspace } = tools;
+  const url =
+    remotes.settings.repository ??
+    (await remotes.upstream(workspace, await requireTarget(tools, workspace), patience.signal)).url;
+  const forge = await remotes.forge(workspace, url, patience);
+  if (forge === undefined) throw noForgeError(url);
+  return forge;
+}
+
+export async function listIssues(tools: Tools, { label }: IssuesArgs, signal: AbortSignal): Promise<IssuesAnswer> {
+  const issues = await (await workspaceForge(tools, { signal, failsIfLimited: true })).issues(label);
+  if (Buffer.byteLength(JSON.stringify(issues)) <= MAX_ISSUES_BYTES) return { issues };
+  throw refusal(
+    `the ${issues.length} issues with the label ${label} have over ${MAX_ISSUES_BYTES} bytes of text`,
+    "give the label to fewer issues",
+  );
+}
+
+export function comment(tools: Tools, { issue, key, body }: CommentArgs, signal: AbortSignal): Promise<CommentAnswer> {
+  return oneAtATime(`${tools.workspace} ${issue.number}`, async () => {
+    const forge = await workspaceForge(tools, { signal });
+    const { owner, name } = forge.address;
+    if (!forge.has(issue))
+      throw refusal(`${issue.url} is not issue ${issue.number} of ${owner}/${name}`, "check the manager's repository");
+    return { url: await forge.comment(issue.number, key, publishable(body)) };
+  });
+}

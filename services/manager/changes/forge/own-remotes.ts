@@ -1,0 +1,76 @@
+/** The remotes of a checkout, chosen and signed in to as its user's Git and `gh` would. */
+import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import { type Git, type GitOptions, unlessGitFails, withWorktreeList } from "../processes/git.ts";
+import { refusal } from "./settings.ts";
+import {
+  FETCH,
+  NETWORK_SETTINGS,
+  type Upstream,
+  dryRunArguments,
+  listedTip,
+  pushArguments,
+  usesLfs,
+} from "./upstream.ts";
+
+export async function ownUpstream(git: Git, repository: string, target: string, login: GitOptions): Promise<Upstream> {
+  const options = {
+    ...login,
+    settings: NETWORK_SETTINGS,
+    next: "check that your own git can fetch and push without a prompt",
+  };
+  const run = (...args: string[]): Promise<string> => git.run(repository, args, options);
+  const entries = (await git.list(repository, ["config", "-z", "--list"])).map((entry) => entry.split("\n"));
+  const config = (name: string): string | undefined => entries.findLast(([key]) => key === name)?.[1];
+  const urlOf = (remote: string): Promise<string> => run("ls-remote", "--get-url", "--", remote);
+  const tipOn = async (remote: string, branch: string): Promise<string | undefined> =>
+    listedTip(await run("ls-remote", "--", remote, `refs/heads/${branch}`), branch);
+
+  const tracked = config(`branch.${target}.remote`)?.replace(/^\.$/, "origin") ?? "origin";
+  const remote = config(`branch.${target}.pushremote`) ?? config("remote.pushdefault") ?? tracked;
+  const missing = [tracked, remote].find((name) => !/[/:]/.test(name) && config(`remote.${name}.url`) === undefined);
+  if (missing !== undefined)
+    throw refusal(
+      `the repository has no remote ${missing}`,
+      "add it with git remote add, or set COTAL_MANAGER_REPOSITORY",
+    );
+  const pushUrl = (await run("remote", "get-url", "--push", "--", remote).catch(unlessGitFails)) ?? remote;
+
+  // In the clone of a fork, the branch tracks the fork, and pull requests go to another remote.
+  const chosen = entries.flatMap(
+    ([key = "", value]) => (value === "base" && /^remote\.(.+)\.gh-resolved$/.exec(key)?.[1]) || [],
+  );
+  const [parent = "upstream"] = chosen;
+  const hosts = [await urlOf(parent), pushUrl]
+    .flatMap((url) => addressOf(url) ?? [])
+    .map(({ site }) => new URL(site).hostname);
+  const isParent = hosts.length === 2 && hosts[0] === hosts[1] && (await tipOn(parent, target)) !== undefined;
+  const source = isParent ? parent : tracked;
+  const merged = config(`branch.${target}.merge`)?.replace(/^refs\/heads\//, "") ?? target;
+  const base = merged === target || (await tipOn(source, target)) !== undefined ? target : merged;
+
+  const transferLfs = async (command: string, where: string, commit: string): Promise<void> => {
+    if (config("filter.lfs.clean") && (await usesLfs(git, repository, commit)))
+      await run("lfs", command, "--", where, commit);
+  };
+  // A remote can push to another repository than it fetches from.
+  const pushedTo = pushUrl === (await urlOf(remote)) ? remote : withoutCredential(pushUrl);
+  return {
+    url: await urlOf(source),
+    base,
+    remote: withoutCredential(remote),
+    pushUrl,
+    fetch: async (pushed) => {
+      const [from, branch] = pushed === undefined ? [source, base] : [pushedTo, pushed];
+      const tip = await tipOn(from, branch);
+      if (tip === undefined || (await git.commitOf(repository, tip)) !== undefined) return tip;
+      await withWorktreeList(() => run(...FETCH, "--", from, `refs/heads/${branch}`));
+      await transferLfs("fetch", from, tip);
+      return tip;
+    },
+    push: async (commit, branch, replaces) => {
+      await transferLfs("push", remote, commit);
+      await run(...pushArguments(remote, commit, branch, replaces));
+    },
+    assertWritable: async (tip) => void (await run(...dryRunArguments(remote, tip))),
+  };
+}

@@ -1,0 +1,220 @@
+/**
+ * Pushes a change to its worktree's branch, and opens or updates the pull request. Safe to repeat.
+ *
+ * Invariants
+ * 1. A commit is in the worktree's record before it is pushed, so any other commit on the branch is someone else's.
+ * 2. A push replaces only the worktree's own commits. Those of others stay in the history.
+ * 3. A pull request is looked for before it is opened, even among those that were merged or closed during a crash.
+ */
+import { z } from "zod";
+import type { ChangeRef, LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
+import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import type { Forge, Pull } from "../../../../shared/changes/forge/forge.ts";
+import { moveOnto } from "../worktrees/commit.ts";
+import { type Git, unlessGitFails } from "../processes/git.ts";
+import type { WorktreeRecord } from "../worktrees/records.ts";
+import type { Worktrees } from "../worktrees/worktrees.ts";
+import { forkOf } from "./access.ts";
+import { requireTip } from "./fetch.ts";
+import { type BodyParts, readTemplate, updateBody, writeBody } from "./body.ts";
+import { hookRefusal } from "./push.ts";
+import type { Upstream } from "./upstream.ts";
+
+const MAX_TITLE = 250;
+
+type LandRequest = LandArgs & { readonly signal: AbortSignal };
+type Published = NonNullable<WorktreeRecord["published"]>;
+/** Returns the commit to push. With `parents`, it is one commit on them. */
+type MakeCommit = (parents?: string[]) => Promise<string>;
+
+export async function openPullRequest(
+  worktrees: Worktrees,
+  record: WorktreeRecord & { readonly target: string },
+  request: LandRequest,
+  makeCommit: MakeCommit,
+): Promise<LandResult> {
+  const { git, remotes } = worktrees.tools;
+  const { repository, branch, target } = record;
+  const { change, signal } = request;
+  const upstream = await remotes.upstream(repository, target, signal);
+  const tip = await upstream.fetch();
+  // The pull request would otherwise publish local commits that are not part of the change.
+  if (tip === undefined || !(await git.isAncestor(repository, change.base, tip))) {
+    const detail = `${upstream.base} in ${withoutCredential(upstream.url)} lacks the commit that the change starts from; push ${target} first`;
+    return { landed: false, reason: "no-base", detail };
+  }
+  const forge = await remotes.forge(repository, upstream.url, { signal });
+  const { number, pushed, pushing } = worktrees.recordAt(record.path).published ?? {};
+  const branches = {
+    base: upstream.base,
+    branch,
+    commit: (pushing ?? pushed)?.as ?? "",
+    fork: forge && forkOf(upstream, forge),
+  };
+  let pull = await (number === undefined ? forge?.findPull(branches) : forge?.pull(number));
+  if (pull !== undefined && pull.state !== "open") {
+    const isSame = pushed?.commit === change.commit;
+    const isKept = isSame || request.pullRequest?.updateOnly === true;
+    savePublished(worktrees, record, { number: isKept ? pull.number : undefined });
+    if (isKept) return endedResult(pull, isSame && pull.head.sha === pushed.as);
+    pull = undefined;
+  }
+  const commit = await pushBranch(worktrees, record, upstream, request, makeCommit);
+  if (typeof commit !== "string") return commit;
+
+  const { title, parts } = await describe(git, record, request, forge);
+  const body =
+    pull === undefined ? writeBody(await readTemplate(git, repository, tip), parts) : updateBody(pull.body, parts);
+  if (pull === undefined) pull = await forge?.openPull({ ...branches, commit }, { title, body });
+  else if (body !== pull.body) await forge?.call("PATCH", `/pulls/${pull.number}`, z.unknown(), { body });
+  savePublished(worktrees, record, { number: pull?.number });
+  const url = pull?.html_url ?? (await openWithGh(worktrees, record, upstream, { title, body, signal }));
+  const result = { landed: false, pushed: { remote: upstream.remote, branch } };
+  if (url !== undefined)
+    return { ...result, reason: "pull-request", detail: `the change waits in the pull request ${url}`, url };
+  return {
+    ...result,
+    detail: `the branch ${branch} was pushed to ${upstream.remote}, but no pull request was opened: the server is not known to be GitHub or Gitea`,
+  };
+}
+
+function endedResult(
+  { html_url: url, merged_at: mergedAt, merge_commit_sha: commit }: Pull,
+  hasChange: boolean,
+): LandResult {
+  if (mergedAt && hasChange) return { landed: true, commit: commit || undefined, url };
+  return {
+    landed: false,
+    reason: "no-base",
+    ended: true,
+    detail: `the pull request ${url} has been ${mergedAt ? "merged" : "closed"}`,
+  };
+}
+
+function savePublished(worktrees: Worktrees, record: WorktreeRecord, change: Published): Published {
+  const published = { ...worktrees.recordAt(record.path).published, ...change };
+  worktrees.records.save(record, { published });
+  return published;
+}
+
+/** Fetches the worktree's pushed branch, and finds out whether an interrupted push arrived. */
+export async function readPublished(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  upstream: Upstream,
+): Promise<Published & { readonly current: string | undefined }> {
+  const { git } = worktrees.tools;
+  const current = await upstream.fetch(record.branch);
+  const { published = {} } = worktrees.recordAt(record.path);
+  const { pushing } = published;
+  const head = pushing && (await git.commitOf(record.repository, pushing.as));
+  if (!head || !current || !(await git.isAncestor(record.repository, head, current))) return { ...published, current };
+  return { ...savePublished(worktrees, record, { head, pushed: pushing, pushing: undefined }), current };
+}
+
+async function pushBranch(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  upstream: Upstream,
+  { change, signal }: LandRequest,
+  makeCommit: MakeCommit,
+): Promise<string | LandResult> {
+  const { repository, branch } = record;
+  const contains = (commit: string, ancestor: string): Promise<boolean> =>
+    worktrees.tools.git.isAncestor(repository, ancestor, commit);
+  const { current, head, theirs, pushed } = await readPublished(worktrees, record, upstream);
+  if (current && pushed?.commit === change.commit && (await contains(current, pushed.as))) return pushed.as;
+  const [ownTree, theirTree] = await Promise.all(
+    [change.commit, current].map(async (each) => each && worktrees.tools.git.treeOf(repository, each)),
+  );
+  if (current && current === theirs && ownTree === theirTree) {
+    savePublished(worktrees, record, { pushed: { commit: change.commit, as: current } });
+    return current;
+  }
+  const commit = await makeCommit(
+    current && theirs ? [theirs, ...((await contains(theirs, change.base)) ? [] : [change.base])] : undefined,
+  );
+  const conflict = { landed: false, reason: "conflict", detail: `someone else has pushed to ${branch}` } as const;
+  if (current && head && current !== head && !(await contains(commit, current))) return conflict;
+  const refused = await hookRefusal(worktrees, record, upstream, { commit, branch, from: current, signal });
+  if (refused !== undefined) return refused;
+  signal.throwIfAborted();
+  const pushing = { commit: change.commit, as: commit };
+  savePublished(worktrees, record, { pushing });
+  try {
+    await upstream.push(commit, branch, current === head ? head : undefined);
+  } catch (thrown) {
+    const now = await upstream.fetch(branch).catch(unlessGitFails);
+    if (now === undefined || now === current) throw thrown;
+    if (now !== commit) return conflict;
+  }
+  savePublished(worktrees, record, { head: commit, pushed: pushing, pushing: undefined });
+  return commit;
+}
+
+/** Adds to the committed work what others pushed to its pull request. Returns `undefined` if there is nothing. */
+export async function addPushedWork(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  { base, commit }: Pick<ChangeRef, "base" | "commit">,
+): Promise<{ base: string; conflicts: string[] } | undefined> {
+  const { git, remotes } = worktrees.tools;
+  const { repository, target = "" } = record;
+  const upstream = await remotes.upstream(repository, target);
+  const { current, ...known } = await readPublished(worktrees, record, upstream);
+  if (current === undefined || known.head === undefined || current === known.head) return undefined;
+  // They may have merged the target.
+  const common = await git.run(repository, ["merge-base", current, await requireTip(upstream)]);
+  const start = (await git.isAncestor(repository, common, base)) ? base : common;
+  const published = { ...known, head: current, theirs: current };
+  return {
+    base: start,
+    conflicts: await moveOnto(worktrees, record, { base: known.head, commit }, current, { start, published }),
+  };
+}
+
+async function describe(
+  git: Git,
+  { repository, described }: WorktreeRecord,
+  { change, squash, pullRequest = {} }: LandRequest,
+  forge: Forge | undefined,
+): Promise<{ title: string; parts: BodyParts }> {
+  const { summary = "", review, issue } = pullRequest;
+  const message =
+    typeof squash === "string"
+      ? squash
+      : await git.messages(repository, "--reverse", `${change.base}..${change.commit}`);
+  const [subject = "", ...rest] = `${pullRequest.title ?? ""}\n${message}`.trim().split("\n");
+  const isTested = described?.base === change.base && described.tree === (await git.treeOf(repository, change.commit));
+  const quoted = (text: string): string => text.trim() && text.trim().replaceAll(/^/gm, "> ");
+  const parts = {
+    summary: [rest.join("\n").trim(), quoted(summary)].filter(Boolean).join("\n\n") || subject,
+    evidence: ["```text", ...(isTested ? described.lines : ["Tests: NOT RUN"]), "```"].join("\n"),
+    review:
+      review &&
+      `The reviewing agent ${review.approved ? "approved" : "ASKED FOR CHANGES"}.\n\n${quoted(review.feedback)}`.trim(),
+    issue: issue && (forge?.has(issue) === false ? `See ${issue.url}` : `Closes #${issue.number}`),
+  };
+  return { title: subject.length > MAX_TITLE ? `${subject.slice(0, MAX_TITLE).toWellFormed()}…` : subject, parts };
+}
+
+/** `gh` also knows remotes whose URL does not name the forge, such as an alias in SSH's settings. */
+async function openWithGh(
+  { tools: { git, remotes } }: Worktrees,
+  { repository, branch }: WorktreeRecord,
+  upstream: Upstream,
+  { title, body, signal }: { title: string; body: string; signal: AbortSignal },
+): Promise<string | undefined> {
+  if (remotes.isShared(repository)) return undefined;
+  const gh = (args: string[], head: string, input = ""): Promise<string | undefined> =>
+    git.program(repository, ["gh", "pr", ...args, `--head=${head}`, `--base=${upstream.base}`], {
+      ...remotes.login,
+      input,
+      signal,
+    });
+  const listed = await gh(["list", "--state=open", "--json=url", "--jq=.[].url"], branch).catch(unlessGitFails);
+  const owner = addressOf(upstream.pushUrl)?.owner;
+  const head = owner === undefined || owner === addressOf(upstream.url)?.owner ? branch : `${owner}:${branch}`;
+  const output = listed === "" ? await gh(["create", `--title=${title}`, "--body-file=-"], head, body) : listed;
+  return output?.split("\n").at(-1);
+}

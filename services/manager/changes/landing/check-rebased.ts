@@ -1,0 +1,65 @@
+/** Tests a change again after landing has rebased it in a temporary worktree. */
+import type { CheckStatus } from "../../../../shared/changes/contract/evidence.ts";
+import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { type FullRun, hasPassed, runCheck } from "../evidence/check.ts";
+import { type Tools, addCheckout, discardCheckout } from "../worktrees/checkouts.ts";
+import { doubtLostTests } from "../evidence/compare-runs.ts";
+import { prepareCheckout } from "../setup/prepare.ts";
+import type { Copy } from "../../sandbox/worktree.ts";
+import type { Preparation, WorktreeRecord } from "../worktrees/records.ts";
+
+const STREAM_CHARACTERS = 8000;
+
+type Request = {
+  readonly record: WorktreeRecord;
+  /** The change's commit before the rebase. */
+  readonly commit: string;
+  /** The commit that it was rebased onto. */
+  readonly tip: string;
+  readonly check: string;
+  readonly signal: AbortSignal;
+};
+
+/** Returns the status of the tests, or why the change must not land. It may leave the checkout at another commit. */
+export async function checkRebased(
+  tools: Tools,
+  checkout: Copy,
+  { record, commit, tip, check, signal }: Request,
+): Promise<{ readonly tests: CheckStatus } | { readonly problem: string }> {
+  const command = tools.commands.require(check);
+  const tree = await tools.git.treeOf(record.repository, commit);
+  const earlier = record.tested?.tree === tree && record.tested.check === check ? record.tested : undefined;
+  const onSetup = (preparation: Preparation): Copy => Object.assign(checkout, preparation);
+  const test = (): Promise<FullRun> =>
+    runCheck(tools, checkout, { command, signal, onSetup, streamCharacters: STREAM_CHARACTERS });
+
+  onSetup(await prepareCheckout(tools, checkout, { signal }));
+  if (checkout.dependencies === undefined && record.dependencies !== undefined)
+    return { problem: `the setup ${checkout.setup?.join("\n")}` };
+  let run = await test();
+  if (run.counts === undefined) run = doubtLostTests(earlier?.counts, run);
+  else if (run.status === "passed" && run.counts.skipped > 0) {
+    // Only the branch's own tests show whether the change is what skips them.
+    await discardCheckout(tools, checkout);
+    onSetup({ variables: undefined, copied: undefined, dependencies: undefined, builds: undefined });
+    await addCheckout(tools, checkout, ["--detach", tip]);
+    try {
+      onSetup(await prepareCheckout(tools, checkout, { signal }));
+      run = doubtLostTests((await test()).counts, run);
+    } catch (thrown) {
+      // The setup may work only with the change.
+      if (toCotalError(thrown).code !== ErrorCode.FailedPrecondition) throw thrown;
+      run = doubtLostTests(earlier?.counts, run);
+    }
+  }
+
+  const { status, reason, exitCode, output } = run;
+  if (!hasPassed(run)) {
+    const how = exitCode === undefined ? `failed: ${reason}` : `exited with ${exitCode}`;
+    return { problem: `the check ${how}\n${output}`.trim() };
+  }
+  // Whoever accepted the change did so with better evidence than this.
+  if (status === "unconfirmed" && (earlier?.status === "passed" || earlier?.status === "flaky"))
+    return { problem: `the result of the check is not confirmed: ${reason}\n${output}`.trim() };
+  return { tests: status };
+}

@@ -1,0 +1,292 @@
+/**
+ * Lands a change on the branch that its worktree started from, the target.
+ *
+ * Invariants
+ * 1. Only the commits from `base` to `commit` land, whatever has happened in the worktree since.
+ * 2. The target only moves forward, in one step, to a commit that is first stored in the worktree's record. A repeated
+ *    attempt that finds this commit on the target lands nothing.
+ * 3. A rebase and its check happen in a temporary worktree.
+ * 4. With `COTAL_MANAGER_REPOSITORY`, the target is the remote's branch, so commits of the local one are never pushed.
+ */
+import { join } from "node:path";
+import { pause } from "../../../../shared/core/async/wait.ts";
+import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import type { LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
+import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.ts";
+import { badRequest } from "../../../../shared/core/contract/errors.ts";
+import { type Tools, addCheckout, discardCheckout } from "../worktrees/checkouts.ts";
+import { fitPaths } from "../worktrees/diff.ts";
+import { type Git, GitError, withWorktreeList } from "../processes/git.ts";
+import { checkRebased } from "./check-rebased.ts";
+import type { Copy } from "../../sandbox/worktree.ts";
+import { signCommits } from "./signing.ts";
+import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
+import { openPullRequest } from "../forge/pull-request.ts";
+import { pushTarget } from "../forge/push.ts";
+import type { Landing, WorktreeRecord } from "../worktrees/records.ts";
+import type { Worktrees } from "../worktrees/worktrees.ts";
+
+/** How often landing starts again because something else moved the target meanwhile. */
+const MAX_ATTEMPTS = 5;
+/** An editor that refreshes its Git status locks the checkout's index for a moment. */
+const LOCK_RETRY = { attempts: 10, delayMs: 200 };
+const REBASE_SETTINGS = ["rebase.updateRefs=false", "rebase.autoSquash=false", "rerere.enabled=false"];
+
+export type LandRequest = LandArgs & {
+  readonly signal: AbortSignal;
+  /** The manager's instance id. */
+  readonly manager: string;
+  /** Whether agents have their own OS users. */
+  readonly isolatesAgents: boolean;
+};
+type Target = { readonly repository: string; readonly target: string };
+type Candidate = Pick<Landing, "as" | "tests">;
+
+const oneAtATime = createKeyedTaskQueue();
+
+const notLanded = (reason: LandResult["reason"], detail: string, paths?: readonly string[]): LandResult => {
+  const conflicts = paths && fitPaths(paths);
+  const omitted = (paths?.length ?? 0) - (conflicts?.length ?? 0);
+  return {
+    landed: false,
+    reason,
+    detail: omitted > 0 ? `${detail} (${omitted} paths are not listed)` : detail,
+    conflicts,
+  };
+};
+
+export async function land(worktrees: Worktrees, record: WorktreeRecord, request: LandRequest): Promise<LandResult> {
+  const { git, commands } = worktrees.tools;
+  const { repository, target } = record;
+  const { change, check, via } = request;
+  if (check !== undefined && via === "pr")
+    throw badRequest("a pull request is not rebased, so check would never run", "omit check or via");
+  if (request.pullRequest !== undefined && via !== "pr")
+    throw badRequest("pullRequest is set, but the change would land directly", 'add via: "pr"');
+  if (request.target !== undefined && request.target !== target)
+    throw badRequest(`the change would land on ${target}, and not on ${request.target}`, "start the task again");
+  // A misspelt name must fail now, and not only when the target has moved.
+  if (check !== undefined) commands.require(check);
+  if (!(await git.isAncestor(repository, change.base, change.commit)))
+    throw badRequest("the change's base is not an ancestor of its commit", "pass the result of diff unchanged");
+  if (await hasSameFiles(git, repository, change.base, change.commit))
+    return notLanded("no-changes", "the change is empty");
+  if (target === undefined) return notLanded("no-base", "the worktree started from a detached HEAD, not from a branch");
+  if (via === "pr") {
+    const makeCommit = (parents?: string[]): Promise<string> => commitToPush(git, record, request, parents);
+    return oneAtATime(record.path, () => openPullRequest(worktrees, { ...record, target }, request, makeCommit));
+  }
+  const result = await oneAtATime(`${repository}\0${target}`, () => landOn(worktrees, { ...record, target }, request));
+  if (result.landed) await worktrees.tryRelease(record);
+  return result;
+}
+
+/** With `parents`, the result is one commit on them. An earlier release stored what it pushed as `landing`. */
+async function commitToPush(
+  git: Git,
+  record: WorktreeRecord,
+  request: LandRequest,
+  parents?: string[],
+): Promise<string> {
+  const { repository, landing, published } = record;
+  const { base, commit } = request.change;
+  const earlier =
+    published === undefined && landing?.commit === commit && landing.isRebased === false ? landing.as : undefined;
+  return (
+    (earlier && (await git.commitOf(repository, earlier))) ??
+    signed(git, record, request, parents ?? base, await squashed(git, record, { ...request, parents }))
+  );
+}
+
+const signed = async (
+  git: Git,
+  record: WorktreeRecord,
+  request: LandRequest,
+  base: string | string[],
+  commit: string,
+): Promise<string> => (request.sign === false ? commit : signCommits(git, { ...record, ...request }, base, commit));
+
+async function landOn(
+  worktrees: Worktrees,
+  record: WorktreeRecord & Target,
+  request: LandRequest,
+): Promise<LandResult> {
+  const { tools, records } = worktrees;
+  const { repository, target } = record;
+  const { base, commit } = request.change;
+  const pushes = record.tracksRemote === true && tools.remotes.isShared(repository);
+  const upstream = pushes ? await tools.remotes.upstream(repository, target) : undefined;
+  const finish = ({ as, isRebased = as !== commit, tests }: Landing): LandResult => {
+    records.save(record, { landed: { commit, as, isRebased, tests }, landing: undefined, start: commit });
+    return {
+      landed: true,
+      commit: as,
+      ...(request.check !== undefined && { checked: isRebased }),
+      ...(tests && { tests }),
+      ...(upstream && { pushed: { remote: upstream.remote, branch: target } }),
+    };
+  };
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    request.signal.throwIfAborted();
+    const tip = await (upstream?.fetch() ?? tools.git.tipOf(repository, target));
+    if (tip === undefined) return notLanded("no-base", `the branch ${target} no longer exists`);
+    const { landing, landed } = records.get(record.path) ?? record;
+    for (const earlier of [landed, landing, { commit, as: commit }]) {
+      // Git may have collected a rebased commit that never landed.
+      const as = earlier?.commit === commit ? await tools.git.commitOf(repository, earlier.as) : undefined;
+      if (as !== undefined && (await tools.git.isAncestor(repository, as, tip)))
+        return finish({ ...earlier, commit, as });
+    }
+    const isRebased = tip !== base;
+    const unsigned: Candidate | LandResult = isRebased
+      ? await rebaseAndCheck(tools, record, tip, request)
+      : { as: await squashed(tools.git, record, request) };
+    if ("landed" in unsigned) return unsigned;
+    const as = await signed(tools.git, record, request, tip, unsigned.as);
+    const next = { commit, as, isRebased, tests: unsigned.tests };
+    request.signal.throwIfAborted();
+    records.save(record, { landing: next });
+    const outcome =
+      upstream === undefined
+        ? await fastForward(tools.git, record, tip, as)
+        : await pushTarget(worktrees, record, upstream, { commit: as, from: tip, signal: request.signal });
+    if (outcome === "done") return finish(next);
+    if (outcome !== "moved") return outcome;
+  }
+  return notLanded("base-moved", `${target} moved during each of ${MAX_ATTEMPTS} attempts`);
+}
+
+async function hasSameFiles(git: Git, repository: string, first: string, second: string): Promise<boolean> {
+  return (await git.query(repository, ["diff-tree", "-r", "--quiet", first, second])) !== undefined;
+}
+
+/** Returns the rebased commit, or why it cannot land. */
+async function rebaseAndCheck(
+  tools: Tools,
+  record: WorktreeRecord & Target,
+  tip: string,
+  request: LandRequest,
+): Promise<Candidate | LandResult> {
+  const { repository, target, sandbox, shell } = record;
+  const { change, check, signal, manager } = request;
+  const { git } = tools;
+  // No worktree's name has a `+`. Some tools skip a directory whose name starts with a dot.
+  const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
+  const checkout: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };
+  const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
+  // An interrupted attempt leaves the directory behind.
+  await discardCheckout(tools, checkout);
+  try {
+    tools.copies.add(checkout);
+    await addCheckout(tools, checkout, ["--detach", await squashed(git, record, request, "or-merges")]);
+    try {
+      await git.run(checkout.path, ["rebase", "--quiet", "--merge", "--onto", tip, change.base], { settings });
+    } catch (thrown) {
+      const paths = await git.list(checkout.path, ["diff", "-z", "--name-only", "--diff-filter=U"]);
+      if (paths.length === 0) throw thrown;
+      return notLanded("conflict", `the change conflicts with newer commits of ${target}`, paths);
+    }
+    const rebased = await git.run(checkout.path, ["rev-parse", "HEAD"]);
+    if (await hasSameFiles(git, repository, tip, rebased))
+      return notLanded("no-changes", `${target} already has these changes`);
+    if (check === undefined) return { as: rebased };
+    const result = await checkRebased(tools, checkout, { record, commit: change.commit, tip, check, signal });
+    if ("tests" in result) return { as: rebased, ...result };
+    return notLanded("check-failed", `after the rebase onto ${target}, ${result.problem}`);
+  } finally {
+    tools.copies.delete(checkout);
+    await discardCheckout(tools, checkout);
+  }
+}
+
+/**
+ * Returns the change's commit, or with `squash` one commit with the same files. A rebase drops merge commits, and with
+ * them how their conflicts were resolved, so `or-merges` makes one commit of such a change too.
+ */
+async function squashed(
+  git: Git,
+  { repository }: WorktreeRecord,
+  {
+    change: { base, commit },
+    squash = false,
+    author,
+    parents,
+  }: LandRequest & { readonly parents?: string[] | undefined },
+  also?: "or-merges",
+): Promise<string> {
+  const range = `${base}..${commit}`;
+  const commits = (await git.run(repository, ["rev-list", "--parents", range])).split("\n");
+  const hasMerges = also !== undefined && commits.some((line) => line.split(" ").length > 2);
+  const isRewritten = typeof squash === "string" || (author ?? parents) !== undefined;
+  if (!isRewritten && (commits.length === 1 || !(squash || hasMerges))) return commit;
+  const message =
+    typeof squash === "string" ? squash : await git.messages(repository, "--reverse", "--no-merges", range);
+  const [name = "", email = ""] = (
+    await git.run(repository, ["log", "--no-show-signature", "-1", "--format=%an%n%ae", commit, "--"])
+  ).split("\n");
+  const options = {
+    settings: await git.identity(repository),
+    env: { GIT_AUTHOR_NAME: author?.name ?? name, GIT_AUTHOR_EMAIL: author?.email ?? email },
+  };
+  return git.run(
+    repository,
+    ["commit-tree", ...(parents ?? [base]).flatMap((parent) => ["-p", parent]), `${commit}^{tree}`],
+    {
+      ...options,
+      input: `${message.trim()}\n`,
+    },
+  );
+}
+
+/** Moves the target from `from` to its descendant `to`, with the files of the checkout that has the target, if any. */
+async function fastForward(
+  git: Git,
+  { repository, target }: Target,
+  from: string,
+  to: string,
+): Promise<"done" | "moved" | LandResult> {
+  const dirty = (checkout: string, paths?: string[]): LandResult =>
+    notLanded("dirty-checkout", `landing would overwrite uncommitted work in ${checkout}`, paths);
+  for (let attempt = 1; ; attempt += 1) {
+    const checkout = await checkoutOf(git, repository, target);
+    const deleted = checkout === undefined ? [] : await deletedAndChanged(git, checkout, from, to);
+    if ((await git.tipOf(repository, target)) !== from) return "moved";
+    if (checkout !== undefined && deleted.length > 0) return dirty(checkout, deleted);
+    try {
+      // Unlike `update-ref`, `fetch` refuses a branch that is being rebased or bisected.
+      const fetch = ["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", ".", `${to}:refs/heads/${target}`];
+      const merge = ["merge", "--quiet", "--ff-only", "--no-autostash", "--no-overwrite-ignore", to];
+      // A setting such as `--squash` would leave the branch where it is.
+      const settings = ["core.quotePath=false", `branch.${target}.mergeOptions=`];
+      await (checkout === undefined
+        ? withWorktreeList(() => git.run(repository, fetch))
+        : git.run(checkout, merge, { settings }));
+    } catch (thrown) {
+      if (!(thrown instanceof GitError)) throw thrown;
+      const { output } = thrown;
+      if ((await git.tipOf(repository, target)) !== from) return "moved";
+      if (/would be (?:overwritten|removed)|would lose untracked/.test(output))
+        return dirty(checkout ?? repository, output.match(/(?<=^\t).+/gm) ?? undefined);
+      if (/not concluded|unmerged files|refusing to fetch into/.test(output))
+        return notLanded("dirty-checkout", `a merge, rebase or similar operation on ${target} is unfinished`);
+      if (!output.includes(".lock") || attempt === LOCK_RETRY.attempts) throw thrown;
+      await pause(LOCK_RETRY.delayMs, undefined);
+      continue;
+    }
+    return (await git.tipOf(repository, target)) === to ? "done" : "moved";
+  }
+}
+
+/** Returns the directory in which a branch is checked out. */
+async function checkoutOf(git: Git, repository: string, branch: string): Promise<string | undefined> {
+  const query = ["for-each-ref", "--format=%(worktreepath)", `refs/heads/${branch}`];
+  return (await withWorktreeList(() => git.run(repository, query))) || undefined;
+}
+
+/** Lists the changed files that the user has deleted. Git would restore them without asking. */
+async function deletedAndChanged(git: Git, checkout: string, from: string, to: string): Promise<string[]> {
+  const deleted = new Set(await git.list(checkout, ["ls-files", "-z", "--deleted"]));
+  if (deleted.size === 0) return [];
+  const changed = await git.list(checkout, ["diff-tree", "-r", "-z", "--name-only", "--diff-filter=d", from, to]);
+  return changed.filter((path) => deleted.has(path));
+}

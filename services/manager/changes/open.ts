@@ -1,0 +1,50 @@
+/** Opens a manager's workspace, with its worktrees, commands and jobs. */
+import { join } from "node:path";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import type { AgentUsers } from "../host/users.ts";
+import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
+import type { Tools } from "./worktrees/checkouts.ts";
+import { createCommands } from "./processes/commands.ts";
+import type { Telemetry } from "../telemetry.ts";
+import { Remotes } from "./forge/remotes.ts";
+import type { ForgeSettings } from "./forge/settings.ts";
+import { Git } from "./processes/git.ts";
+import { type Jobs, openJobs } from "./jobs.ts";
+import { processRunner } from "./processes/processes.ts";
+import { readShell } from "../../../shared/changes/setup/shell.ts";
+import { worktreeRecords } from "./worktrees/records.ts";
+import { Worktrees } from "./worktrees/worktrees.ts";
+import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
+import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
+
+export type WorkspaceSettings = ForgeSettings & {
+  readonly data: string;
+  readonly workspace: string;
+  readonly personas: string;
+  /** The directory for worktrees. */
+  readonly worktreeRoot: string;
+  readonly users: AgentUsers | undefined;
+  readonly closing: AbortSignal;
+  readonly log: Log;
+  readonly telemetry?: Telemetry;
+};
+
+export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees: Worktrees; readonly jobs: Jobs } {
+  const { data, workspace, users, closing, log } = settings;
+  const records = worktreeRecords(join(data, "worktrees"), closing, log);
+  const copies = new Set<Copy>();
+  const run = withSandboxes(processRunner(join(data, "processes"), settings), settings, records, copies);
+  const commands = createCommands(commandFiles(settings, users !== undefined), run, (name) =>
+    installedCommandFile(data, name),
+  );
+  const root = realPath(settings.worktreeRoot);
+  const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);
+  const git = new Git(run, root);
+  const onRequest = settings.telemetry?.forgeAnswered;
+  const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
+  const tools = { git, remotes, commands, workspace, data, root, shellOf, copies };
+  return {
+    worktrees: new Worktrees(tools, records, log),
+    jobs: openJobs(join(data, "jobs"), closing, log),
+  };
+}

@@ -1,0 +1,228 @@
+/** Implements the operations of `../host-api.ts` that use this manager's workspace. */
+import { existsSync } from "node:fs";
+import {
+  Change,
+  type ExecArgs,
+  type ExecResult,
+  type WorktreeInfo,
+  type WorktreeRef,
+} from "../../../shared/changes/contract/workspace.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
+import { noWorktreeError } from "../errors.ts";
+import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
+import type { HostContext } from "../host/context.ts";
+import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
+import { hasPassed } from "./evidence/check.ts";
+import { commandDirectory } from "./worktrees/checkouts.ts";
+import { diff, readPatch } from "./worktrees/diff.ts";
+import { checkAccess, watchRepository } from "./forge/access.ts";
+import { awaitFeedback } from "./forge/feedback.ts";
+import { comment, listIssues } from "./forge/issues.ts";
+import type { Job } from "./jobs.ts";
+import { land } from "./landing/land.ts";
+import type { Worktree, WorktreeRecord } from "./worktrees/records.ts";
+import type { Creator } from "./worktrees/worktrees.ts";
+import { type SandboxLimits, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { personaDirectory } from "../personas/defined.ts";
+import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
+
+type Context = Pick<
+  HostContext,
+  "worktrees" | "jobs" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
+> & { readonly catalog: Pick<HostContext["catalog"], "load"> };
+type Operations = Pick<
+  HostApi,
+  "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
+>;
+
+/** Returns the sandbox for a command of this run in the workspace itself, if it needs one. */
+type SandboxFor = (run: string | undefined) => SandboxLimits | undefined;
+
+/** Also starts the workspace's clean-up. `hasRun` says whether this manager has agents of a workflow run. */
+export function workspaceOperations(
+  context: Context,
+  hasRun: (run: string) => boolean,
+  sandboxFor?: SandboxFor,
+): Operations {
+  const { worktrees, jobs, executor } = context;
+  void worktrees.recover();
+  void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
+  void watchRepository(worktrees.tools, context);
+  return {
+    offerJob: async (request) => {
+      const { step, owner } = request;
+      const ref = worktreeOf(step);
+      if (ref !== undefined && findRecord(context, owner, ref) !== undefined) return "has-worktree";
+      // These throw if this manager cannot perform the step.
+      if (step.kind === "exec") worktrees.tools.commands.require(step.args.command);
+      if (step.kind === "diff" && step.args.check !== undefined) worktrees.tools.commands.require(step.args.check);
+      if (ref !== undefined) await planWorktree(context, request, ref);
+      if (step.kind !== "exec" && step.kind !== "diff") {
+        if (worktrees.tools.remotes.settings.repository !== undefined) return "has-run";
+        await repositoryOf(context, request);
+        return "able";
+      }
+      const { run } = step.args;
+      return run !== undefined && hasRun(run) ? "has-run" : "able";
+    },
+    job: ({ jobId, ...request }) =>
+      jobs.advance(
+        jobId,
+        (job) => perform(context, request, job, sandboxFor),
+        (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
+      ),
+    cancelJob: ({ jobId }) => jobs.cancel(jobId),
+    patch: ({ owner, ...args }) => {
+      const record = findRecord(context, owner, args.change);
+      return record === undefined ? null : readPatch(worktrees.tools.git, record.repository, args);
+    },
+    worktrees: ({ owner }) =>
+      worktrees.records
+        .all()
+        .filter((record) => record.owner === owner && record.state !== "deleted")
+        .map(({ name, run, branch, target, path, createdAt }): WorktreeInfo => {
+          const place = { path: existsSync(path) ? path : undefined, manager: executor.instanceId };
+          return { worktree: name, run, branch, target, ...place, inUse: worktrees.isInUse(path), createdAt };
+        }),
+    removeWorktree: ({ owner, ...ref }) => worktrees.remove(requireRecord(context, owner, ref)),
+    adoptWorktree: ({ owner, fork, ...ref }) => {
+      const record = findRecord(context, owner, ref);
+      if (record !== undefined && !record.forks.includes(fork))
+        worktrees.records.save(record, { forks: [...record.forks, fork] });
+      return record !== undefined;
+    },
+  };
+}
+
+function resultLabel(outcome: JobOutcome): "ok" | "rejected" | "error" {
+  if (outcome.state !== "succeeded") return "error";
+  const { tests, refusal } = Change.safeParse(outcome.data).data?.evidence ?? {};
+  if (refusal !== undefined || (tests !== undefined && !hasPassed(tests.after ?? tests.before))) return "rejected";
+  return isObject(outcome.data) && (outcome.data["ok"] ?? outcome.data["landed"]) === false ? "rejected" : "ok";
+}
+
+function findRecord({ worktrees }: Context, owner: string, ref: WorktreeRef): WorktreeRecord | undefined {
+  const all = worktrees.records.find(ref);
+  // Any owner's agent may work in a worktree that belongs to no run.
+  const usable = all.filter((record) => record.run === undefined || record.owner === owner);
+  const existing = usable.filter(({ state }) => state !== "deleted");
+  if (existing.length < 2) return existing[0] ?? usable[0];
+  const message = `${existing.length} repositories have a worktree named ${ref.worktree}`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "give the worktrees different names");
+}
+
+function requireRecord(context: Context, owner: string, ref: WorktreeRef): WorktreeRecord {
+  const record = findRecord(context, owner, ref);
+  if (record === undefined) throw noWorktreeError(ref);
+  return record;
+}
+
+/** Applies the option `from`. Another worktree's own branch is never fetched or pushed. */
+function targetOf(context: Context, owner: string, step: JobRequest["step"]): Pick<Creator, "target" | "tracksRemote"> {
+  const from = step.kind === "diff" ? step.args.from : undefined;
+  if (from === undefined) return {};
+  const { branch, target, tracksRemote } = requireRecord(context, owner, from);
+  if (from.use === "branch") return { target: branch, tracksRemote: undefined };
+  if (target !== undefined) return { target, tracksRemote };
+  const message = `the worktree ${from.worktree} started from a detached HEAD`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "switch to a branch, and start again");
+}
+
+/** Returns the worktree of a step, and the settings with which it is created if necessary. */
+async function planWorktree(
+  context: Context,
+  { owner, mayCreate, step }: JobRequest,
+  ref: WorktreeRef,
+): Promise<[Worktree, Creator]> {
+  const { worktrees, workspace, catalog, users } = context;
+  const record = mayCreate ? findRecord(context, owner, ref) : requireRecord(context, owner, ref);
+  const name = step.kind === "diff" ? step.args.persona : undefined;
+  const loaded = name === undefined ? undefined : await catalog.load(owner, name);
+  const sandbox = loaded && sandboxOf(loaded.persona);
+  if (sandbox !== undefined) requireBubblewrap({ env: process.env, hasOwnHome: users !== undefined });
+  const creator = {
+    owner,
+    run: ref.run,
+    sandbox,
+    tracksRemote: step.kind === "diff" && step.args.via === "pr" ? true : undefined,
+    shell: name === undefined ? undefined : worktrees.tools.shellOf(name),
+    ...targetOf(context, owner, step),
+  };
+  if (record !== undefined && record.state !== "deleted") return [record, creator];
+  if (!mayCreate) throw noWorktreeError(ref);
+  const directory = record?.repository ?? (loaded === undefined ? workspace : personaDirectory(workspace, loaded));
+  return [(await worktrees.plan(directory, ref.worktree, ref.run, sandbox)).worktree, creator];
+}
+
+/** Returns the repository that a step without a worktree is about. Throws if this manager has none. */
+async function repositoryOf({ worktrees, workspace, catalog }: Context, { owner, step }: JobRequest): Promise<string> {
+  const persona = step.kind === "repository" ? step.args.persona : undefined;
+  const directory = persona === undefined ? workspace : personaDirectory(workspace, await catalog.load(owner, persona));
+  const { git, remotes } = worktrees.tools;
+  await remotes.prepare();
+  return git.run(directory, ["rev-parse", "--show-toplevel"], { next: "set COTAL_MANAGER_REPOSITORY" });
+}
+
+async function perform(context: Context, request: JobRequest, job: Job, sandboxFor?: SandboxFor): Promise<unknown> {
+  const { worktrees, executor, users } = context;
+  const { step, owner } = request;
+  const { signal } = job;
+  const inWorktree = async <T>(ref: WorktreeRef, task: (record: WorktreeRecord) => Promise<T>): Promise<T> =>
+    worktrees.use(...(await planWorktree(context, request, ref)), signal, task);
+  const isolatesAgents = users !== undefined;
+  // A wait for the forge must not outlive the space.
+  const untilClosed = (): AbortSignal => AbortSignal.any([signal, context.closing]);
+  switch (step.kind) {
+    case "repository":
+      return checkAccess(worktrees.tools, await repositoryOf(context, request), step.args, untilClosed());
+    case "feedback":
+      return awaitFeedback(worktrees, requireRecord(context, owner, step.args), step.args, untilClosed());
+    case "issues":
+      return listIssues(worktrees.tools, step.args, untilClosed());
+    case "comment":
+      return comment(worktrees.tools, step.args, untilClosed());
+    case "exec": {
+      const execIn = prepareExec(context, step.args, job);
+      const ref = worktreeOf(step);
+      if (ref === undefined) return execIn(context.workspace, sandboxFor?.(step.args.run));
+      return inWorktree(ref, (record) => execIn(commandDirectory(worktrees.tools, record)));
+    }
+    case "diff":
+      return inWorktree(step.args, async (record) => {
+        const change = await diff(worktrees, record, { ...step.args, signal, isolatesAgents });
+        // No agent will come whose end would remove the directory.
+        if (change.files.length === 0 && change.evidence?.tests?.before.status === "cannot-run")
+          await worktrees.tryRelease(record);
+        return change;
+      });
+    case "land": {
+      const host = {
+        signal: step.args.via === "pr" ? untilClosed() : signal,
+        manager: executor.instanceId,
+        isolatesAgents,
+      };
+      return land(worktrees, requireRecord(context, owner, step.args.change), { ...step.args, ...host });
+    }
+  }
+}
+
+/** Throws if the command must not run. Otherwise returns the function that runs it in a directory. */
+function prepareExec(
+  { worktrees }: Context,
+  request: ExecArgs,
+  job: Job,
+): (cwd: string, sandbox?: SandboxLimits) => Promise<ExecResult> {
+  const { commands } = worktrees.tools;
+  const { command: name, args, timeoutMs } = request;
+  if (job.wasStarted && commands.find(name)?.repeatable !== true) {
+    throw new UncertainOutcome(`the command ${name} was interrupted, and its outcome is unknown`, {
+      next: "check whether it took effect, or declare it repeatable in cotal.yaml",
+    });
+  }
+  const command = commands.require(name);
+  const input = request.input === undefined ? undefined : `${JSON.stringify(request.input)}\n`;
+  return (cwd, sandbox) =>
+    commands.run(command, cwd, { args, input, timeoutMs, sandbox, signal: job.signal, beforeStart: job.markStarted });
+}

@@ -1,0 +1,177 @@
+/** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
+import pLimit from "p-limit";
+import { OLD_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
+import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import { findExecutable } from "../../../../shared/agents/programs/find.ts";
+import { workspaceEnvironment } from "./environment.ts";
+import { endOf } from "./output.ts";
+import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
+
+/** Commits are signed separately, in `signing.ts`. */
+const SETTINGS = [
+  "core.fsmonitor=false",
+  "gc.auto=0",
+  "maintenance.auto=false",
+  "submodule.recurse=false",
+  "commit.gpgSign=false",
+];
+const IDENTITY_VARIABLES = [
+  "GIT_AUTHOR_NAME",
+  "GIT_AUTHOR_EMAIL",
+  "GIT_COMMITTER_NAME",
+  "GIT_COMMITTER_EMAIL",
+  "EMAIL",
+];
+const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
+const QUOTED_CHARACTERS = 700;
+
+/** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
+export const withWorktreeList = pLimit(1);
+
+export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile"> & {
+  /** Runs the repository's hooks. */
+  readonly hooks?: boolean;
+  readonly settings?: readonly string[];
+  /** Further variables of the manager's environment to pass on. */
+  readonly variables?: readonly string[];
+  /** Further variables, with their values. */
+  readonly env?: Readonly<Record<string, string>>;
+  readonly input?: string;
+  readonly signal?: AbortSignal | undefined;
+  /** Exit code 1 means "no" or "none" for this command, and is not an error. */
+  readonly isQuery?: boolean;
+  /** The advice in the error. */
+  readonly next?: string;
+};
+
+/** Git, or a program that works with it, failed. */
+export class GitError extends CotalError {
+  readonly output: string;
+
+  constructor(what: string, output: string, next = "fix the cause and repeat the step") {
+    super(ErrorCode.FailedPrecondition, `${what}: ${endOf(output, QUOTED_CHARACTERS)}`, { next });
+    this.output = output;
+  }
+}
+
+/** For `catch`: turns a failure of Git into `undefined`. */
+export function unlessGitFails(thrown: unknown): undefined {
+  if (!(thrown instanceof GitError)) throw thrown;
+}
+
+export class Git {
+  readonly #run: RunProcess;
+  readonly #root: string;
+
+  /** `root` is the directory for worktrees. */
+  constructor(run: RunProcess, root: string) {
+    this.#run = run;
+    this.#root = root;
+  }
+
+  /** Returns the output without its last line break. */
+  async run(cwd: string, args: readonly string[], options: GitOptions = {}): Promise<string> {
+    return (await this.#git(cwd, args, options)) ?? "";
+  }
+
+  /** Returns the entries of a command that has the option `-z`. */
+  async list(cwd: string, args: readonly string[], options: GitOptions = {}): Promise<string[]> {
+    return (await this.run(cwd, args, options)).split("\0").filter((entry) => entry !== "");
+  }
+
+  /** Returns `undefined` if the command exits with 1. */
+  query(cwd: string, args: readonly string[]): Promise<string | undefined> {
+    return this.#git(cwd, args, { isQuery: true });
+  }
+
+  /** Returns `undefined` if there is no such commit. */
+  commitOf(cwd: string, revision: string): Promise<string | undefined> {
+    return this.query(cwd, ["rev-parse", "--quiet", "--verify", `${revision}^{commit}`]);
+  }
+
+  async tipOf(cwd: string, branch: string | undefined): Promise<string | undefined> {
+    return branch && this.commitOf(cwd, `refs/heads/${branch}`);
+  }
+
+  /** Returns `undefined` if `HEAD` is detached. */
+  async currentBranch(cwd: string): Promise<string | undefined> {
+    return (await this.run(cwd, ["branch", "--show-current"])) || undefined;
+  }
+
+  /** Lists the untracked paths that Git ignores. An ignored directory is one entry, which ends with `/`. */
+  ignored(cwd: string): Promise<string[]> {
+    return this.list(cwd, ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]);
+  }
+
+  treeOf(cwd: string, commit: string): Promise<string> {
+    return this.run(cwd, ["rev-parse", "--verify", `${commit}^{tree}`]);
+  }
+
+  /** Returns the messages of the commits that `git log` selects with these arguments. */
+  async messages(cwd: string, ...selection: string[]): Promise<string> {
+    return (await this.run(cwd, ["log", "--no-show-signature", "--format=%B", ...selection, "--"])).trimEnd();
+  }
+
+  async isAncestor(cwd: string, ancestor: string, commit: string): Promise<boolean> {
+    return (await this.query(cwd, ["merge-base", "--is-ancestor", ancestor, commit])) !== undefined;
+  }
+
+  /** Returns the settings with which Git can commit, even if the user has configured no identity. */
+  async identity(cwd: string): Promise<readonly string[]> {
+    try {
+      await Promise.all(["AUTHOR", "COMMITTER"].map((role) => this.run(cwd, ["var", `GIT_${role}_IDENT`])));
+      return [];
+    } catch (thrown) {
+      if (thrown instanceof GitError) return FALLBACK_IDENTITY;
+      throw thrown;
+    }
+  }
+
+  /** Runs another program as Git's user. Returns `undefined` if it `isQuery` and exits with 1. */
+  async program(
+    cwd: string,
+    [file = "", ...args]: readonly string[],
+    { input, inputFile, outputFile, signal, variables = [], env: own, isQuery, next }: GitOptions = {},
+    label = file,
+  ): Promise<string | undefined> {
+    const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
+    const env = {
+      ...workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]),
+      // Some of Git's messages are parsed.
+      LANGUAGE: "en",
+      GIT_TERMINAL_PROMPT: "0",
+      // In a worktree that has lost its `.git` file, Git would otherwise work on a repository around it.
+      GIT_CEILING_DIRECTORIES: folderAt < 0 ? this.#root : `${cwd.slice(0, folderAt)}/${OLD_WORKTREE_FOLDER}`,
+      ...own,
+    };
+    const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: MAX_OUTPUT_BYTES };
+    const result = await this.#run({
+      kind: "git",
+      file,
+      args,
+      cwd,
+      env,
+      input,
+      inputFile,
+      outputFile,
+      signal,
+      ...limits,
+    });
+    const { exitCode, stopped, stdout, stderr } = result;
+    if (exitCode === 0) return stdout.text().replace(/\n$/, "");
+    if (exitCode === 1 && isQuery === true) return undefined;
+    const how = stopped === undefined ? "failed" : `was stopped (${stopped})`;
+    throw new GitError(`${label} ${how} in ${cwd}`, stderr.text() || stdout.text() || `exit code ${exitCode}`, next);
+  }
+
+  #git(cwd: string, args: readonly string[], options: GitOptions): Promise<string | undefined> {
+    return this.program(cwd, gitCommand(args, options), options, `git ${args[0]}`);
+  }
+}
+
+export function gitCommand(args: readonly string[], { hooks = false, settings = [] }: GitOptions): string[] {
+  const all = [...SETTINGS, ...(hooks ? [] : ["core.hooksPath=/dev/null"]), ...settings];
+  // A worktree's PATH can have directories that an agent writes.
+  const file = findExecutable("git", ".", process.env) ?? "git";
+  return [file, ...all.flatMap((each) => ["-c", each]), ...args];
+}

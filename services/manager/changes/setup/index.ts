@@ -1,0 +1,56 @@
+/** Prepares a worktree's dependencies, and checks that its tests use its own code. */
+import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
+import { cargo } from "./cargo.ts";
+import { digestFiles, trackedFiles } from "../../../../shared/changes/setup/files.ts";
+import { go } from "./go.ts";
+import { node } from "./node.ts";
+import { python } from "./python.ts";
+import { findReferences } from "./references.ts";
+import type { Setup, Site, Variables } from "../../../../shared/changes/setup/site.ts";
+
+export { copyFromCheckout, forgetSetup } from "./run.ts";
+
+const ECOSYSTEMS = [node, python, go, cargo];
+const MAX_LEAKS = 10;
+
+/** Runs the inferred setup. Safe to repeat, also after a kill. */
+export async function installDependencies(site: Site): Promise<Setup> {
+  const steps: string[] = [];
+  const variables: Record<string, string> = {};
+  for (const ecosystem of ECOSYSTEMS) {
+    const setup = await ecosystem.install(site);
+    steps.push(...(setup.steps ?? []));
+    Object.assign(variables, setup.variables);
+  }
+  return { steps, variables };
+}
+
+/** Returns the variables that a worktree needs before any setup, whether it is inferred or declared. */
+export async function cacheVariables(site: Site): Promise<Variables> {
+  const variables: Record<string, string> = {};
+  for (const ecosystem of ECOSYSTEMS) Object.assign(variables, await ecosystem.variables(site));
+  return variables;
+}
+
+/** Changes when the setup must be repeated. */
+export const dependencyDigest = (site: Site): string =>
+  digestFiles(
+    site.path,
+    ECOSYSTEMS.flatMap(({ files }) => trackedFiles(site, files)),
+  );
+
+/** Rebuilds what the tests load instead of the source. Returns the result of the command that failed, if any. */
+export async function buildBeforeCheck(site: Site): Promise<ExecResult | undefined> {
+  for (const ecosystem of ECOSYSTEMS) {
+    const failure = await ecosystem.build?.(site);
+    if (failure !== undefined) return failure;
+  }
+  return undefined;
+}
+
+/** Returns a sentence for each reason why the command may use a copy of the project other than the worktree's. */
+export async function findLeaks(site: Site, commandLine: readonly string[]): Promise<string[]> {
+  const leaks = findReferences(site, commandLine);
+  for (const ecosystem of ECOSYSTEMS) leaks.push(...((await ecosystem.leaks?.(site, commandLine)) ?? []));
+  return [...new Set(leaks)].slice(0, MAX_LEAKS);
+}

@@ -1,0 +1,53 @@
+/** Finds the places where a command, a project's settings or a tracked link names the user's checkout. */
+import { lstatSync } from "node:fs";
+import { basename, dirname, join, relative } from "node:path";
+import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isInCheckout, projectDirectories, readText, tryRealPath } from "../../../../shared/changes/setup/files.ts";
+import type { Site } from "../../../../shared/changes/setup/site.ts";
+
+const SETTINGS =
+  /^(?:go\.(?:mod|work)|Cargo\.toml|(?:GNUm|M|m)akefile|[Jj]ustfile|package\.json|pnpm-workspace\.yaml|tsconfig\.json|(?:jest|vite|vitest)\.config\.\w+|pyproject\.toml|setup\.cfg|(?:pytest|tox)\.ini|conftest\.py)$/;
+/** These take effect even if Git ignores them. */
+const LOCAL_SETTINGS = ["go.work", ".cargo/config.toml"];
+
+function namesCheckout(site: Site, text: string): boolean {
+  const home = site.shell["HOME"];
+  const inHome = home && isWithin(home, site.repository) ? relative(home, site.repository) : "";
+  const spellings = [
+    site.repository,
+    ...(inHome ? ["~", "$HOME", "${HOME}", "$(HOME)"].map((each) => `${each}/${inHome}`) : []),
+  ];
+  const code = text.replaceAll(site.path, "").replaceAll(/^[ \t]*(?:#|\/\/).*/gm, "");
+  return spellings.some((spelling) => {
+    const parts = code.replaceAll("file://", " ").split(spelling);
+    return parts
+      .slice(1)
+      .some((after, index) => !/[\w./)}-]/.test(parts[index]?.at(-1) ?? "") && !/^[\w.-]/.test(after));
+  });
+}
+
+function isLink(path: string): boolean {
+  try {
+    return lstatSync(path).isSymbolicLink();
+  } catch {
+    return false;
+  }
+}
+
+export function findReferences(site: Site, commandLine: readonly string[]): string[] {
+  const directories = new Set([".", ...projectDirectories(site, SETTINGS)]);
+  const settings = [
+    ...site.tracked.filter((path) => SETTINGS.test(basename(path)) && directories.has(dirname(path))),
+    ...[...directories].flatMap((directory) => LOCAL_SETTINGS.map((name) => join(directory, name))),
+  ];
+  const isLinkToCheckout = (path: string): boolean => isLink(path) && isInCheckout(site, tryRealPath(path) ?? path);
+  return [
+    ...(namesCheckout(site, commandLine.join(" ")) ? [`The command names your checkout, ${site.repository}.`] : []),
+    ...settings
+      .filter((path) => namesCheckout(site, readText(site.path, path)))
+      .map((path) => `${path} names your checkout, ${site.repository}.`),
+    ...site.tracked
+      .filter((path) => isLinkToCheckout(join(site.path, path)))
+      .map((path) => `${path} is a link into your checkout.`),
+  ];
+}

@@ -1,0 +1,88 @@
+/** The writes that all kinds of setup share. They go through `Site.run`, so that they have only an agent's rights. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
+import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import type { CopyRequest } from "../../runner/copy/main.ts";
+import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
+import { readText } from "../../../../shared/changes/setup/files.ts";
+import type { RunOptions, Site } from "../../../../shared/changes/setup/site.ts";
+
+const QUOTED_CHARACTERS = 1200;
+const MAX_RECORD_BYTES = 4096;
+
+export const DECLARE_SETUP = "declare the command setup in cotal.yaml";
+
+export function requireSuccess(result: ExecResult, what: string, next: string): ExecResult {
+  if (result.ok) return result;
+  const output = `${result.stdout}\n${result.stderr}`.trim().slice(-QUOTED_CHARACTERS);
+  const reason = result.stopped ?? `exit code ${result.exitCode}`;
+  const message = `cannot prepare the worktree: ${what} failed (${reason})\n${output}`;
+  throw new CotalError(ErrorCode.FailedPrecondition, message, { next });
+}
+
+export const tryCopy = (site: Site, request: CopyRequest, options?: RunOptions): Promise<ExecResult> =>
+  site.run([process.execPath, runnerProgram("copy/main")], {
+    ...options,
+    input: JSON.stringify(request),
+    variables: { NODE_OPTIONS: "" },
+  });
+
+export async function copy(site: Site, request: CopyRequest): Promise<void> {
+  if (request.paths.length === 0) return;
+  const next = "check that the files are readable and that the disk has room";
+  requireSuccess(await tryCopy(site, request), `copying files from ${request.from}`, next);
+}
+
+/** Copies ignored files or directories, given from the root, into the worktree. */
+export const copyFromCheckout = (site: Site, paths: readonly string[]): Promise<void> =>
+  copy(site, { from: site.repository, to: site.path, paths });
+
+export async function runScript(site: Site, script: string, args: readonly string[], input = ""): Promise<void> {
+  const result = await site.run(["sh", "-ec", script, "sh", ...args], { cwd: site.path, input });
+  requireSuccess(result, "writing files", "check that the disk has room");
+}
+
+/** Makes Git ignore those of the directories that exist, even if the project does not. */
+export const ignoreDirectories = (site: Site, paths: readonly string[]): Promise<void> =>
+  runScript(site, 'for d; do [ ! -d "$d" ] || [ -e "$d/.gitignore" ] || echo "*" > "$d/.gitignore"; done', paths);
+
+/** Runs `work`, which must start from nothing, unless its last run was complete, had this `key` and is not lost. */
+export async function once(
+  site: Site,
+  name: string,
+  key: string,
+  work: () => Promise<string[]>,
+  isLost = false,
+): Promise<string[]> {
+  const file = `${name}.done`;
+  const [last, ...lastSteps] = readText(site.scratch, file, MAX_RECORD_BYTES).split("\n");
+  if (last === key && !isLost) return lastSteps;
+  if (last !== "") await runScript(site, 'rm -f "$1"', [join(site.scratch, file)]);
+  const steps = await work();
+  await runScript(site, 'mkdir -p "$1"; cat > "$1/$2"', [site.scratch, file], [key, ...steps].join("\n"));
+  return steps;
+}
+
+/** Returns those of the paths that Git ignores in the worktree. That of a missing directory must end with a slash. */
+export async function ignoredAmong(site: Site, paths: readonly string[]): Promise<string[]> {
+  if (paths.length === 0) return [];
+  const input = paths.map((path) => `${path}\0`).join("");
+  const { stdout } = await site.run(["git", "check-ignore", "-z", "--stdin"], { cwd: site.path, input });
+  return stdout.split("\0").filter((path) => paths.includes(path));
+}
+
+/** Copies those of the paths that the checkout has and Git ignores, the first time only. Returns the step. */
+export async function copyIgnored(site: Site, name: string, paths: readonly string[]): Promise<string[]> {
+  const tracked = new Set(site.tracked);
+  const present = paths.filter((path) => !tracked.has(path) && existsSync(join(site.repository, path)));
+  if (present.length === 0) return [];
+  return once(site, name, "copied", async () => {
+    const ignored = await ignoredAmong(site, present);
+    await copyFromCheckout(site, ignored);
+    return ignored.length === 0 ? [] : [`Copied ${ignored.join(", ").slice(0, 200)} from your checkout`];
+  });
+}
+
+/** Makes each `once` run again. */
+export const forgetSetup = (site: Site): Promise<void> => runScript(site, 'rm -f "$1"/*.done', [site.scratch]);

@@ -1,0 +1,156 @@
+/** Creates, resets and deletes the directory of a Git worktree. */
+import { existsSync, realpathSync } from "node:fs";
+import { dirname, join, relative } from "node:path";
+import { CHECKOUT_FILE, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { isWithin, realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { commonDirectory, ownGitDirectory } from "../../sandbox/repository.ts";
+import type { Commands } from "../processes/commands.ts";
+import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
+import { type Git, GitError, withWorktreeList } from "../processes/git.ts";
+import type { Remotes } from "../forge/remotes.ts";
+import type { Shell } from "../../../../shared/changes/setup/shell.ts";
+import type { Worktree, WorktreeRecord } from "./records.ts";
+import type { Copy } from "../../sandbox/worktree.ts";
+
+export type Checkout = Pick<Worktree, "repository" | "path">;
+/** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */
+export type Tools = {
+  readonly git: Git;
+  readonly remotes: Remotes;
+  readonly commands: Commands;
+  readonly workspace: string;
+  readonly data: string;
+  readonly root: string;
+  readonly shellOf: (persona: string) => Shell | undefined;
+  /** The temporary checkouts that exist now. */
+  readonly copies: Set<Copy>;
+};
+
+const CHOOSE_ROOT = "set COTAL_MANAGER_WORKTREES to a writable directory outside the repository, and restart the space";
+
+/** Returns what `cotal doctor` reports about the directory for worktrees. */
+export function rootProblems({ workspace, root }: Tools): { message: string; next: string }[] {
+  if (!existsSync(join(workspace, ".git")) || !isWithin(realPath(workspace), root)) return [];
+  return [
+    {
+      message: `worktrees are created inside the repository, in ${root}, so their tests cannot be confirmed`,
+      next: CHOOSE_ROOT,
+    },
+  ];
+}
+
+/** Returns the directory of a checkout that corresponds to the workspace, where commands run. */
+export function commandDirectory({ workspace }: Tools, { repository, path }: Checkout): string {
+  const subdirectory = relative(repository, realpathSync(workspace));
+  return subdirectory.split("/")[0] === ".." ? path : join(path, subdirectory);
+}
+
+/** `what` is the rest of the arguments of `git worktree add`. */
+export async function addCheckout({ git }: Tools, { repository, path }: Checkout, what: string[]): Promise<void> {
+  const folder = dirname(path);
+  // Git's user writes the file, because agents could replace a directory of the path with a link.
+  const create = `mkdir -p "$1" && echo "*" > "$1/.gitignore" && printf %s "$2" > "$1/${CHECKOUT_FILE}"`;
+  if (!existsSync(join(folder, CHECKOUT_FILE)))
+    await git.program(
+      repository,
+      ["sh", "-c", create, "sh", folder, repository],
+      { next: CHOOSE_ROOT },
+      "creating the directory for worktrees",
+    );
+  await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
+  await adaptGitDirectory(git, { repository, path });
+  await discardChanges(git, path);
+}
+
+/** Changes a new worktree's own Git directory, where it must differ from the one that Git made. */
+async function adaptGitDirectory(git: Git, { repository, path }: Checkout): Promise<void> {
+  const own = ownGitDirectory(path);
+  const keys = join(commonDirectory(repository), "git-crypt");
+  if (existsSync(keys)) await git.program(repository, ["ln", "-s", keys, join(own, "git-crypt")]);
+  // The tests may need any file. A partial clone stays sparse, because it would have to download them all.
+  const patterns = join(own, "info/sparse-checkout");
+  if (existsSync(patterns) && (await git.query(repository, ["config", "--get-regexp", "promisor$"])) === undefined)
+    await git.program(repository, ["sh", "-c", 'echo "/*" > "$1"', "sh", patterns]);
+}
+
+export async function discardChanges(git: Git, path: string, commit = "HEAD"): Promise<void> {
+  await git.run(path, ["reset", "--quiet", "--hard", commit]);
+}
+
+/**
+ * Puts the worktree's branch and files at a commit. Ignored files and those of its preparation stay. Returns the other
+ * untracked files and directories, which it deletes.
+ */
+export async function restoreCheckout(git: Git, record: WorktreeRecord, commit: string): Promise<string[]> {
+  const { repository, path, branch } = record;
+  await git.run(path, ["symbolic-ref", "HEAD", `refs/heads/${branch}`]);
+  await discardChanges(git, path, commit);
+  if (existsSync(join(path, ".gitmodules"))) {
+    await git.run(path, ["submodule", "--quiet", "foreach", "--recursive", "git reset -q --hard && git clean -qfd"]);
+    await addSubmodules(git, repository, path);
+  }
+  const others = ["ls-files", "-z", "--others", "--exclude-standard"];
+  const findCopied = entryFinder(record.copied);
+  const files = (await git.list(path, others)).filter((file) => findCopied(file) === undefined);
+  if (files.length === 0) return [];
+  const findEntry = entryFinder(await git.list(path, [...others, "--directory"]));
+  await git.program(path, ["xargs", "-0", "rm", "-rf", "--"], { input: files.join("\0") });
+  return [...new Set(files.map((file) => findEntry(file) ?? file))];
+}
+
+/** A sandbox can change loose objects but not packs, and Git prefers the packed copy of an object. */
+export async function packObjects(git: Git, repository: string): Promise<void> {
+  await withWorktreeList(() => git.run(repository, ["repack", "--quiet", "-n", "--no-write-bitmap-index"]));
+}
+
+/** Deletes the directory, whatever it contains. */
+export async function discardCheckout({ git }: Tools, { repository, path }: Checkout): Promise<void> {
+  const paths = [path, scratchOf(path)].filter((each) => existsSync(each));
+  // Go makes the directories of its module cache read-only.
+  const remove = 'rm -rf "$@" 2>/dev/null || { chmod -R u+w "$@" 2>/dev/null; rm -rf "$@"; }';
+  if (paths.length > 0) await git.program(repository, ["sh", "-c", remove, "sh", ...paths], {}, "rm");
+  // Git still lists a worktree whose directory was deleted, and would refuse to add it again.
+  await withWorktreeList(() => git.run(repository, ["worktree", "remove", "--force", "--force", path])).catch(
+    (thrown: unknown) => {
+      if (!(thrown instanceof GitError)) throw thrown;
+    },
+  );
+}
+
+/** Clones the submodules that are checked out in `source` from there, which needs no network and no credentials. */
+export async function addSubmodules(git: Git, source: string, destination: string): Promise<void> {
+  if (!existsSync(join(destination, ".gitmodules"))) return;
+  const query = ["config", "-z", "--file", ".gitmodules", "--get-regexp", String.raw`^submodule\..*\.path$`];
+  for (const entry of await git.list(destination, query, { isQuery: true })) {
+    const [key = "", path = ""] = entry.split("\n");
+    if (!existsSync(join(source, path, ".git")) || !existsSync(join(destination, path))) continue;
+    const section = key.slice(0, -".path".length);
+    const settings = ["protocol.file.allow=always", `${section}.url=${join(source, path)}`, `${section}.active=true`];
+    await git.run(destination, ["submodule", "--quiet", "update", "--checkout", "--", path], { settings });
+    await addSubmodules(git, join(source, path), join(destination, path));
+  }
+}
+
+/** Whether all work in the directory is committed. What tools can create again is not work. */
+export async function isCommitted(
+  git: Git,
+  record: Checkout & Pick<WorktreeRecord, "copied" | "outputs">,
+  ignored: "count" | "skip",
+): Promise<boolean> {
+  const { path } = record;
+  const status = ["status", "--porcelain", "-z", "--untracked-files=all", "--ignore-submodules=none"];
+  const findExtra = extraFinder(record);
+  const isWork = (entry: string): boolean =>
+    !/^[?!]/.test(entry) ||
+    findExtra(entry.slice(3)) === undefined ||
+    // The agent may have edited a copied file, such as `.env`.
+    (ignored === "count" && toolDirectoryOf(entry.slice(3)) === undefined);
+  if ((await git.list(path, [...status, ...(ignored === "count" ? ["--ignored=matching"] : [])])).some(isWork))
+    return false;
+  // A commit that was made in a submodule exists only in this worktree. The command fails for a nested repository.
+  const unpushed = "git rev-list --max-count=1 HEAD --branches --not --remotes";
+  return git.run(path, ["submodule", "--quiet", "foreach", "--recursive", unpushed]).then(
+    (commits) => commits === "",
+    () => false,
+  );
+}

@@ -1,0 +1,43 @@
+/** The environment of the agents, commands and hooks in a worktree. None of its search paths leads to the checkout. */
+import { delimiter, isAbsolute, join, relative } from "node:path";
+import { isToolchainVariable } from "../../../../shared/agents/programs/environment.ts";
+import { isWithin, realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import type { Variables } from "../../../../shared/changes/setup/site.ts";
+import type { WorktreeRecord } from "./records.ts";
+
+export type WorktreeSettings = Pick<WorktreeRecord, "repository" | "path" | "shell" | "variables">;
+
+/** Returns what an agent's runner needs of a record. That excludes the user's means of signing. */
+export function settingsOf({ repository, path, shell, variables }: WorktreeRecord): WorktreeSettings {
+  return { repository, path, shell: shell && { ...shell, signing: {} }, variables };
+}
+
+/** Returns `env` as the user's shell has it, if the worktree was created for one. */
+export function shellEnvironment(env: NodeJS.ProcessEnv, { shell }: Pick<WorktreeSettings, "shell">): Variables {
+  const kept = Object.entries(env).flatMap(([name, value]) =>
+    value === undefined || (shell !== undefined && isToolchainVariable(name)) ? [] : [[name, value] as const],
+  );
+  return { ...Object.fromEntries(kept), ...shell?.variables };
+}
+
+/** `PATH` of `more` comes before that of `env`. Its other variables replace those of `env`, or if empty remove them. */
+export function withVariables(env: NodeJS.ProcessEnv, more: Variables = {}): Variables {
+  const path = [more["PATH"], env["PATH"]].filter(Boolean).join(delimiter);
+  const all = Object.entries({ ...env, ...more, PATH: path });
+  return Object.fromEntries(all.filter(([name, value]) => value !== undefined && (value !== "" || more[name] !== "")));
+}
+
+export function worktreeEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSettings): Variables {
+  const { repository, path } = worktree;
+  const moved = (entry: string): string => {
+    // The shell may have reached the checkout through a link.
+    const found = isAbsolute(entry) && [entry, realPath(entry)].find((each) => isWithin(repository, each));
+    return found && !isWithin(repository, path) ? join(path, relative(repository, found)) : entry;
+  };
+  const entries = Object.entries(shellEnvironment(env, worktree)).map(([name, value]) => {
+    const isPaths =
+      name === "PATH" || name === "GOWORK" || (isToolchainVariable(name) && !/CA_?(?:BUNDLE|INFO)/.test(name));
+    return [name, isPaths ? value.split(delimiter).map(moved).join(delimiter) : value] as const;
+  });
+  return withVariables(Object.fromEntries(entries), worktree.variables);
+}

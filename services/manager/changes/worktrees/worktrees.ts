@@ -1,0 +1,315 @@
+/**
+ * The Git worktrees of agents and workflow steps.
+ *
+ * Invariants
+ * 1. Only `remove` deletes work that has not landed.
+ * 2. A directory that an interruption left incomplete is never used: its record says that it is `disposable`.
+ * 3. A worktree is not removed while an agent or a step uses it.
+ * 4. Its record has `sandbox` before a sandboxed agent or its `setup` starts there, and until its branch is deleted.
+ * 5. While a step has other files than the work in the directory, the record has `restoreTo`. See `temporarily`.
+ */
+import { existsSync, readdirSync } from "node:fs";
+import { join, relative } from "node:path";
+import type { Log } from "../../../../shared/daemon/process/log.ts";
+import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import type { RemovedWorktree } from "../../../../shared/changes/contract/workspace.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
+import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, restoreCheckout } from "./checkouts.ts";
+import { withWorktreeList } from "../processes/git.ts";
+import { moveFiles } from "./extra-files.ts";
+import { newestOf } from "../forge/fetch.ts";
+import { prepareCheckout } from "../setup/prepare.ts";
+import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
+import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./records.ts";
+import { isDeepStrictEqual } from "node:util";
+import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox/settings.ts";
+import { hasOwnDirectory } from "../../sandbox/repository.ts";
+
+/** Whom a new worktree belongs to. */
+export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote">;
+
+const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
+const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
+
+const UNPREPARED = {
+  setup: undefined,
+  variables: undefined,
+  dependencies: undefined,
+  builds: undefined,
+  copied: undefined,
+  outputs: undefined,
+  leftOut: undefined,
+};
+
+const isCheckedOut = ({ path }: Worktree): boolean => existsSync(join(path, ".git"));
+
+function assertSeparable({ name, branch }: Worktree): void {
+  if (hasOwnDirectory(branch)) return;
+  const message = `the worktree ${name} was created without a sandbox, and its branch ${branch} is stored among others`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "give the sandboxed agent a new worktree");
+}
+
+export class Worktrees {
+  readonly tools: Tools;
+  readonly records: WorktreeRecords;
+  /** Runs the tasks for one worktree's path one at a time. */
+  readonly exclusively = createKeyedTaskQueue();
+  /** Set by the code that hosts agents. */
+  hasAgent: (path: string) => boolean = () => false;
+  readonly #log: Log;
+  /** The steps that are using a worktree now. */
+  readonly #uses = new Set<{ readonly path: string }>();
+  /** The paths that `release` skipped because they were in use. */
+  readonly #releaseLater = new Set<string>();
+
+  constructor(tools: Tools, records: WorktreeRecords, log: Log) {
+    this.tools = tools;
+    this.records = records;
+    this.#log = log;
+  }
+
+  /** Returns the latest record of a worktree that is in use. */
+  recordAt(path: string): WorktreeRecord {
+    const record = this.records.get(path);
+    if (record === undefined) throw notExecuted(ErrorCode.Internal, `the worktree ${path} has no record`);
+    return record;
+  }
+
+  isInUse(path: string): boolean {
+    return this.hasAgent(path) || [...this.#uses].some((use) => use.path === path);
+  }
+
+  /** Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. */
+  async plan(
+    directory: string,
+    name: string,
+    run?: string,
+    sandbox?: SandboxLimits,
+  ): Promise<{ worktree: Worktree; cwd: string }> {
+    const { git } = this.tools;
+    await this.tools.remotes.prepare();
+    const query = ["rev-parse", "--show-toplevel", "--show-prefix", "--verify", "HEAD"];
+    const [repository = "", prefix = ""] = (await git.run(directory, query, { next: NEEDS_REPOSITORY })).split("\n");
+    const known = this.records.find({ worktree: name, run }).find((each) => each.repository === repository);
+    const folder = run === undefined ? name : `${run}.${name}`;
+    const path = known?.path ?? join(worktreeFolder(this.tools.root, repository), folder);
+    const cwd = join(path, prefix);
+    if (known !== undefined && (await git.tipOf(repository, known.branch)) !== undefined) {
+      if (sandbox !== undefined) assertSeparable(known);
+      return { worktree: Worktree.parse(known), cwd };
+    }
+    const [parent, rest] = run === undefined ? ["cotal", name] : ["cotal-run", `${run}/${name}`];
+    // Git cannot have both a branch `cotal` and a branch `cotal/NAME`.
+    const isBlocked = (await git.tipOf(repository, parent)) !== undefined;
+    const usual = isBlocked ? `cotal-worktree/${folder}` : `${parent}/${rest}`;
+    const branch = sandbox === undefined || hasOwnDirectory(usual) ? usual : `cotal-sandbox/${folder}/work`;
+    return { worktree: { name, branch, path, repository }, cwd };
+  }
+
+  /** Whether a planned `cwd` exists in its worktree, or will once that is checked out. */
+  async hasDirectory({ path, repository, branch }: Worktree, cwd: string): Promise<boolean> {
+    const { git } = this.tools;
+    const directory = relative(path, cwd);
+    if (directory === "" || existsSync(cwd)) return true;
+    const commit = (await git.tipOf(repository, branch)) ?? "HEAD";
+    return (await git.run(repository, ["ls-tree", "-d", commit, "--", `./${directory}`])) !== "";
+  }
+
+  /** Creates and prepares an agent's worktree, unless that has been done. An existing branch is reused. */
+  async ensure(worktree: Worktree, { caller, args }: SpawnGoal, sandbox?: SandboxLimits): Promise<void> {
+    const creator = { owner: caller.principal.owner, run: args.run, sandbox, shell: this.tools.shellOf(args.persona) };
+    await this.exclusively(worktree.path, () => this.#ensure(worktree, creator));
+  }
+
+  /** Like `ensure`, and keeps the worktree until `task` has ended. */
+  async use<T>(
+    worktree: Worktree,
+    creator: Creator,
+    signal: AbortSignal,
+    task: (record: WorktreeRecord) => Promise<T>,
+  ): Promise<T> {
+    const use = { path: worktree.path };
+    this.#uses.add(use);
+    try {
+      return await task(await this.exclusively(use.path, () => this.#ensure(worktree, creator, signal)));
+    } finally {
+      this.#uses.delete(use);
+      if (this.#releaseLater.has(use.path)) await this.tryRelease(worktree);
+    }
+  }
+
+  /**
+   * Lets `task` change the files and the branch of a worktree whose work is all in `commit`. After a crash, and unless
+   * the task clears `restoreTo`, the worktree returns to that commit. Call it within `exclusively`.
+   */
+  async temporarily<T>(record: WorktreeRecord, commit: string, task: () => Promise<T>): Promise<T> {
+    this.records.save(record, { restoreTo: commit });
+    try {
+      return await task();
+    } finally {
+      await this.#restore(record.path);
+    }
+  }
+
+  async #restore(path: string): Promise<void> {
+    const record = this.records.get(path);
+    if (record?.restoreTo === undefined) return;
+    const { git } = this.tools;
+    if (isCheckedOut(record)) {
+      await restoreCheckout(git, record, record.restoreTo);
+      await moveFiles(git, path, record.aside ?? [], "back");
+    } else await git.run(record.repository, ["update-ref", `refs/heads/${record.branch}`, record.restoreTo]);
+    this.records.save(record, { restoreTo: undefined, aside: undefined });
+  }
+
+  /**
+   * Removes what is no longer needed of a worktree that is not in use. If all its work has landed, that is the
+   * directory and the branch. Otherwise it is the directory, and only if it has no uncommitted or ignored files.
+   */
+  release(worktree: Worktree): Promise<void> {
+    const { git } = this.tools;
+    const { path, repository, branch } = worktree;
+    return this.exclusively(path, async () => {
+      if (this.isInUse(path)) return void this.#releaseLater.add(path);
+      this.#releaseLater.delete(path);
+      await this.#restore(path);
+      const record = this.records.get(path);
+      const hasLanded = record?.landed !== undefined && record.landed.commit === (await git.tipOf(repository, branch));
+      if (record?.state !== "disposable" && existsSync(path)) {
+        if (!isCheckedOut(worktree) || (await git.currentBranch(path)) !== branch) return;
+        if (!(await isCommitted(git, record ?? worktree, hasLanded ? "skip" : "count"))) return;
+      }
+      // An agent of an earlier release has a worktree without a record.
+      if (record === undefined) await discardCheckout(this.tools, worktree);
+      else if (record.state !== "deleted") await this.#delete(record, hasLanded);
+    });
+  }
+
+  tryRelease(worktree: Worktree): Promise<void> {
+    return this.release(worktree).catch((err: unknown) =>
+      this.#log.warn("Could not remove a worktree", { path: worktree.path, err }),
+    );
+  }
+
+  /** Deletes the directory and the branch, with any work in them. */
+  remove(record: WorktreeRecord): Promise<RemovedWorktree> {
+    const { name, path, repository, branch } = record;
+    const assertUnused = (): void => {
+      if (!this.isInUse(path)) return;
+      throw notExecuted(ErrorCode.Conflict, `the worktree ${name} is in use`, "despawn its agents, or cancel its run");
+    };
+    // The first check avoids waiting for a long `setup`.
+    assertUnused();
+    return this.exclusively(path, async () => {
+      assertUnused();
+      const commit = await this.tools.git.tipOf(repository, branch);
+      await this.#delete(record, true);
+      return { branch, commit };
+    });
+  }
+
+  /** Finishes the removals that a restart interrupted, and forgets worktrees that were deleted long ago. */
+  async recover(): Promise<void> {
+    for (const record of this.records.all()) {
+      if (record.restoreTo !== undefined) {
+        await this.exclusively(record.path, () => this.#restore(record.path)).catch((err: unknown) =>
+          this.#log.warn("Could not restore a worktree", { path: record.path, err }),
+        );
+      }
+      if (record.state !== "deleted") {
+        if (record.landed !== undefined || record.state === "disposable") await this.tryRelease(record);
+      } else if (this.records.get(record.path) === record && Date.now() - record.changedAt > DELETED_RECORD_TTL_MS)
+        this.records.forget(record.path);
+    }
+  }
+
+  /** Counts the commits of the target branch that `commit` lacks. */
+  async countBehind({ repository, target }: WorktreeRecord, commit: string): Promise<number> {
+    const { git } = this.tools;
+    const tip = await git.tipOf(repository, target);
+    return tip === undefined ? 0 : Number(await git.run(repository, ["rev-list", "--count", `${commit}..${tip}`]));
+  }
+
+  async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
+    await this.#restore(worktree.path);
+    let record = this.records.get(worktree.path);
+    const earlier = record?.state === "deleted" ? undefined : record?.sandbox;
+    const sandbox = strictest(earlier, creator.sandbox);
+    if (sandbox !== undefined && earlier === undefined) {
+      assertSeparable(record?.state === "deleted" ? worktree : (record ?? worktree));
+      await packObjects(this.tools.git, worktree.repository);
+    }
+    if (record !== undefined && !isDeepStrictEqual(record.sandbox, sandbox))
+      record = this.records.save(record, { sandbox });
+    if (record === undefined || !["checked-out", "ready"].includes(record.state) || !isCheckedOut(worktree))
+      record = await this.#create(worktree, { ...creator, sandbox }, record);
+    if (record.state === "ready") return record;
+    const { git } = this.tools;
+    const isPristine =
+      record.landed === undefined && (await git.tipOf(record.repository, record.branch)) === record.start;
+    const preparation = await prepareCheckout(this.tools, record, { signal, isPristine });
+    return this.records.save(record, { ...preparation, state: "ready", prepared: await git.ignored(record.path) });
+  }
+
+  async #create(worktree: Worktree, creator: Creator, earlier: WorktreeRecord | undefined): Promise<WorktreeRecord> {
+    const { git } = this.tools;
+    const { path, repository, branch } = worktree;
+    const tip = await git.tipOf(repository, branch);
+    const isResumed = earlier !== undefined && earlier.state !== "deleted" && tip !== undefined;
+    const origin = isResumed ? earlier : { ...(await this.#originOf(repository, tip, creator)), createdAt: Date.now() };
+    const { target, tracksRemote, start, createdAt } = origin;
+    const { owner, run, forks } = earlier ?? { ...creator, forks: [] };
+    const shell = creator.shell ?? (isResumed ? earlier.shell : undefined);
+    const fields = {
+      ...Worktree.parse(worktree),
+      ...UNPREPARED,
+      target,
+      tracksRemote,
+      start,
+      createdAt,
+      shell,
+      sandbox: creator.sandbox,
+    };
+    const record: WorktreeRecord = { v: 1, ...fields, owner, run, forks, state: "disposable", changedAt: createdAt };
+    if (earlier?.state !== "disposable" && existsSync(path) && readdirSync(path).length > 0) {
+      // An earlier release, or another manager of this workspace, created it.
+      if (isCheckedOut(worktree)) return this.records.save(record, { ...fields, state: "ready" });
+      throw notExecuted(ErrorCode.FailedPrecondition, `${path} is not a Git worktree`, "move or delete it");
+    }
+    this.records.save(record, { ...fields, state: "disposable" });
+    await discardCheckout(this.tools, worktree);
+    await addCheckout(this.tools, worktree, tip === undefined ? ["--no-track", "-b", branch, start] : [branch]);
+    return this.records.save(record, { state: "checked-out" });
+  }
+
+  /** `tip` is the last commit of the worktree's branch, if that exists already. */
+  async #originOf(
+    repository: string,
+    tip: string | undefined,
+    creator: Creator,
+  ): Promise<Pick<WorktreeRecord, "target" | "tracksRemote" | "start">> {
+    const { git, remotes } = this.tools;
+    const target = creator.target ?? (await remotes.targetOf(repository));
+    const tracksRemote = (creator.target === undefined && remotes.isShared(repository)) || creator.tracksRemote;
+    const fetched =
+      tracksRemote === true ? await newestOf(this.tools, { repository, target, tracksRemote }) : undefined;
+    const revision = fetched ?? (target === undefined ? "HEAD" : `refs/heads/${target}`);
+    const head = await git.run(repository, ["rev-parse", "--verify", revision], { next: NEEDS_REPOSITORY });
+    return {
+      target,
+      tracksRemote,
+      start: tip === undefined ? head : ((await git.query(repository, ["merge-base", head, tip])) ?? tip),
+    };
+  }
+
+  async #delete(record: WorktreeRecord, withBranch: boolean): Promise<void> {
+    const { git } = this.tools;
+    const { repository, branch } = record;
+    this.records.save(record, { state: "disposable", restoreTo: undefined });
+    await discardCheckout(this.tools, record);
+    const hasBranch = (await git.tipOf(repository, branch)) !== undefined;
+    if (hasBranch && withBranch) await withWorktreeList(() => git.run(repository, ["branch", "--quiet", "-D", branch]));
+    this.records.save(record, { ...UNPREPARED, state: hasBranch && !withBranch ? "removed" : "deleted" });
+  }
+}

@@ -1,0 +1,13 @@
+/** Whether a change's failure is the one that its base already had. */
+import { expect, test } from "vitest";
+import { failsAsBefore } from "../../../../services/manager/changes/evidence/compare-runs.ts";
+
+test.each([
+  ["make: *** [Makefile:2: test] Error 1", "make: *** [Makefile:3: test] Error 1", [], false],
+  ["10:00:01 /one/a.c:7 failed in 0.3s", "10:00:09 /two/a.c:7 failed in 12 ms", [], true],
+  ["/one/a.c:7 failed", "/one/b.c:7 failed", [], false],
+  ["seed 1", "seed 2", ["adds"], true],
+])("%j and then %j, with the failed tests %j, are the same failure: %s", (before, after, failures, expected) => {
+  const run = (output) => ({ status: "failed", output, failures });
+  expect(failsAsBefore(run(before), run(after))).toBe(expected);
+});

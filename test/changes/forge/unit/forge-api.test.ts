@@ -1,0 +1,210 @@
+/** The client of the forges' APIs, against the stand-in for GitHub, and the text of a pull request. */
+import { expect, test } from "vitest";
+import { workspaceHandlers } from "../../../../services/manager/routing/workspace.ts";
+import { runActor } from "../../../../shared/identity/rows/runs.ts";
+import { updateBody, writeBody } from "../../../../services/manager/changes/forge/body.ts";
+import { FORGE_SETTINGS } from "../../../../services/manager/changes/forge/settings.ts";
+import { addressOf, apiUrl, detectForge } from "../../../../shared/changes/forge/address.ts";
+import { failedChecks, remarksOn } from "../../../../shared/changes/forge/feedback.ts";
+import { Forge } from "../../../../shared/changes/forge/forge.ts";
+import { Api } from "../../../../shared/changes/forge/http.ts";
+import { type Answer, startGitHub } from "../../support/github.ts";
+
+const { signal } = new AbortController();
+
+async function connect(failsIfLimited = false) {
+  const github = await startGitHub();
+  const waits: number[] = [];
+  const clock = { now: () => waits.reduce((sum, ms) => sum + ms, 0), pause: async (ms: number) => void waits.push(ms) };
+  const api = new Api({
+    url: apiUrl(github.url, "github"),
+    authorization: () => `Bearer ${github.token}`,
+    ca: github.authority.ca,
+    clock,
+  });
+  const forge = new Forge(
+    api,
+    "github",
+    { site: github.url, owner: "acme", name: "shop", isSsh: false },
+    { signal, failsIfLimited },
+  );
+  return { ...github, forge, seconds: () => waits.map((ms) => Math.floor(ms / 1000)) };
+}
+
+test.each([
+  ["git@github.com:acme/shop.git", "https://api.github.com"],
+  ["ssh://git@ssh.github.com:443/acme/shop", "https://api.github.com"],
+  ["https://me:pw@example.com:8443/git/acme/shop.git/", "https://example.com:8443/git/api/v3"],
+  ["https://github.com.example.com/acme/shop", "https://github.com.example.com/api/v3"],
+  ["/srv/acme/shop.git", undefined],
+  ["file:///srv/acme/shop.git", undefined],
+])("the API of %s is %s", (remote, api) => {
+  const address = addressOf(remote);
+  expect(address && [apiUrl(address.site, "github"), address.owner, address.name]).toEqual(
+    api && [api, "acme", "shop"],
+  );
+});
+
+test("the repository's setting refuses a password, without repeating it", () => {
+  const { schema } = FORGE_SETTINGS.repository;
+  expect(schema.safeParse("https://example.com/acme/{space}.git").success).toBe(true);
+  expect(schema.safeParse("https://me:hunter2@example.com/a/b").error?.message).toMatch(/^(?![^]*hunter2)[^]*password/);
+});
+
+test("a private authority is trusted only if it is given", async () => {
+  const { url, authority } = await startGitHub();
+  await expect(detectForge(url, signal)).rejects.toThrow(/certificate/);
+  expect(await detectForge(url, signal, authority.ca)).toBe("github");
+});
+
+test("issues are read from every page, without pull requests, and a repeated request is conditional", async () => {
+  const { forge, add, requests } = await connect();
+  for (const number of [5, 4, 3, 2, 1])
+    add("/issues", {
+      number,
+      title: "Bug",
+      body: null,
+      labels: [{ name: "Agent" }],
+      ...(number === 3 && { pull_request: {} }),
+    });
+  const issues = await forge.issues("agent");
+  expect(issues.map(({ number }) => number)).toEqual([1, 2, 4, 5]);
+  expect([await forge.issues("agent"), requests.at(-1)?.status]).toEqual([issues, 304]);
+});
+
+const secondary = { message: "You have exceeded a secondary rate limit." };
+const usedUp = { "x-ratelimit-remaining": "0", "x-ratelimit-reset": "1900", date: new Date(1_000_000).toUTCString() };
+
+test.each<[string, Answer[], number[]]>([
+  ["the primary limit's reset", [[403, {}, usedUp]], [901]],
+  ["retry-after", [[429, secondary, { "retry-after": "7" }]], [7]],
+  [
+    "a minute and then two after a secondary limit",
+    [
+      [403, secondary],
+      [429, secondary],
+    ],
+    [60, 120],
+  ],
+  ["a server that fails", [[502], [500]], [0, 2]],
+])("a request waits for %s", async (_title, answers, expected) => {
+  const { forge, faults, seconds } = await connect();
+  faults.push(...answers.map((answer) => ({ on: /./, answer })));
+  expect([await forge.canWrite("writer"), seconds()]).toEqual([true, expected]);
+});
+
+test("no request is sent during a rate limit, and the limit is not taken for a lack of access", async () => {
+  const { forge, faults, requests } = await connect(true);
+  faults.push({ on: /./, answer: [403, {}, usedUp] });
+  for (const login of ["writer", "reader"])
+    await expect(forge.canWrite(login)).rejects.toThrow("rate limit lasts until");
+  expect(requests).toHaveLength(1);
+});
+
+test("a refusal is explained, without the token, and is not repeated", async () => {
+  const { forge, faults, token } = await connect();
+  const cases: [Answer, string][] = [
+    [[401, { message: `Bad ${token}` }], "401: Bad [token]"],
+    [
+      [403, { message: "Resource not accessible" }, { "x-accepted-github-permissions": "issues=write" }],
+      "needs issues=write",
+    ],
+    [[422, { message: "Validation Failed", errors: [{ field: "head", code: "invalid" }] }], "Failed; head invalid"],
+    [[200, Buffer.from("<html>")], "unexpected answer"],
+  ];
+  for (const [answer, message] of cases) {
+    faults.push({ on: /./, answer });
+    await expect(forge.repository()).rejects.toThrow(message);
+  }
+});
+
+test("there is one comment after a lost answer, a redirect and an edit, and another user's marker is ignored", async () => {
+  const { forge, faults, add, list } = await connect();
+  const [path, marker] = ["/issues/7/comments", "<!-- cotal:outcome -->"];
+  for (const login of ["a", "b"]) add(path, { body: marker }, login);
+  faults.push(
+    { on: /^POST/, answer: [307, {}, { location: "?moved" }] },
+    { on: /^POST.*moved/, answer: [502], isPerformed: true },
+  );
+  expect(await forge.comment(7, "outcome", "Open")).toBe(await forge.comment(7, "outcome", "Merged"));
+  expect([faults, list(path).map(({ body }) => body)]).toEqual([[], [marker, marker, `${marker}\nMerged`]]);
+});
+
+test.each(["checks", "actions"])(
+  "failures are read from statuses and %s, and the log's host gets no token",
+  async (source) => {
+    const { forge, add, faults, authority } = await connect();
+    const storage = await startGitHub(undefined, authority);
+    for (const [context, state] of [
+      ["fixed", "failure"],
+      ["fixed", "success"],
+      ["slow", "pending"],
+      ["lint", "error"],
+    ])
+      add("/commits/abc/statuses", { context, state });
+    if (source === "actions") faults.push({ on: /check-runs/, answer: [403, { message: "Resource not accessible" }] });
+    add("/actions/runs", { id: 90, conclusion: "failure" });
+    for (const conclusion of [null, "skipped", "failure"])
+      add(source === "checks" ? "/commits/abc/check-runs" : "/actions/runs/90/jobs", {
+        name: "unit",
+        conclusion,
+        app: { slug: "github-actions" },
+      });
+    faults.push({ on: /logs/, answer: [302, {}, { location: `${storage.url}/log` }] });
+    storage.faults.push({
+      on: /log/,
+      answer: [200, Buffer.from("2026-01-01T00:00:00.1Z 1 != 2\n##[error]exit 1\nCleaning")],
+    });
+    const failed = await failedChecks(forge, "abc");
+    expect(failed.map(({ name }) => name)).toEqual(["lint", "unit"]);
+    expect(await failed[1]?.details()).toMatch(/\n1 != 2\n##\[error\]exit 1$/);
+    expect(storage.requests).toMatchObject([{ authorization: undefined }]);
+  },
+);
+
+test("pending and dismissed reviews, an approval's text and Cotal's own replies are not feedback", async () => {
+  const { forge, add } = await connect();
+  for (const state of ["PENDING", "DISMISSED", "APPROVED", "CHANGES_REQUESTED"]) {
+    const { id } = add("/pulls/1/reviews", { state, body: state });
+    add("/pulls/1/comments", { pull_request_review_id: id, body: `line of ${state}`, path: "a.txt", line: 3 });
+  }
+  await forge.comment(1, "reply", "Done");
+  expect(await remarksOn(forge, 1)).toMatchObject([
+    { body: "CHANGES_REQUESTED" },
+    { body: "line of APPROVED", place: "a.txt:3" },
+    { body: "line of CHANGES_REQUESTED" },
+  ]);
+});
+
+test("the description fills the template, and an update replaces only the evidence and the review", () => {
+  const template =
+    "\uFEFF---\r\nname: PR\r\n---\r\n<!--\r\n# Summary\r\n-->\r\n## Description\r\n## Testing\r\n- [ ] Done\r\n";
+  const body = writeBody(template, {
+    summary: "Sum <!-- cotal:evidence -->",
+    evidence: "passed",
+    review: "fine",
+    issue: "Closes #7",
+  });
+  expect(body).toMatch(
+    /^<!--\n# Summary\n-->\n## Description[^]*Sum[^]*## Testing[^]*passed[^]*- \[ \] Done[^]*## Review[^]*Closes #7/,
+  );
+  expect(updateBody(`Edited\n${body}`, { evidence: "$& FAILED" })).toBe(
+    `Edited\n${body.replace("passed", "$$& FAILED").replace("fine", "The latest commit was not reviewed.")}`,
+  );
+});
+
+test.each(["repository", "feedback", "issues", "comment"])(
+  "%s is refused to a run that an agent started",
+  async (name) => {
+    const caller = { principal: { owner: "owner", actor: runActor("a".repeat(16)) }, uid: "u" };
+    const action = { caller, goalId: "g", seq: 1, signal, waitFor: (work: Promise<unknown>) => work };
+    const call = (isUsersRun: boolean): unknown => {
+      const state = { isUsersRun: async () => isUsersRun, placement: () => ({ read: async () => undefined }) };
+      const fleet = { gather: async () => ({ answers: [], failures: [] }) };
+      return workspaceHandlers({ state, fleet } as never)[name]?.({} as never, action as never);
+    };
+    await expect(call(false)).rejects.toThrow("cannot use the forge");
+    // A person's run gets as far as the choice of a manager.
+    await expect(call(true)).rejects.toThrow("runs no agents");
+  },
+);

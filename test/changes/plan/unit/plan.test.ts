@@ -1,0 +1,156 @@
+/** The scheduling of do-plan.js on a virtual clock, and the checklist format. */
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import {
+  editBetween,
+  formatChecklist,
+  openTasks,
+  parseChecklist,
+  taskOfIssue,
+} from "../../../../cli/changes/plan/checklist.ts";
+import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
+import { compile } from "../../../../shared/workflows/language/index.ts";
+import { dryRun } from "../../../../shared/workflows/language/simulation/dry-run.ts";
+
+const program = compile(readWorkflow("examples/workflows/do-plan.js").source, "do-plan.js");
+/** A task's text is its duration in seconds, and then what it does. */
+const TASK = `const { task, partOfPlan: { id } } = cotal.input;
+  if (task.includes("asks")) await cotal.signal("events", { id, state: "needs-you" }, { name: "s", to: "parent" });
+  await sleep(1000 * parseInt(task));
+  cotal.output({ landed: !task.includes("fails"), commit: "c", partOfPlan: id });`;
+const task = (id: string, text = "1", ...after: string[]) => ({ id, text, check: "", after });
+const many = (count: number, text = "1") => Array.from({ length: count }, (_, n) => task(`t${n}`, text));
+
+async function simulate(tasks: unknown, input = {}, script = {}) {
+  const options = {
+    input: { task: "Goal", tasks, taskSource: TASK, ...input },
+    script: new Map(Object.entries(script)),
+  };
+  const { result, steps } = await dryRun(program, { ...options, defaults: true });
+  const starts = steps
+    .filter(({ entry }) => entry.kind === "child")
+    .map((step) => `${step.input.input.partOfPlan.id}@${step.entry.startedAt / 1000}`);
+  return { state: result.state, error: result.error?.message, starts: starts.join(" "), steps };
+}
+
+test("a task starts as soon as a job is free and its dependencies have landed", async () => {
+  const tasks = [task("slow", "10"), task("a"), task("b", "1", "a"), task("c"), task("last", "1", "slow", "b")];
+  expect(await simulate(tasks, { jobs: 2 })).toMatchObject({ error: undefined, starts: "slow@0 a@0 c@1 b@2 last@10" });
+});
+
+test("a change that waits frees its job, until three wait", async () => {
+  const tasks = [task("a", "5 asks"), task("b", "9 asks"), task("c", "9 asks"), task("d")];
+  expect((await simulate(tasks, { jobs: 1 })).starts).toBe("a@0 b@0 c@0 d@5");
+});
+
+test("a task that did not land blocks only its dependents, can be retried, and fails the run", async () => {
+  const unfinished = [{ result: { choice: "retry the failed tasks" } }, { result: { approved: true } }];
+  const { starts, error } = await simulate([task("a", "1 fails"), task("b", "1", "a"), task("c")], {}, { unfinished });
+  expect(starts).toBe("a@0 c@0 a@1");
+  expect(error).toMatch(/did not land.\na: .*without landing a commit\)\nb: .*blocked by a/);
+});
+
+test("a released do.js does not complete a task, but the current one does", async () => {
+  const using = (file: string) => simulate([task("a")], { approve: "end", taskSource: readFileSync(file, "utf8") });
+  expect((await using("test/changes/support/released-do.txt")).error).toContain("do.js ignored the plan");
+  expect((await using("examples/workflows/do.js")).error).toBeUndefined();
+});
+
+test("a note at the end becomes a task, and a declined integration branch does not land", async () => {
+  const accept = [{ result: { approved: false, note: "2 more" } }, { result: { approved: false } }];
+  const { starts, error, steps } = await simulate([task("a")], { approve: "end" }, { accept });
+  expect([starts, error]).toEqual(["a@0 note-1@1", expect.stringContaining("you stopped the plan")]);
+  expect(steps.filter(({ entry }) => entry.kind === "land")).toEqual([]);
+});
+
+test("the planner corrects an invalid plan, and revises one after a note", async () => {
+  const propose = [task("a", "1", "a"), task("a"), task("b")].map((one) => ({
+    result: { tasks: [{ ...one, check: "Look" }] },
+  }));
+  const plan = [{ result: { approved: false, note: "Call it b" } }, { result: { approved: true } }];
+  const { starts, steps } = await simulate(null, {}, { propose, plan });
+  expect(starts).toBe("b@0");
+  const prompts = steps.filter(({ entry }) => entry.kind === "ask").map(({ input }) => input.prompt);
+  expect(prompts.slice(1)).toEqual([expect.stringContaining("cycle: a after a"), expect.stringContaining("Call it b")]);
+});
+
+test("a plan is kept if the planner cannot revise it", async () => {
+  const plan = [{ result: { approved: false, note: "Split it" } }, { result: { approved: true } }];
+  const { starts, steps } = await simulate([task("a")], {}, { propose: [{ result: { tasks: [] } }], plan });
+  expect(starts).toBe("a@0");
+  expect(steps.findLast(({ entry }) => entry.kind === "checkpoint").input.prompt).toMatch(/^The plan was not revised/);
+});
+
+test.for([
+  ["task a depends on x, which is not in the plan", [task("a", "1", "x")]],
+  ["cycle: b after c after b", [task("a", "1", "b"), task("b", "1", "c"), task("c", "1", "b")]],
+  ["201 tasks, but the limit is 200", many(201)],
+  ["two tasks have the id a", [task("a"), task("a")]],
+  ["unknown field dependsOn", [{ ...task("a"), dependsOn: [] }]],
+  ["the limit is 150000", many(6, "語".repeat(9000))],
+])("a plan is refused: %s", async ([message, tasks]) => {
+  expect(await simulate(tasks)).toMatchObject({ starts: "", error: expect.stringContaining(message) });
+});
+
+test("the largest plan stays within a run's limits", { timeout: 120_000 }, async () => {
+  const tasks = many(200, `1 asks ${"x".repeat(600)}`).map((one, n, all) => ({
+    ...one,
+    after: all.slice(n + 1, n + 11).map(({ id }) => id),
+  }));
+  const taskSource = TASK.replace("if (", "for (const _ of range(3)) if (").replace(
+    "id });",
+    'id, summary: "s".repeat(4000) });',
+  );
+  const { state, error } = await simulate(tasks, { jobs: 16, taskSource: `${taskSource}//${"x".repeat(30_000)}` });
+  expect([state, error]).toEqual(["completed", undefined]);
+});
+
+test("a checklist has ids, dependencies, details and ticked tasks", () => {
+  const text = [
+    "# Goal",
+    "```",
+    "- [ ] An example",
+    "```",
+    "<!-- - [ ] Later -->",
+    "- [X] Done",
+    "* [] fix: the store",
+    "wrapped",
+    "\t- [ ] A part",
+    "  **Check:** It works",
+    "  id: store",
+    "",
+    "3. [ ] The API (depends on #1 and store)",
+    "## Notes",
+    "[x](link)",
+  ].join("\r\n");
+  const { entries, prose } = parseChecklist(text, "tasks.md");
+  expect(openTasks(entries)).toEqual([
+    { id: "store", text: "fix: the store\nwrapped\n  - [ ] A part", check: "It works", after: [] },
+    task("3", "The API", "store"),
+  ]);
+  expect(prose).toMatch(/^# Goal[^]*An example[^]*link\)$/);
+  expect(() => parseChecklist("- [ ] a\n```\n- [ ] b", "f")).toThrow("f:2: this block never ends");
+  expect(() => parseChecklist("- [-] a", "f")).toThrow("f:1: [-] is neither");
+});
+
+test("any text survives the editor, and only differences are sent", () => {
+  const tasks = [
+    task("1", "Odd (after: x)\nid: no\n```\n\n<!-- open\n- [ ] part\n\\n"),
+    task("b", "B", "1"),
+    task("c", "C"),
+  ];
+  const before = formatChecklist(tasks);
+  expect(openTasks(parseChecklist(before, "f").entries)).toEqual(tasks);
+  const after = `- [ ] New\n${before.replace("] B", "] Better").replace("[ ] C", "[x] C")}`;
+  expect(editBetween(before, after, ["1", "2"])).toEqual({
+    add: [task("3", "New")],
+    change: [task("b", "Better", "1")],
+    drop: ["c"],
+  });
+  expect(() => editBetween(before, `${before}- No box`, [])).toThrow("belongs to no task: - No box");
+});
+
+test("an issue names its dependencies", () => {
+  const body = "See #9. Depends on #3 and #4.\r\n**Blocked by:**\r\n- [ ] #5\r\n- #6\r\nLike #8";
+  expect(taskOfIssue({ number: 7, title: "T", body })).toMatchObject({ id: "7", after: ["3", "4", "5", "6"] });
+});
