@@ -58,7 +58,7 @@ LABEL org.opencontainers.image.title="cotal" \
       org.opencontainers.image.licenses="Apache-2.0"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
-    # Return large buffers to the kernel after a burst of load (launcher/daemon-memory.ts).
+    # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).
     MALLOC_MMAP_THRESHOLD_=16384 \
     COTAL_HEALTH_HOST=0.0.0.0 \
     COTAL_HEALTH_PORT=9464 \

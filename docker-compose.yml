@@ -175,7 +175,7 @@ services:
       <<: *space
       COTAL_PROVISIONER_KEYS: /keys/{space}
       COTAL_REPLICAS: ${COTAL_REPLICAS:-1}
-      # See launcher/daemon-memory.ts.
+      # See launcher/processes/daemon-memory.ts.
       MALLOC_MMAP_THRESHOLD_: "131072"
     # Without nocopy, containers created together race to fill an empty volume from the image.
     volumes: ["keys-provisioner:/keys:ro,nocopy"]

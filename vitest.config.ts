@@ -13,8 +13,8 @@ export default defineConfig({
     pool: "forks",
     // Node runs the TypeScript source directly. No test mocks a module, so nothing needs Vite's transform.
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    globalSetup: ["test/support/global-setup.ts"],
-    setupFiles: ["test/support/setup.ts"],
+    globalSetup: ["test/support/harness/global-setup.ts"],
+    setupFiles: ["test/support/harness/setup.ts"],
     // Timeouts only stop a test that hangs. They are generous so that a busy machine does not reach them.
     testTimeout: 90_000,
     hookTimeout: 120_000,

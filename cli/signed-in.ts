@@ -5,8 +5,8 @@
  * const session = await connect({ servers: ["127.0.0.1:4222"], credentials: signedIn({ actor: "scout" }) });
  * ```
  */
-import { spaceOfDirectory } from "../launcher/project-spaces.ts";
-import { defaultState, launcherPaths } from "../launcher/state-folder.ts";
+import { spaceOfDirectory } from "../launcher/state/project-spaces.ts";
+import { defaultState, launcherPaths } from "../launcher/state/state-folder.ts";
 import { ErrorCode, notExecuted } from "../shared/core/contract/errors.ts";
 import { parseJson } from "../shared/core/contract/json.ts";
 import { tryReadFile } from "../shared/core/files.ts";

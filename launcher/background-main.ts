@@ -1,9 +1,9 @@
 /** Entry point of the detached launcher that `startInBackground` spawns. */
 import { toCotalError } from "../shared/core/contract/errors.ts";
-import type { BackgroundOptions, LauncherMessage } from "./background.ts";
-import { openLogFile } from "./log-file.ts";
-import { runStack } from "./run-stack.ts";
-import { launcherPaths } from "./state-folder.ts";
+import type { BackgroundOptions, LauncherMessage } from "./stack/background.ts";
+import { openLogFile } from "./processes/log-file.ts";
+import { runStack } from "./stack/run.ts";
+import { launcherPaths } from "./state/state-folder.ts";
 
 async function main(options: BackgroundOptions): Promise<void> {
   const log = openLogFile(launcherPaths(options.state).log("launcher"));

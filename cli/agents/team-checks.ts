@@ -1,7 +1,7 @@
 /** Finds what would make `cotal team up` fail, before it stops an agent or changes a persona. */
 import { join } from "node:path";
 import { readIfThere } from "../../shared/core/files.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
 import { type ActorPermissions, excessDelegation } from "../../services/auth/authority/envelope.ts";
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../shared/agents/files/defined-persona.ts";

@@ -1,7 +1,7 @@
 /** Actors that sign in with a secret of their own, so that they work while no person is signed in. */
 import { join } from "node:path";
 import { z } from "zod";
-import { type SpaceLocation, webhookPaths } from "../../launcher/notifier.ts";
+import { type SpaceLocation, webhookPaths } from "../../launcher/stack/notifier.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { readIfThere } from "../../shared/core/files.ts";

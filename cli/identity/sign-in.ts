@@ -19,7 +19,7 @@ import { type AskedView, DevToken, ExchangePath, LocalExchangeFile } from "../..
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import {
   type Login,
   type LoginLocation,

@@ -1,6 +1,6 @@
 /** For `cotal mcp`: looks up the broker's current address and the agent's credentials and permissions. */
 import { existsSync } from "node:fs";
-import { runningStack } from "../../launcher/stack-record.ts";
+import { runningStack } from "../../launcher/stack/record.ts";
 import type { Credentials } from "../../shared/identity/client/identity.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";

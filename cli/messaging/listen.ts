@@ -4,7 +4,7 @@
  * Invariant: a message is acknowledged only after the operating system has accepted all of its output. Other
  * messages return to the inbox. Output left unread in a pipe's buffer cannot be detected, and counts as delivered.
  */
-import { stopSignals } from "../../launcher/stop-signals.ts";
+import { stopSignals } from "../../launcher/processes/stop-signals.ts";
 import { unlessAborted, setLongTimeout } from "../../shared/core/async/wait.ts";
 import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";

@@ -1,5 +1,5 @@
 /** Installs a broker for a command that is about to start one, if the machine has none. */
-import { ensureBroker } from "../../launcher/broker-install.ts";
+import { ensureBroker } from "../../launcher/broker/install.ts";
 import type { Output } from "../core/output/output.ts";
 import { oneLine } from "../core/output/text.ts";
 

@@ -1,5 +1,5 @@
 /** What `cotal notify serve` and `cotal run trigger serve` share: stopping, and the health and metrics port. */
-import { stopSignals } from "../../launcher/stop-signals.ts";
+import { stopSignals } from "../../launcher/processes/stop-signals.ts";
 import { startHealthServer } from "../../shared/daemon/process/health-server.ts";
 import { createHealth } from "../../shared/daemon/process/health.ts";
 import type { Log } from "../../shared/daemon/process/log.ts";

@@ -1,8 +1,8 @@
 /** Puts nats-server into the package, so that a tarball works without a download on the platform that packed it. */
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { BUNDLED_BROKER, brokerVersion } from "../../launcher/broker-binary.ts";
-import { ensureBroker } from "../../launcher/broker-install.ts";
+import { BUNDLED_BROKER, brokerVersion } from "../../launcher/broker/binary.ts";
+import { ensureBroker } from "../../launcher/broker/install.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 
 /** Returns the broker's licence notice. Exits if there is no broker. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { parse } from "yaml";
-import { blockWith } from "../../test/support/documented.ts";
+import { blockWith } from "../../test/support/programs/documented.ts";
 import { type Cluster, NAMESPACE } from "./api-server.ts";
 import { RELEASE } from "./release.ts";
 import type { Sandbox } from "./sandbox.ts";

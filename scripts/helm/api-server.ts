@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { get } from "node:https";
-import { freePort } from "../../test/support/nats-server.ts";
+import { freePort } from "../../test/support/broker/nats-server.ts";
 import type { Sandbox } from "./sandbox.ts";
 
 export const NAMESPACE = "agents";

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { findBroker } from "../../launcher/broker-binary.ts";
-import { freePort } from "../../test/support/nats-server.ts";
+import { findBroker } from "../../launcher/broker/binary.ts";
+import { freePort } from "../../test/support/broker/nats-server.ts";
 import { RELEASE, type Release, environment } from "./release.ts";
 import type { Env, Sandbox } from "./sandbox.ts";
 

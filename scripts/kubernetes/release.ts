@@ -1,7 +1,7 @@
 /** The release that the manual installs, and the manual's commands. */
 import assert from "node:assert/strict";
 import { Exit } from "../../cli/core/exit.ts";
-import { blockWith, commandsOf } from "../../test/support/documented.ts";
+import { blockWith, commandsOf } from "../../test/support/programs/documented.ts";
 import { eventually, shell } from "./shell.ts";
 
 export type Item = Readonly<Record<string, unknown>>;

@@ -1,6 +1,6 @@
 /**
  * Checks that every credential issued during a test run has a ledger row (§13.1).
- * test/support/issued-audit.ts records the credentials and rows of each test space.
+ * test/support/harness/issued-audit.ts records the credentials and rows of each test space.
  *
  * Invariants
  * 1. The list of admitted connections comes from the broker, not from the service that is being audited.

@@ -1,5 +1,5 @@
 /**
- * Scans the output of every process in a test run for secrets. test/support/printed.ts collects the input.
+ * Scans the output of every process in a test run for secrets. test/support/harness/printed.ts collects the input.
  *
  * Seeds, private keys and signed tokens are found by pattern. Opaque secrets are found by their digest.
  * A NATS user JWT is not treated as a secret, because it is useless without its seed.

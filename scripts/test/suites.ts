@@ -11,7 +11,7 @@ const SHORT_TIMINGS = { settleMs: 500, leaseTtlMs: 6000, pollSpeedup: 3 };
 
 /** Saves start-up time in the projects that need no outside host. */
 const LOCAL_ENV = {
-  // Lets `space.run` use test/support/cli-in-process.ts.
+  // Lets `space.run` use test/support/programs/cli-in-process.ts.
   COTAL_TEST_CLI_IN_PROCESS: "1",
   // Every Node process would otherwise parse the machine's certificates.
   NODE_EXTRA_CA_CERTS: "",
@@ -31,7 +31,7 @@ const RELEASE = "test/{package,agent-programs,compat}";
 const CONTAINER = "test/container";
 const NOT_LOCAL = [`${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`];
 /** Slow files whose subject includes leases, evictions or what a user sees, and which keep production timings. */
-const TIMED = `test/{**/*{crash,cluster,kills,primary,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench,docs,daemon,**/unit}/*}.slow.test.ts`;
+const TIMED = `test/{**/*{crash,cluster,kills,primary,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench/*,docs,daemon,**/unit}/*}.slow.test.ts`;
 
 const shortTimings = { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV };
 

@@ -5,12 +5,12 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { expectRecoveryFromEveryCrash } from "./support/journal-crashes.ts";
 import { expectQuarantined } from "./support/malformed-submissions.ts";
-import { residentMiB } from "../support/process-usage.ts";
-import { startSpace } from "../support/space.ts";
+import { residentMiB } from "../support/programs/process-usage.ts";
+import { startSpace } from "../support/spaces/space.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
-import { actions } from "../bench/actions.ts";
-import { JOBS, collect, jobHandlers, jobsEndpoint } from "../support/jobs-endpoint.ts";
+import { actions } from "../bench/actions/actions.ts";
+import { JOBS, collect, jobHandlers, jobsEndpoint } from "../support/endpoints/jobs-endpoint.ts";
 
 test("W134.07 SIGKILL before or after any write leaves one decision and one result", async () => {
   const space = await startSpace();

@@ -6,10 +6,10 @@ import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { keyIdOf } from "../../shared/delegation/client/artifacts.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { matching } from "../support/cli.ts";
-import { startMcp } from "../support/mcp.ts";
+import { matching } from "../support/programs/cli.ts";
+import { startMcp } from "../support/agents/mcp.ts";
 import { until } from "../support/until.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 const ENDPOINT = "com.example.deploy";
 let space: LocalSpace;

@@ -1,10 +1,10 @@
 /** Goals across the failure of the broker and the provisioner. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
-import { type Job, jobsEndpoint } from "../support/jobs-endpoint.ts";
+import { type Job, jobsEndpoint } from "../support/endpoints/jobs-endpoint.ts";
 import { expectRecoveryFromEveryCrash } from "./support/journal-crashes.ts";
-import { expectSettled, runJournal } from "../support/journal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { expectSettled, runJournal } from "../support/endpoints/journal.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 let space: TestSpace;

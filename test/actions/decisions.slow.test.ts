@@ -26,11 +26,11 @@ import {
   jobsEndpoint,
   rawSubmission,
   refOf,
-} from "../support/jobs-endpoint.ts";
-import { expectSettled, openJournal } from "../support/journal.ts";
+} from "../support/endpoints/jobs-endpoint.ts";
+import { expectSettled, openJournal } from "../support/endpoints/journal.ts";
 import { expectQuarantined } from "./support/malformed-submissions.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 import { encodeJson } from "../../shared/core/contract/json.ts";
 

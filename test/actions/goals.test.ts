@@ -7,9 +7,16 @@ import { CotalError, UncertainOutcome, z } from "../../shared/sdk/endpoint/index
 import { GOAL_DETAIL } from "../../shared/actions/contract/goal-shapes.ts";
 import { MAX_GOAL_BYTES } from "../../shared/actions/contract/goal.ts";
 import { noticeFilter, progressGrant, submitterOf } from "../../shared/actions/contract/subjects.ts";
-import { type Job, type JobsEndpoint, aborted, collect, echo, jobsEndpoint } from "../support/jobs-endpoint.ts";
+import {
+  type Job,
+  type JobsEndpoint,
+  aborted,
+  collect,
+  echo,
+  jobsEndpoint,
+} from "../support/endpoints/jobs-endpoint.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 let space: TestSpace;

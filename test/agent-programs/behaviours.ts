@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
 import type { PresetName } from "../../shared/agents/files/persona.ts";
-import { take } from "../support/sessions.ts";
+import { take } from "../support/spaces/sessions.ts";
 import type { Step } from "./coding-model.ts";
 import { PERMISSIVE_SETTINGS, PROJECT_RULE } from "./permissive-settings.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";

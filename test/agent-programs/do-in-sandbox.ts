@@ -2,11 +2,11 @@
 import { copyFileSync, existsSync, globSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { startTerminal } from "../support/terminal.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 import { until } from "../support/until.ts";
 import { type Step, messageStep } from "./coding-model.ts";
 import { MODEL_URL, type OfflineMachine } from "./offline-machine.ts";
-import { worktreesOf } from "../support/repository.ts";
+import { worktreesOf } from "../support/changes/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
 export const TOKEN = "papaya-mango-guava";

@@ -2,10 +2,10 @@
 import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { startTerminal } from "../support/terminal.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 import { messageStep } from "./coding-model.ts";
 import type { OfflineMachine } from "./offline-machine.ts";
-import { worktreesOf } from "../support/repository.ts";
+import { worktreesOf } from "../support/changes/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
 const PIXEL = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";

@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { readStackRecord } from "../../launcher/stack-record.ts";
-import { sigkill } from "../support/managed-space.ts";
+import { readStackRecord } from "../../launcher/stack/record.ts";
+import { sigkill } from "../support/spaces/managed-space.ts";
 import { until } from "../support/until.ts";
 import { issueOpened } from "../webhooks/support/webhooks.ts";
 import type { Step } from "./coding-model.ts";
 import { type OfflineMachine, writeFiles } from "./offline-machine.ts";
 import { messageStep } from "./coding-model.ts";
-import { worktreesOf } from "../support/repository.ts";
+import { worktreesOf } from "../support/changes/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
 const SECRET = "a-secret-that-github-also-has";

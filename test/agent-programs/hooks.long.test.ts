@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-import { startTerminal } from "../support/terminal.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 import { type HookMachine, answerAfter, expectAnswerInOneRun, noticesIn, startHookMachine } from "./hook-clients.ts";
 import { installAgents } from "./install.ts";
 import { MODEL_URL, writeFiles } from "./offline-machine.ts";

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { PROGRAMS } from "../../shared/agents/programs/programs.ts";
 import type { Persona, PresetName } from "../../shared/agents/files/persona.ts";
-import { OWNER, type TestAgent, runnersOf } from "../support/runners.ts";
-import { take } from "../support/sessions.ts";
-import { startSpace } from "../support/space.ts";
+import { OWNER, type TestAgent, runnersOf } from "../support/agents/runners.ts";
+import { take } from "../support/spaces/sessions.ts";
+import { startSpace } from "../support/spaces/space.ts";
 import type { Script } from "./coding-model.ts";
 import { installAgents } from "./install.ts";
 import { type Files, startOfflineMachine } from "./offline-machine.ts";

@@ -1,7 +1,7 @@
 /** Runs in the sandbox: the review workflow with Gemini CLI and Qwen Code, while parts of the space are killed. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { type Victim, reviewWithKills } from "../support/review-kills.ts";
+import { type Victim, reviewWithKills } from "../support/workflows/review-kills.ts";
 import { enterSandbox } from "./sandbox.ts";
 import { modelEnvironment, startTeamModel } from "./team-model.ts";
 

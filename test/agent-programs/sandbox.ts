@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { installInEmptyProject, sharedTarball } from "../support/installed-package.ts";
+import { installInEmptyProject, sharedTarball } from "../support/programs/installed-package.ts";
 import { installAgents } from "./install.ts";
 
 export type Sandbox = {

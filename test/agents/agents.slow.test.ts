@@ -14,19 +14,25 @@ import {
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { CotalError, ProbedService, type Session } from "../../shared/sdk/index.ts";
-import { matching } from "../support/cli.ts";
-import { type ManagedSpace, collect, personaText, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { matching } from "../support/programs/cli.ts";
+import {
+  type ManagedSpace,
+  collect,
+  personaText,
+  startManagedSpace,
+  untilAgent,
+} from "../support/spaces/managed-space.ts";
 import { expectOnlyListedRunners } from "./support/manager-scenarios.ts";
-import { startLink } from "../support/tcp-link.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { allRows } from "../../shared/core/broker/storage/reads.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
-import { sourceFile } from "../support/programs.ts";
-import { worktreesOf } from "../support/repository.ts";
+import { sourceFile } from "../support/programs/programs.ts";
+import { worktreesOf } from "../support/changes/repository.ts";
 
 const DENIED = { code: "permission-denied" };
 const POLL = { timeout: 60_000 };
-const ASKING_AGENT = join(import.meta.dirname, "../support/asking-agent.mjs");
+const ASKING_AGENT = join(import.meta.dirname, "../support/agents/asking-agent.mjs");
 
 let space: ManagedSpace;
 let agents: Agents;

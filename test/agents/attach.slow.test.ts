@@ -15,10 +15,10 @@ import { ATTACH_CLUSTER, AttachAnswer } from "../../shared/agents/contract/attac
 import { DELEGATION_CLUSTER } from "../../shared/delegation/contract/commands.ts";
 import { AgentFrame } from "../../shared/delegation/contract/sessions.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type ManagedSpace, sigkill, startManagedSpace } from "../support/managed-space.ts";
-import { type Probe, createProber } from "../support/probe.ts";
-import { programFile } from "../support/programs.ts";
-import { startLink } from "../support/tcp-link.ts";
+import { type ManagedSpace, sigkill, startManagedSpace } from "../support/spaces/managed-space.ts";
+import { type Probe, createProber } from "../support/broker/probe.ts";
+import { programFile } from "../support/programs/programs.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 
 const DENIED = { code: "permission-denied" };

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { spawn } from "@lydell/node-pty";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { cli } from "../support/cli.ts";
-import { programFile } from "../support/programs.ts";
+import { cli } from "../support/programs/cli.ts";
+import { programFile } from "../support/programs/programs.ts";
 import { until } from "../support/until.ts";
 
 const CLAUDE = "install -g @agentclientprotocol/claude-agent-acp@0.101.0";

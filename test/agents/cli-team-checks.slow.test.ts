@@ -3,10 +3,10 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writ
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { launcherPaths } from "../../launcher/state-folder.ts";
-import { cli } from "../support/cli.ts";
-import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
-import { git } from "../support/repository.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
+import { cli } from "../support/programs/cli.ts";
+import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
+import { git } from "../support/changes/repository.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-checks-"));
 const [file, managerBin, shellBin] = [join(folder, "cotal.yaml"), join(folder, "manager"), join(folder, "shell")];

@@ -7,9 +7,9 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { operatorCredentials, withClient } from "../../cli/core/connection/operator.ts";
 import { withDaemon } from "../../cli/spaces/doctor/silent-daemons.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { cli, withDaemons } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
-import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/local-space.ts";
+import { cli, withDaemons } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/spaces/local-space.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-"));
 const file = join(folder, "cotal.yaml");

@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type Agents, agentFailure } from "../../shared/agents/client/index.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
-import { matching, processesUsing } from "../support/cli.ts";
-import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { matching, processesUsing } from "../support/programs/cli.ts";
+import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import {
   expectAdoptionAfterKill,
   expectNoLeaks,
   expectOnlyListedRunners,
   killManager,
 } from "./support/manager-scenarios.ts";
-import { freePort } from "../support/nats-server.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 const POLL = { timeout: 60_000, interval: 200 };

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { Agents } from "../../shared/agents/client/index.ts";
-import { type ManagedSpace, collect, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { type ManagedSpace, collect, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { killManager } from "./support/manager-scenarios.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
@@ -24,7 +24,7 @@ const endQuota = (name: string) => writeFileSync(quotaFile(name), "You've hit yo
 function writePersona(name: string, fallback: string, ...flags: string[]): void {
   const command = [
     process.execPath,
-    join(import.meta.dirname, "../support/quota-agent.mjs"),
+    join(import.meta.dirname, "../support/agents/quota-agent.mjs"),
     quotaFile(name),
     ...flags,
   ];

@@ -2,17 +2,17 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { ProbedService } from "../../shared/sdk/index.ts";
-import { cli, including, processesUsing } from "../support/cli.ts";
-import { personaText, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { cli, including, processesUsing } from "../support/programs/cli.ts";
+import { personaText, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import {
   expectAdoptionAfterKill,
   expectNoLeaks,
   expectNothingLeft,
   expectOnlyListedRunners,
 } from "./support/manager-scenarios.ts";
-import { sleep } from "../support/process-usage.ts";
+import { sleep } from "../support/programs/process-usage.ts";
 
 vi.setConfig({ testTimeout: 900_000 });
 const POLL = { timeout: 60_000, interval: 200 };

@@ -8,17 +8,17 @@ import { connect as connectTcp, createServer } from "node:net";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { daemonEnv } from "../../launcher/stack-settings.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { daemonEnv } from "../../launcher/stack/settings.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { agentsOf } from "../../shared/agents/client/index.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
-import { newAuthority } from "../support/certificates.ts";
-import { cli, startCli } from "../support/cli.ts";
-import { spawnDaemon } from "../support/daemon-process.ts";
-import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
-import { freePort } from "../support/nats-server.ts";
-import { printed } from "../support/printed.ts";
-import { programFile } from "../support/programs.ts";
+import { newAuthority } from "../support/http/certificates.ts";
+import { cli, startCli } from "../support/programs/cli.ts";
+import { spawnDaemon } from "../support/spaces/daemon-process.ts";
+import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { printed } from "../support/harness/printed.ts";
+import { programFile } from "../support/programs/programs.ts";
 import {
   CAPABILITIES,
   type Laptop,
@@ -28,7 +28,7 @@ import {
   expectRevocationDisconnects,
   expectWorkflowTurn,
 } from "./support/remote-manager.ts";
-import { startTokenIssuer } from "../support/token-issuer.ts";
+import { startTokenIssuer } from "../support/identity/token-issuer.ts";
 import { until } from "../support/until.ts";
 
 /** The ports as the namespace sees them. */

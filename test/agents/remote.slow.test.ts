@@ -11,7 +11,7 @@ import {
   registerAsPerson,
   registerAsPlatform,
 } from "../../cli/agents/manager/registration.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { claimInstance } from "../../services/manager/instance.ts";
 import { operationsWithoutExecution } from "../../services/manager/no-execution.ts";
 import { relayOn } from "../../services/manager/remote/hosting.ts";
@@ -40,8 +40,8 @@ import { InstanceLoginRow } from "../../shared/identity/rows/logins.ts";
 import { newAgentSecret } from "../../shared/daemon/managed-identities.ts";
 import { expectViewsSeparated, openManagerView, postAs } from "../conformance/support/manager-view.ts";
 import { bearerLogin, stockClient } from "../conformance/support/stock-client.ts";
-import { matching } from "../support/cli.ts";
-import { type ManagedSpace, credentialsOf, startManagedSpace } from "../support/managed-space.ts";
+import { matching } from "../support/programs/cli.ts";
+import { type ManagedSpace, credentialsOf, startManagedSpace } from "../support/spaces/managed-space.ts";
 import {
   CAPABILITIES,
   type Laptop,
@@ -51,8 +51,8 @@ import {
   expectRevocationDisconnects,
   expectWorkflowTurn,
 } from "./support/remote-manager.ts";
-import { createRepository, git } from "../support/repository.ts";
-import { startLink } from "../support/tcp-link.ts";
+import { createRepository, git } from "../support/changes/repository.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 
 const DENIED = { code: "permission-denied" };
 const NOT_FOUND = { code: "not-found" };

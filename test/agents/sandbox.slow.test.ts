@@ -17,10 +17,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { socketPath } from "../../services/manager/runner/files.ts";
 import { timingsEnv } from "../../shared/core/async/timings.ts";
-import { cli } from "../support/cli.ts";
-import { localSpaceAt } from "../support/local-space.ts";
-import { freePort } from "../support/nats-server.ts";
-import { createRepository, git, worktreesOf, writeFiles } from "../support/repository.ts";
+import { cli } from "../support/programs/cli.ts";
+import { localSpaceAt } from "../support/spaces/local-space.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { createRepository, git, worktreesOf, writeFiles } from "../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "./support/sandbox.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -3,8 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { agentFailure } from "../../shared/agents/client/index.ts";
-import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
-import { programFile } from "../support/programs.ts";
+import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
+import { programFile } from "../support/programs/programs.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 120_000 });

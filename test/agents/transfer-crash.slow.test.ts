@@ -16,7 +16,7 @@ import type { Session } from "../../shared/sdk/index.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { objectStream, transferBucket } from "../../shared/core/contract/names.ts";
 import { CHUNK_BYTES, ReceiveAnswer, TRANSFER_CLUSTER } from "../../shared/agents/contract/transfer.ts";
-import { type ManagedSpace, collect, startManagedSpace } from "../support/managed-space.ts";
+import { type ManagedSpace, collect, startManagedSpace } from "../support/spaces/managed-space.ts";
 import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
 import { until } from "../support/until.ts";
 

@@ -15,12 +15,12 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, createPrivate, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { endRestore } from "../../services/trust/backup-credentials.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { dump } from "../support/raw-jetstream.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { dump } from "../support/broker/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { startSpace } from "../support/space.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
-import { markerOf } from "../support/stored-copies.ts";
+import { startSpace } from "../support/spaces/space.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
+import { markerOf } from "../support/messaging/stored-copies.ts";
 import { until } from "../support/until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");

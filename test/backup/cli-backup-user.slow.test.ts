@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { type Item, type CliResult, stopAllProcesses, eventually, textsOf } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type Item, type CliResult, stopAllProcesses, eventually, textsOf } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 240_000 });
 

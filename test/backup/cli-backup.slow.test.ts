@@ -12,17 +12,17 @@ import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { type InboxItem, connect } from "../../shared/sdk/index.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { parseCreds } from "../../shared/identity/keys/creds.ts";
-import { type CliResult, cli, stopAllProcesses, eventually } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
-import { api, dump } from "../support/raw-jetstream.ts";
+import { type CliResult, cli, stopAllProcesses, eventually } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { api, dump } from "../support/broker/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSession, take, texts } from "../support/sessions.ts";
-import { startSpace } from "../support/space.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
-import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
+import { type TestSession, take, texts } from "../support/spaces/sessions.ts";
+import { startSpace } from "../support/spaces/space.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
+import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/messaging/stored-copies.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
-import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
+import type { Minted } from "../support/spaces/clients.ts";
+import { type LocalSpace, localSpaceAt } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 240_000 });
 

@@ -2,7 +2,7 @@ import { TimeoutError, connect } from "@nats-io/transport-node";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { storedMessages } from "../../shared/backup/messages.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
-import { ownBroker } from "../support/own-broker.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
 
 test("a read that times out is retried at the same sequence", async () => {
   const nc = await connect({ servers: (await ownBroker()).url });

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../shared/sdk/index.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
-import { type CliResult, cli, eventually } from "../support/cli.ts";
-import { api, dump } from "../support/raw-jetstream.ts";
-import { type TestBrokers, startBrokers, startSpace } from "../support/space.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
+import { type CliResult, cli, eventually } from "../support/programs/cli.ts";
+import { api, dump } from "../support/broker/raw-jetstream.ts";
+import { type TestBrokers, startBrokers, startSpace } from "../support/spaces/space.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 
 const POSTS = 40;
 const folder = mkdtempSync(join(tmpdir(), "cotal-backup-"));

@@ -6,8 +6,8 @@
  * table with targets and baseline descriptions. Exits with 2 on a usage error.
  */
 import { join } from "node:path";
-import { isFull } from "./rounds.ts";
-import { supervise } from "./supervise.ts";
+import { isFull } from "./support/rounds.ts";
+import { supervise } from "./support/supervise.ts";
 
 const LIMIT_MS = 290_000;
 

@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { loadAssets } from "../../console/server/assets.ts";
 import { consoleConfig } from "../../console/server/config.ts";
 import { startConsole } from "../../console/server/server.ts";
-import { startAuthService } from "../support/auth-service.ts";
-import { followPages } from "../support/browsing.ts";
-import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
-import { NATIVE_CLIENT } from "../support/native-client.ts";
-import { freePort } from "../support/nats-server.ts";
-import { startSpace } from "../support/space.ts";
+import { startAuthService } from "../support/identity/auth-service.ts";
+import { followPages } from "../support/identity/browsing.ts";
+import { type IdentityProvider, startIdentityProvider } from "../support/identity/identity-provider.ts";
+import { NATIVE_CLIENT } from "../support/identity/native-client.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { startSpace } from "../support/spaces/space.ts";
 import { click, expectText, launchBrowser, openPage } from "./browser.ts";
 
 /** Holds back the first ID token until it has expired. Later ones last five minutes. */

@@ -1,8 +1,8 @@
 /** A space with agents and workflows, `cotal console`, and a signed-in page. */
 import type { Page } from "playwright-core";
 import { runsOf } from "../../shared/workflows/client/index.ts";
-import { type Running, startCli } from "../support/cli.ts";
-import { startManagedSpace } from "../support/managed-space.ts";
+import { type Running, startCli } from "../support/programs/cli.ts";
+import { startManagedSpace } from "../support/spaces/managed-space.ts";
 import { launchBrowser, openPage } from "./browser.ts";
 
 export type ConsoleSpace = Awaited<ReturnType<typeof startConsoleSpace>>;

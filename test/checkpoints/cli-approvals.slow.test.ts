@@ -4,9 +4,9 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { approvalId, connect } from "../../shared/sdk/index.ts";
 import type { CheckpointRequest, Host } from "../../shared/sdk/endpoint/index.ts";
-import { cli } from "../support/cli.ts";
-import { DEPLOY, deployed, hostDeploy, release } from "../support/deploy-endpoint.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { cli } from "../support/programs/cli.ts";
+import { DEPLOY, deployed, hostDeploy, release } from "../support/endpoints/deploy-endpoint.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

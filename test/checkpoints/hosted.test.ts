@@ -7,10 +7,10 @@ import { type Checkpoints, type Host, handlersOf, hostEndpoint } from "../../sha
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { timerSubject } from "../../shared/checkpoints/rows.ts";
-import { CLOCK, ENDPOINT, clockService } from "../support/clock-endpoint.ts";
+import { CLOCK, ENDPOINT, clockService } from "../support/endpoints/clock-endpoint.ts";
 import { failure } from "../support/refusal.ts";
-import type { Sessions } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 const deadline = Date.now() + 3_600_000;

@@ -23,7 +23,7 @@ import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { encodeJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { type CheckpointSpec, CheckpointStatus, Settlement, timerSubject } from "../../shared/checkpoints/rows.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { until } from "../support/until.ts";
 import { CotalError } from "../../shared/core/contract/errors.ts";
 import { overdueTimers } from "../../services/provisioner/check/check.ts";

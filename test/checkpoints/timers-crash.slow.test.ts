@@ -1,6 +1,6 @@
 /** A small version of `test/checkpoints/timers.long.test.ts`. */
 import { onTestFinished, test } from "vitest";
-import { startSpace } from "../support/space.ts";
+import { startSpace } from "../support/spaces/space.ts";
 import { expectEachSettlesOnce, hostTimers } from "./support/timer-storm.ts";
 
 test("W136A.10 timers settle once each with two provisioners and a broker crash", async () => {

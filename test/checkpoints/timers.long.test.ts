@@ -1,11 +1,11 @@
 /** Thousands of durable timers, with and without broker crashes. Each test prints how late they settled. */
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { cli } from "../support/cli.ts";
-import { DEPLOY, hostDeploy } from "../support/deploy-endpoint.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
+import { cli } from "../support/programs/cli.ts";
+import { DEPLOY, hostDeploy } from "../support/endpoints/deploy-endpoint.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 import { expectEachSettlesOnce, hostTimers } from "./support/timer-storm.ts";
-import { startSpace } from "../support/space.ts";
+import { startSpace } from "../support/spaces/space.ts";
 
 vi.setConfig({ testTimeout: 600_000 });
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { findBroker } from "../../launcher/broker-binary.ts";
+import { findBroker } from "../../launcher/broker/binary.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { connect } from "../../shared/sdk/session/session.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
@@ -15,11 +15,20 @@ import { generateLifecycleUid, generateNonce, parseDotForm, principal } from "..
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
-import { type Item, cli, eventually, including, processesUsing, matching, startCli, textsOf } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
-import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/foreground.ts";
-import { stopProcess } from "../support/stopped.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import {
+  type Item,
+  cli,
+  eventually,
+  including,
+  processesUsing,
+  matching,
+  startCli,
+  textsOf,
+} from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/spaces/foreground.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { defineCluster, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
-import { cli, startCli, textsOf } from "../support/cli.ts";
-import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
-import { freePort } from "../support/nats-server.ts";
-import { localSpaceAt } from "../support/local-space.ts";
+import { cli, startCli, textsOf } from "../support/programs/cli.ts";
+import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { localSpaceAt } from "../support/spaces/local-space.ts";
 
 let space: ManagedSpace;
 beforeAll(async () => void (space = await startManagedSpace()));

@@ -8,9 +8,9 @@ import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { type CliResult, cli } from "../support/cli.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { type CliResult, cli } from "../support/programs/cli.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 function cotal(space: TestSpace, state: string, ...args: readonly string[]): Promise<CliResult> {
   return cli([...args, "--state", state, "--server", space.url]);

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { connect } from "../../shared/sdk/index.ts";
-import { cli, textsOf } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { cli, textsOf } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 let space: LocalSpace;
 let creds: string;

@@ -13,8 +13,8 @@ import { mintUser } from "../../shared/profiles/jwt.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
-import { cli, eventually, matching, textsOf } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { cli, eventually, matching, textsOf } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { withDaemons } from "../support/cli.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+import { withDaemons } from "../support/programs/cli.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 const ownerOf = ([item]) => item.principal.split(".")[0];
 const addAnchor = (space) =>

@@ -2,7 +2,7 @@
 import { appendFileSync, cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { matching, textsOf, withDaemons } from "../support/cli.ts";
+import { matching, textsOf, withDaemons } from "../support/programs/cli.ts";
 import { CHECKOUT, RELEASES, type Version, cliAt, hasRelease, installRelease, scratchDirectory } from "./release.ts";
 
 const GROW_READS = `

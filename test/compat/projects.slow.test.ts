@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { globSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Item, matching, withDaemons } from "../support/cli.ts";
-import { commitFiles, createRepository, git } from "../support/repository.ts";
+import { type Item, matching, withDaemons } from "../support/programs/cli.ts";
+import { commitFiles, createRepository, git } from "../support/changes/repository.ts";
 import { deliverAsGitHub, issueOpened } from "../webhooks/support/webhooks.ts";
 import {
   CHECKOUT,

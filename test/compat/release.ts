@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa, execaSync } from "execa";
 import { expect, onTestFinished } from "vitest";
-import type { Item } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
-import { printed } from "../support/printed.ts";
-import { programFile } from "../support/programs.ts";
+import type { Item } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { printed } from "../support/harness/printed.ts";
+import { programFile } from "../support/programs/programs.ts";
 
 export const FIRST_RELEASE = "fa777b2";
 /** Adds managed agents, workflow runs, actions and Serving. */

@@ -2,7 +2,7 @@
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { matching, textsOf } from "../support/cli.ts";
+import { matching, textsOf } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
   type Cli,

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { copyFileSync, cpSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Item, including, matching, textsOf } from "../support/cli.ts";
+import { type Item, including, matching, textsOf } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
   type Cli,

@@ -8,9 +8,9 @@ import { bucketStream, dmDurable, spaceNames } from "../../shared/core/contract/
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, take } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { type Sessions, type TestSession, take } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const names = spaceNames("main");
 const subjects = spaceSubjects("main");

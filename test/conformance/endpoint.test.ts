@@ -12,13 +12,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { frontRoot } from "../support/holders.ts";
-import { type Probe, type Tap, createProber, publishOptions, tap } from "../support/probe.ts";
+import { frontRoot } from "../support/identity/holders.ts";
+import { type Probe, type Tap, createProber, publishOptions, tap } from "../support/broker/probe.ts";
 import { failure } from "../support/refusal.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const ENDPOINT = "com.example.echo";
 const AT = "com_example_echo";

@@ -9,12 +9,12 @@ import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import type { InboxItem, SessionOptions } from "../../shared/sdk/index.ts";
-import { type LocalSpace, createLocalSpace } from "../support/local-space.ts";
-import { printed } from "../support/printed.ts";
+import { type LocalSpace, createLocalSpace } from "../support/spaces/local-space.ts";
+import { printed } from "../support/harness/printed.ts";
 import { until } from "../support/until.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
-import { withDaemons } from "../support/cli.ts";
-import { personaText } from "../support/managed-space.ts";
+import { withDaemons } from "../support/programs/cli.ts";
+import { personaText } from "../support/spaces/managed-space.ts";
 
 /** `scripts/debian-go.sh` makes one for a machine without the Go module proxy. */
 const GO = process.env["GO_BIN"] ?? "go";

@@ -6,11 +6,11 @@ import { AuthorizationError, headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { allStreams } from "../profiles/expected/kit.ts";
 import { baits, patternTargets, targets } from "../profiles/support/attacks.ts";
-import { frontRoot } from "../support/holders.ts";
-import { tap } from "../support/probe.ts";
-import { api } from "../support/raw-jetstream.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
-import { take, texts } from "../support/sessions.ts";
+import { frontRoot } from "../support/identity/holders.ts";
+import { tap } from "../support/broker/probe.ts";
+import { api } from "../support/broker/raw-jetstream.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
+import { take, texts } from "../support/spaces/sessions.ts";
 import { startMembers } from "./support/members.ts";
 import { bearerLogin, consumed, deliveryOf } from "./support/stock-client.ts";
 

@@ -16,14 +16,14 @@ import {
 } from "../../shared/sdk/endpoint/index.ts";
 import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { reservedSchemas } from "../../services/provisioner/endpoints/reserved-schemas.ts";
-import { textPool } from "../support/pool-endpoint.ts";
-import { createProber, tap } from "../support/probe.ts";
+import { textPool } from "../support/endpoints/pool-endpoint.ts";
+import { createProber, tap } from "../support/broker/probe.ts";
 import { failure } from "../support/refusal.ts";
 import { expectViewsSeparated, postAs } from "./support/manager-view.ts";
 import { expectUploadReadable } from "./support/upload.ts";
 import { startMembers } from "./support/members.ts";
-import { frontRoot } from "../support/holders.ts";
-import { api } from "../support/raw-jetstream.ts";
+import { frontRoot } from "../support/identity/holders.ts";
+import { api } from "../support/broker/raw-jetstream.ts";
 
 const cluster = import.meta.url.endsWith("?cluster");
 const [SHOP, QUEUE] = ["com.example.shop", "com.example.queue"];

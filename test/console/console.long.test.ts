@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { expectText } from "../browser/browser.ts";
 import { type Measure, expectLongChannel, expectLongRun } from "../browser/sizes.ts";
 import { type ConsoleSpace, startConsoleSpace } from "../browser/space.ts";
-import { credentialsOf } from "../support/managed-space.ts";
+import { credentialsOf } from "../support/spaces/managed-space.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 180_000 });
 

@@ -3,9 +3,9 @@ import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
-import { matching } from "../support/cli.ts";
-import { checkout } from "../support/documented.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
+import { matching } from "../support/programs/cli.ts";
+import { checkout } from "../support/programs/documented.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 import { IMAGE } from "./support/compose.ts";
 import { startEnvironmentSpace } from "./support/environments.ts";
 

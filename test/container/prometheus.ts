@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Compose } from "./support/compose.ts";
-import type { Checkout } from "../support/documented.ts";
+import type { Checkout } from "../support/programs/documented.ts";
 
 export type Series = { readonly metric: Readonly<Record<string, string>>; readonly value: readonly [number, string] };
 type Target = { readonly labels: { readonly job: string }; readonly health: string };

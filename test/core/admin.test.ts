@@ -3,7 +3,7 @@ import { connect } from "@nats-io/transport-node";
 import { expect, onTestFinished, test } from "vitest";
 import { ApiCode, apiNumber } from "../../shared/core/broker/errors.ts";
 import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
-import { ownBroker } from "../support/own-broker.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
 import { failure } from "../support/refusal.ts";
 
 const ALLOWED = "$JS.API.STREAM.INFO.A";

@@ -6,7 +6,7 @@ import { type Bucket, bucketOf } from "../../shared/core/broker/storage/bucket.t
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { ensureStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 
 let broker: TestBroker;
 let link: Connection;

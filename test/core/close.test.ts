@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { ownBroker } from "../support/own-broker.ts";
-import { connectToBroker } from "../support/desk.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
+import { connectToBroker } from "../support/endpoints/desk.ts";
 
 test("closing a connection settles its pending flushes and subscription drains", async () => {
   const broker = await ownBroker();

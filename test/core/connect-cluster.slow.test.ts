@@ -10,7 +10,7 @@ import {
   openConnection,
 } from "../../shared/core/broker/connection/connect.ts";
 import type { Connection } from "../../shared/core/broker/connection/connection.ts";
-import { type TestBroker, freePort, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, freePort, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { until } from "../support/until.ts";
 

@@ -9,7 +9,7 @@ import {
   type ConnectionStatus,
   openConnection,
 } from "../../shared/core/broker/connection/connect.ts";
-import { type TestBroker, freePort, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, freePort, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 
 /** Generous, because no test asserts on elapsed time. */

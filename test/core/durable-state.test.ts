@@ -7,9 +7,9 @@ import { dlvConsumer, dmConsumer } from "../../shared/core/broker/consumers/dura
 import { setHistoryLimits } from "../../shared/core/broker/streams/limits.ts";
 import { leaderGet } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { until } from "../support/until.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const SUBJECT = "cotal.s.dlv.u_x.bob.";
 let broker: TestBroker;

@@ -11,9 +11,9 @@ import {
 } from "../../shared/core/broker/streams/ensure.ts";
 import { type StreamSpec, spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { dlvConsumer, dmConsumer, roleConsumer } from "../../shared/core/broker/consumers/durables.ts";
 
 const UID = "abcdefghijklmnopqrstuvwx23";

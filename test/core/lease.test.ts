@@ -12,8 +12,8 @@ import {
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { ownBroker } from "../support/own-broker.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
 import { failure } from "../support/refusal.ts";
 
 let broker: TestBroker;

@@ -6,12 +6,12 @@ import { previewLimits } from "../../shared/core/broker/streams/limits-preview.t
 import { dlvDurable } from "../../shared/core/contract/names.ts";
 import { LimitsPreviewAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { failure } from "../support/refusal.ts";
-import type { Sessions } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { backstopOf, copiesOf, markerOf } from "../support/stored-copies.ts";
+import type { Sessions } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { backstopOf, copiesOf, markerOf } from "../support/messaging/stored-copies.ts";
 import { until } from "../support/until.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
-import type { Minted } from "../support/clients.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const HOUR = 3600;
 

@@ -5,9 +5,9 @@ import { ensureStreams, streamState } from "../../shared/core/broker/streams/ens
 import { historyLimits, setHistoryLimits } from "../../shared/core/broker/streams/limits.ts";
 import { directPage } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const DAY = 86_400;
 

@@ -3,7 +3,7 @@ import { connect, headers } from "@nats-io/transport-node";
 import { expect, onTestFinished, test } from "vitest";
 import { readOnce } from "../../shared/core/broker/consumers/read-once.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
-import { ownBroker } from "../support/own-broker.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
 
 /** A stream of three messages. The second imitates the status that ends a read. */
 async function setUp() {

@@ -14,10 +14,10 @@ import {
 } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { hasProvenance } from "../../shared/core/contract/headers.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { ownBroker } from "../support/own-broker.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
 import { failure } from "../support/refusal.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 let broker: TestBroker;
 let link: Connection;

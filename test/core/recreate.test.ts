@@ -5,7 +5,7 @@ import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { recreateStream } from "../../shared/core/broker/streams/recreate.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
-import { startBroker } from "../support/nats-server.ts";
+import { startBroker } from "../support/broker/nats-server.ts";
 
 async function* messages() {
   for (const seq of [5, 6, 8]) yield { seq, subject: "late.post", data: new Uint8Array() };

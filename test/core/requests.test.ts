@@ -10,7 +10,7 @@ import {
 } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { enableFastRequests, request } from "../../shared/core/broker/connection/requests.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 
 let broker: TestBroker;
 beforeAll(async () => {

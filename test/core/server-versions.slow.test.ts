@@ -10,12 +10,12 @@ import { creationConfig, ensureConsumer, streamState } from "../../shared/core/b
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { principal } from "../../shared/core/contract/principals.ts";
 import type { MarkerRow } from "../../shared/messaging/rows.ts";
-import { cli } from "../support/cli.ts";
-import { startFanout } from "../support/fanout.ts";
-import { take } from "../support/sessions.ts";
-import { startSpace } from "../support/space.ts";
+import { cli } from "../support/programs/cli.ts";
+import { startFanout } from "../support/messaging/fanout.ts";
+import { take } from "../support/spaces/sessions.ts";
+import { startSpace } from "../support/spaces/space.ts";
 import { dmConsumer } from "../../shared/core/broker/consumers/durables.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 const STREAM_FIELDS_OF_2_12 = `name subjects retention storage discard discard_new_per_subject max_age max_msgs
   max_msgs_per_subject max_bytes max_msg_size max_consumers duplicate_window num_replicas allow_direct deny_delete

@@ -9,9 +9,9 @@ import { jsApi, kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { startAuthService } from "../support/auth-service.ts";
-import { startSpace } from "../support/space.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { startAuthService } from "../support/identity/auth-service.ts";
+import { startSpace } from "../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const { bucket, dlv } = spaceNames("main");
 const LEDGER = bucketStream(bucket.auth);

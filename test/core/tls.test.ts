@@ -5,8 +5,8 @@ import type { PeerCertificate } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { type ConnectOptions, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { checkDialedAddress } from "../../shared/core/broker/connection/tls.ts";
-import { newAuthority } from "../support/certificates.ts";
-import { type BrokerOptions, startBroker } from "../support/nats-server.ts";
+import { newAuthority } from "../support/http/certificates.ts";
+import { type BrokerOptions, startBroker } from "../support/broker/nats-server.ts";
 
 const { ca, issue } = newAuthority();
 

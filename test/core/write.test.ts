@@ -7,11 +7,11 @@ import { apiNumber, isUnknownOutcome } from "../../shared/core/broker/errors.ts"
 import { leaderGet, leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { type WriteCrashPoint, SimulatedCrash, createWriter } from "../../shared/core/broker/storage/write.ts";
-import { crashUntilComplete } from "../support/crash.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { ownBroker } from "../support/own-broker.ts";
+import { crashUntilComplete } from "../support/faults/crash.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
 import { failure } from "../support/refusal.ts";
-import { streamFacts } from "../support/raw-jetstream.ts";
+import { streamFacts } from "../support/broker/raw-jetstream.ts";
 
 let broker: TestBroker;
 let link: Connection;

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { GROUP_CHECK } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const SPACES = ["main", "lab"] as const;
 

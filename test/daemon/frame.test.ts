@@ -7,8 +7,8 @@ import { CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { joinSpace } from "../../shared/daemon/join.ts";
 import { type SpaceScope, openScope } from "../../shared/daemon/scope.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { scopeOptions } from "../support/scope.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { scopeOptions } from "../support/spaces/scope.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 let space: TestSpace;
 beforeAll(async () => {

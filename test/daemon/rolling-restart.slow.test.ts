@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
-import { stopAllProcesses, eventually } from "../support/cli.ts";
-import { NOTHING_LOST, compare, startTraffic, storedIds } from "../support/traffic.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { stopAllProcesses, eventually } from "../support/programs/cli.ts";
+import { NOTHING_LOST, compare, startTraffic, storedIds } from "../support/messaging/traffic.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 240_000 });
 

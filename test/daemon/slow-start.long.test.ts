@@ -2,11 +2,11 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test, vi } from "vitest";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { matching } from "../support/cli.ts";
-import { collect, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { matching } from "../support/programs/cli.ts";
+import { collect, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 120_000 });
 

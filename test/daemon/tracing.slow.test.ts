@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { type OtlpReceiver, type ReceivedSpan, startOtlpReceiver } from "../support/otlp-receiver.ts";
+import { type OtlpReceiver, type ReceivedSpan, startOtlpReceiver } from "../support/http/otlp-receiver.ts";
 import { until } from "../support/until.ts";
-import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 const SECRET = "confidential";
 const POLL = { timeout: 60_000 };

@@ -17,10 +17,10 @@ import { joinWithoutKeys } from "../../shared/daemon/join.ts";
 import { agentIdentities, newAgentSecret, runIdentities } from "../../shared/daemon/managed-identities.ts";
 import { openScope } from "../../shared/daemon/scope.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { scopeOptions } from "../support/scope.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
+import { scopeOptions } from "../support/spaces/scope.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { FrameStream } from "../../shared/delegation/client/frame-stream.ts";
 import { ViewerFrame } from "../../shared/delegation/contract/sessions.ts";
-import { startBroker } from "../support/nats-server.ts";
+import { startBroker } from "../support/broker/nats-server.ts";
 
 let broker: Awaited<ReturnType<typeof startBroker>>;
 beforeAll(async () => {

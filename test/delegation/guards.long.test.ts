@@ -12,7 +12,7 @@ import { anchorsOf, keyIdOf, traitsOf } from "../../shared/delegation/client/ind
 import { defineGuard, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import type { GuardedSetup } from "./support/guarded-child.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const [endpoint, guard] = ["com.example.guarded", "com.example.policy"];
 /** The start of a goal's id says how the guard, and then the approver, treat it. */

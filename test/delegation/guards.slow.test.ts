@@ -15,11 +15,11 @@ import type { TraitAttachment } from "../../shared/endpoints/contract/schema/tra
 import { factFilter, submitterOf } from "../../shared/actions/contract/subjects.ts";
 import { applyLimits } from "../../shared/delegation/contract/guards.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { aborted, collect } from "../support/jobs-endpoint.ts";
+import { aborted, collect } from "../support/endpoints/jobs-endpoint.ts";
 import { failure, refusal } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const { z } = sdk;
 const [SHOP, POLICY, OTHER] = ["com.example.shop", "com.example.policy", "com.example.other"];

@@ -32,10 +32,10 @@ import { RedeemAnswer } from "../../shared/delegation/contract/commands.ts";
 import { parseChain } from "../../shared/delegation/contract/handles.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "./support/handle-grants.ts";
-import { collect } from "../support/managed-space.ts";
-import { createProber } from "../support/probe.ts";
-import { sourceFile } from "../support/programs.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { collect } from "../support/spaces/managed-space.ts";
+import { createProber } from "../support/broker/probe.ts";
+import { sourceFile } from "../support/programs/programs.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 const DENIED = { code: "permission-denied" };
 const plain = { class: "ephemeral", effect: "read", input: z.unknown(), output: z.string() } as const;

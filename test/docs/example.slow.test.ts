@@ -4,10 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { textsOf } from "../support/cli.ts";
-import { type Sessions, take } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { textsOf } from "../support/programs/cli.ts";
+import { type Sessions, take } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 let space: TestSpace;
 let sessions: Sessions;

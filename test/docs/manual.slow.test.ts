@@ -20,12 +20,12 @@ import { parseChecklist } from "../../cli/changes/plan/checklist.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
-import { codeBlocks, commandsOf } from "../support/documented.ts";
-import { freePort } from "../support/nats-server.ts";
-import { printed } from "../support/printed.ts";
-import { programFile } from "../support/programs.ts";
-import { startTerminal } from "../support/terminal.ts";
-import { localSpaceAt } from "../support/local-space.ts";
+import { codeBlocks, commandsOf } from "../support/programs/documented.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { printed } from "../support/harness/printed.ts";
+import { programFile } from "../support/programs/programs.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
+import { localSpaceAt } from "../support/spaces/local-space.ts";
 import { until } from "../support/until.ts";
 import { PAGES_BY_SPACE, ROOT, blocksOf, readPage } from "./pages.ts";
 

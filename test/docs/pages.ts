@@ -1,7 +1,7 @@
 /** The pages whose commands `manual.slow.test.ts` runs, and the comments that say which blocks it does not. */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { CodeBlock } from "../support/documented.ts";
+import type { CodeBlock } from "../support/programs/documented.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 

@@ -5,9 +5,9 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { daemonCalls } from "../../shared/daemon/calls.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { barrierCaller } from "../support/barrier-caller.ts";
+import { barrierCaller } from "../support/identity/barrier-caller.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 /** The per-caller limit (`services/delivery/config.ts`), which is half the total. */
 const PER_CALLER = 64;

@@ -29,11 +29,11 @@ import { createValidators } from "../../shared/endpoints/contract/schema/validat
 import { CallerViewArgs } from "../../shared/endpoints/contract/caller-view.ts";
 import { EndpointName, endpointToken } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type ServedEndpoint, handlersOf, serveEndpoint } from "../../shared/endpoints/server/serve.ts";
-import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type Foreign, NOTHING, startForeign } from "../support/endpoints/foreign-endpoint.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
-import { SPACE, ask, bodyOf, connectToBroker } from "../support/desk.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { SPACE, ask, bodyOf, connectToBroker } from "../support/endpoints/desk.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const ENDPOINT = "com.example.echo";
 const OWNER = `u_${"a".repeat(26)}`;

@@ -21,8 +21,8 @@ import {
   noResponders,
   startForeign,
   startReads,
-} from "../support/foreign-endpoint.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+} from "../support/endpoints/foreign-endpoint.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { ANCHOR_CLUSTER } from "../../shared/delegation/contract/anchor-commands.ts";
 import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
@@ -32,7 +32,7 @@ import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
-import { connectToBroker } from "../support/desk.ts";
+import { connectToBroker } from "../support/endpoints/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;

@@ -11,17 +11,17 @@ import { EndpointName, endpointSubjects } from "../../shared/endpoints/contract/
 import type { MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { AclRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { ECHO, echoHead, headOf, putHead } from "../support/heads.ts";
-import { accountKeys, daemonCredential, personOf } from "../support/holders.ts";
-import { type Probe, type Tap, createProber, tap } from "../support/probe.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { ECHO, echoHead, headOf, putHead } from "../support/identity/heads.ts";
+import { accountKeys, daemonCredential, personOf } from "../support/identity/holders.ts";
+import { type Probe, type Tap, createProber, tap } from "../support/broker/probe.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import { mintWorstAgent, mintWorstService, worstUser } from "../support/worst-credentials.ts";
+import { mintWorstAgent, mintWorstService, worstUser } from "../support/identity/worst-credentials.ts";
 import { type Person, caller } from "../profiles/expected/kit.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const SPACE = "main";
 const JOB = "com.example.job";

@@ -9,7 +9,7 @@ import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { PROVENANCE_HEADERS } from "../../shared/core/contract/headers.ts";
 import { generateLifecycleUid, type Caller } from "../../shared/core/contract/principals.ts";
 import { type CallAddress, Route } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import {
   type Counts,
   type Desk,
@@ -23,7 +23,7 @@ import {
   pins,
   startDesk,
   verdict,
-} from "../support/desk.ts";
+} from "../support/endpoints/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;

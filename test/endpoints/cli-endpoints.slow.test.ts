@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { type Item, cli, stopAllProcesses, matching } from "../support/cli.ts";
-import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type Item, cli, stopAllProcesses, matching } from "../support/programs/cli.ts";
+import { type Foreign, NOTHING, startForeign } from "../support/endpoints/foreign-endpoint.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

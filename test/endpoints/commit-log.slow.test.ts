@@ -18,10 +18,10 @@ import { type Writer, createWriter } from "../../shared/core/broker/storage/writ
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { TakeAnswer } from "../../shared/pools/contract/commands.ts";
 import { REQUIRED_PAYLOAD } from "../../shared/profiles/size-limits.ts";
-import { aborted, jobsEndpoint, refOf } from "../support/jobs-endpoint.ts";
-import { openJournal } from "../support/journal.ts";
-import { POOL_ENDPOINT, poolEndpoint, textPool } from "../support/pool-endpoint.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { aborted, jobsEndpoint, refOf } from "../support/endpoints/jobs-endpoint.ts";
+import { openJournal } from "../support/endpoints/journal.ts";
+import { POOL_ENDPOINT, poolEndpoint, textPool } from "../support/endpoints/pool-endpoint.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 const names = spaceNames("main");

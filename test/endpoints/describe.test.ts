@@ -9,7 +9,7 @@ import { type ClusterDeclaration, defineCluster } from "../../shared/endpoints/c
 import { type TrustedView, readDescriptor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
 import type { ServeOptions } from "../../shared/endpoints/server/serve.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import {
   DESK,
@@ -22,7 +22,7 @@ import {
   legacy,
   startDesk,
   verdict,
-} from "../support/desk.ts";
+} from "../support/endpoints/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;

@@ -5,10 +5,10 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { EndpointGateRow } from "../../shared/identity/rows/endpoints.ts";
-import { startAuthService } from "../support/auth-service.ts";
-import { ENDPOINT, clockService, expectTakenOver } from "../support/clock-endpoint.ts";
-import { put } from "../support/raw-jetstream.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { startAuthService } from "../support/identity/auth-service.ts";
+import { ENDPOINT, clockService, expectTakenOver } from "../support/endpoints/clock-endpoint.ts";
+import { put } from "../support/broker/raw-jetstream.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 // A gate is reported after being frozen for a minute.
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 120_000 });

@@ -9,10 +9,10 @@ import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
 import { handlersOf } from "../../shared/endpoints/server/handlers.ts";
 import { callerOn } from "./support/clerk.ts";
-import { artifactsOf, startReads } from "../support/foreign-endpoint.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { artifactsOf, startReads } from "../support/endpoints/foreign-endpoint.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
-import { type Desk, SPACE, ask, connectToBroker, startDesk, verdict } from "../support/desk.ts";
+import { type Desk, SPACE, ask, connectToBroker, startDesk, verdict } from "../support/endpoints/desk.ts";
 
 const REFUSER = defineCluster({
   urn: "com.acme.refuser.v1",

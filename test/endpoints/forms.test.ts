@@ -15,9 +15,9 @@ import { EndpointReply } from "../../shared/endpoints/contract/wire/envelope.ts"
 import { DetailKind } from "../../shared/endpoints/contract/wire/error-codes.ts";
 import { handlersOf } from "../../shared/endpoints/server/handlers.ts";
 import { MODES } from "./support/endpoint-subjects.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { type Tap, publishOptions, tap } from "../support/probe.ts";
-import { type Desk, connectToBroker, startDesk } from "../support/desk.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { type Tap, publishOptions, tap } from "../support/broker/probe.ts";
+import { type Desk, connectToBroker, startDesk } from "../support/endpoints/desk.ts";
 import { until } from "../support/until.ts";
 
 const AT = "com_acme_forms";

@@ -11,11 +11,11 @@ import {
 } from "../../shared/sdk/endpoint/index.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import type { CallTarget } from "../../shared/endpoints/client/call-target.ts";
-import { eventually, matching } from "../support/cli.ts";
+import { eventually, matching } from "../support/programs/cli.ts";
 import { startHosted } from "./support/hosted-process.ts";
 import { failure } from "../support/refusal.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 // The predecessor's credential must expire, and the scan waits for pending logins.
 vi.setConfig({ testTimeout: 90_000, hookTimeout: 60_000 });

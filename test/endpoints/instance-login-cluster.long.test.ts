@@ -1,13 +1,13 @@
 /** Takeover and revocation of endpoint instances on three brokers. Hosts use a server that no daemon uses. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { ENDPOINT } from "../support/clock-endpoint.ts";
+import { ENDPOINT } from "../support/endpoints/clock-endpoint.ts";
 import {
   type SignedInHosts,
   expectFastRevocation,
   expectFastTakeover,
   signedInHosts,
-} from "../support/signed-in-hosts.ts";
-import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
+} from "../support/identity/signed-in-hosts.ts";
+import { type UserCluster, startUserCluster } from "../support/spaces/cluster-auth.ts";
 
 vi.setConfig({ testTimeout: 90_000, hookTimeout: 180_000 });
 

@@ -1,15 +1,15 @@
 /** In a space with sign-in, endpoint instances connect through the auth callout, which can shut them out at once. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
 import {
   type SignedInHosts,
   expectFastRevocation,
   expectFastTakeover,
   manyCommands,
   signedInHosts,
-} from "../support/signed-in-hosts.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+} from "../support/identity/signed-in-hosts.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { readDescriptor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { ArtifactsAnswer, EndpointsAnswer, type ListedEndpoint } from "../../shared/endpoints/contract/registry.ts";
 
 const contract = builtinContract(EndpointName.Auth);

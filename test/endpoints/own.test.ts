@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
 import { failure } from "../support/refusal.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 // Real processes on a machine that others use too.

@@ -28,7 +28,7 @@ import {
   handlersOf,
   serveEndpoint,
 } from "../../shared/endpoints/server/serve.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 
 const SPACE = "rail";

@@ -13,9 +13,9 @@ import {
   type TargetBlock,
   endpointSubjects,
 } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type BareBroker, type BarePermissions, startBareBroker } from "../support/bare-accounts.ts";
+import { type BareBroker, type BarePermissions, startBareBroker } from "../support/broker/bare-accounts.ts";
 import { MODES } from "./support/endpoint-subjects.ts";
-import { type Probe, type Prober, createProber, tap } from "../support/probe.ts";
+import { type Probe, type Prober, createProber, tap } from "../support/broker/probe.ts";
 import { until } from "../support/until.ts";
 
 const SPACE = "rails";

@@ -28,11 +28,11 @@ import {
   statusSubject,
 } from "../../shared/endpoints/contract/wire/status-rail.ts";
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { raw } from "./support/raw-publish.ts";
-import { connectToBroker } from "../support/desk.ts";
+import { connectToBroker } from "../support/endpoints/desk.ts";
 import { until } from "../support/until.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
 
 const ENDPOINT = "com.example.echo";

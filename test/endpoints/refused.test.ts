@@ -5,9 +5,9 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { generateLifecycleUid, generateNonce } from "../../shared/core/contract/principals.ts";
 import { endpointSubjects, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type BareBroker, startBareBroker } from "../support/bare-accounts.ts";
+import { type BareBroker, startBareBroker } from "../support/broker/bare-accounts.ts";
 import { ENDPOINT, SPACE, type TestCaller, callerOn, contract, me } from "./support/clerk.ts";
-import { type Foreign, artifactsOf, startForeign, startReads } from "../support/foreign-endpoint.ts";
+import { type Foreign, artifactsOf, startForeign, startReads } from "../support/endpoints/foreign-endpoint.ts";
 import { failure } from "../support/refusal.ts";
 
 const rails = endpointSubjects(SPACE);

@@ -12,12 +12,12 @@ import { VOID } from "../../shared/endpoints/contract/schema/zod-schema.ts";
 import { RegisterAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { GovernRow } from "../../shared/endpoints/rows/instances.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { headKey } from "../support/heads.ts";
-import { tap } from "../support/probe.ts";
+import { headKey } from "../support/identity/heads.ts";
+import { tap } from "../support/broker/probe.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const records = spaceNames("main").bucket.records;
 let space: TestSpace;

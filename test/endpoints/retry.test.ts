@@ -9,10 +9,10 @@ import {
   artifactsOf,
   startForeign,
   startReads,
-} from "../support/foreign-endpoint.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+} from "../support/endpoints/foreign-endpoint.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
-import { connectToBroker } from "../support/desk.ts";
+import { connectToBroker } from "../support/endpoints/desk.ts";
 
 let broker: TestBroker;
 let requester: Connection;

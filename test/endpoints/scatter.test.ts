@@ -12,11 +12,11 @@ import {
   artifactsOf,
   startForeign,
   startReads,
-} from "../support/foreign-endpoint.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+} from "../support/endpoints/foreign-endpoint.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { until } from "../support/until.ts";
-import { connectToBroker } from "../support/desk.ts";
+import { connectToBroker } from "../support/endpoints/desk.ts";
 
 /** Timers that the tests fire themselves, so that replies arrive in time even on a busy machine. */
 const DEADLINE_MS = 60_000;

@@ -10,11 +10,11 @@ import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
 import { CotalError } from "../../shared/core/contract/errors.ts";
 import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
 import { handlersOf } from "../../shared/endpoints/server/serve.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { STEP, STEP_ENDPOINT, stepContract } from "./support/serve-child.ts";
-import { ENDPOINT, SPACE, deskHandlers, connectToBroker, legacy, pins, startDesk } from "../support/desk.ts";
-import { stopProcess } from "../support/stopped.ts";
+import { ENDPOINT, SPACE, deskHandlers, connectToBroker, legacy, pins, startDesk } from "../support/endpoints/desk.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
 
 let broker: TestBroker;
 let requester: Connection;

@@ -5,10 +5,10 @@ import { spaceNames } from "../../shared/core/contract/names.ts";
 import { recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { type HostedEndpoint, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";
-import type { Minted } from "../support/clients.ts";
-import { CLOCK, ENDPOINT, clockService } from "../support/clock-endpoint.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { startLink } from "../support/tcp-link.ts";
+import type { Minted } from "../support/spaces/clients.ts";
+import { CLOCK, ENDPOINT, clockService } from "../support/endpoints/clock-endpoint.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 90_000, hookTimeout: 90_000 });

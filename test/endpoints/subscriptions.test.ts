@@ -6,11 +6,11 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { Route } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type TestCaller, ENDPOINT, SPACE, callerOn } from "./support/clerk.ts";
-import { NOTHING, type Received, startForeign } from "../support/foreign-endpoint.ts";
-import { type TestBroker, freePort, startBroker } from "../support/nats-server.ts";
-import { eventually } from "../support/cli.ts";
+import { NOTHING, type Received, startForeign } from "../support/endpoints/foreign-endpoint.ts";
+import { type TestBroker, freePort, startBroker } from "../support/broker/nats-server.ts";
+import { eventually } from "../support/programs/cli.ts";
 import { failure } from "../support/refusal.ts";
-import { connectToBroker } from "../support/desk.ts";
+import { connectToBroker } from "../support/endpoints/desk.ts";
 
 const EPOCH = 3;
 const ADDRESS = { route: Route.One, endpoint: ENDPOINT, command: "look" } as const;

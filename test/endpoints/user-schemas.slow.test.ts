@@ -18,7 +18,7 @@ import { ENDPOINT_TOOLS } from "../../shared/mcp/endpoint-tools.ts";
 import type { ToolContext } from "../../shared/mcp/tool.ts";
 import { failure } from "../support/refusal.ts";
 import { until } from "../support/until.ts";
-import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 60_000 });
 

@@ -5,10 +5,10 @@ import { type Session, watchEvents, watchRecords } from "../../shared/sdk/index.
 import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { dataSubject } from "../../shared/endpoints/contract/wire/data-subjects.ts";
-import { DEPLOY, deployed, failed, hostDeploy, release } from "../support/deploy-endpoint.ts";
+import { DEPLOY, deployed, failed, hostDeploy, release } from "../support/endpoints/deploy-endpoint.ts";
 import { failure } from "../support/refusal.ts";
-import type { Sessions } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 let space: TestSpace;
 let sessions: Sessions;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { closeSync, ftruncateSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
-import { TEST_SEED, seeded } from "../support/seeded.ts";
+import { TEST_SEED, seeded } from "../support/random/seeded.ts";
 import { mutate } from "./mutate.ts";
 import type { Target } from "./target.ts";
 import { USER_TARGETS } from "./user-targets.ts";

@@ -1,6 +1,6 @@
 /** Derives malformed inputs from valid ones. */
 import { parseJson } from "../../shared/core/contract/json.ts";
-import type { SeededRandom } from "../support/seeded.ts";
+import type { SeededRandom } from "../support/random/seeded.ts";
 
 const MAX_BYTES = 128 * 1024;
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect } from "vitest";
-import { TEST_SEED } from "../support/seeded.ts";
+import { TEST_SEED } from "../support/random/seeded.ts";
 
 const MAX_HEAP_MIB = 256;
 

@@ -20,7 +20,7 @@ import { verifyBearer } from "../../shared/identity/keys/bearer.ts";
 import { readCalloutRequest } from "../../shared/identity/keys/callout.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nats-jwt.ts";
-import { fixedKey } from "../support/fixed-keys.ts";
+import { fixedKey } from "../support/identity/fixed-keys.ts";
 import type { Targets } from "./target.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 import { parseChecklist } from "../../cli/changes/plan/checklist.ts";

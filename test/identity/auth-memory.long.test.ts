@@ -1,9 +1,9 @@
 /** The auth service retains no memory for 50,000 connects, or while it scans the ledger rows that they leave. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { type CalloutSetup, openCalloutSetup } from "../bench/callout-setup.ts";
-import { freePort } from "../support/nats-server.ts";
-import { INSPECTED, watchMemory } from "../support/retained-memory.ts";
+import { type CalloutSetup, openCalloutSetup } from "../bench/identity/callout-setup.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { INSPECTED, watchMemory } from "../support/programs/retained-memory.ts";
 
 const CONNECTS = 50_000;
 const FIRST = 5000;

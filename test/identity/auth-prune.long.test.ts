@@ -24,13 +24,13 @@ import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { encodeToken } from "../../shared/core/contract/principals.ts";
 import { type NatkeyRow, actorKey } from "../../shared/identity/rows/actors.ts";
 import { GateRow } from "../../shared/identity/rows/ledger.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { eventually } from "../support/cli.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { eventually } from "../support/programs/cli.ts";
 import { beginPrimary, openPrimary } from "./support/open-primary.ts";
-import { OWNER } from "../support/authority-dependencies.ts";
+import { OWNER } from "../support/identity/authority-dependencies.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const { auth } = spaceNames("main").bucket;
 const stream = bucketStream(auth);

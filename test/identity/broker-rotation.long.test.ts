@@ -3,8 +3,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { ensureBrokerTrust } from "../../services/trust/broker-trust.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "./support/broker-rotation.ts";
-import { textsOf } from "../support/cli.ts";
-import { runTrust } from "../support/programs.ts";
+import { textsOf } from "../support/programs/cli.ts";
+import { runTrust } from "../support/programs/programs.ts";
 import {
   NOTHING_LOST,
   compare,
@@ -12,10 +12,10 @@ import {
   memberSession,
   readBackIds,
   startTraffic,
-} from "../support/traffic.ts";
-import { startSpace } from "../support/space.ts";
-import { rollingRestart } from "../support/cluster.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+} from "../support/messaging/traffic.ts";
+import { startSpace } from "../support/spaces/space.ts";
+import { rollingRestart } from "../support/broker/cluster.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 60_000 });
 

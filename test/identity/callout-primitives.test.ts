@@ -30,10 +30,10 @@ import {
   acceptAll,
   nowSeconds,
   startResponder,
-} from "../support/callout-responder.ts";
-import { createProber, tap } from "../support/probe.ts";
+} from "../support/broker/callout-responder.ts";
+import { createProber, tap } from "../support/broker/probe.ts";
 import { until } from "../support/until.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const AUTH = "$SYS.REQ.USER.AUTH";
 

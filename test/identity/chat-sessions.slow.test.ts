@@ -18,12 +18,12 @@ import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { GateRow } from "../../shared/identity/rows/ledger.ts";
 import { ChatHolderRow, ChatOwnerRow, ChatSessionRow, chatKey } from "../../shared/identity/rows/chat-sessions.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { hashOf } from "../support/chat-dependencies.ts";
-import { eventually } from "../support/cli.ts";
-import { OWNER, SIGN_IN } from "../support/authority-dependencies.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { hashOf } from "../support/identity/chat-dependencies.ts";
+import { eventually } from "../support/programs/cli.ts";
+import { OWNER, SIGN_IN } from "../support/identity/authority-dependencies.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { storeSource } from "./support/store-authority.ts";
 
 const names = spaceNames("main");

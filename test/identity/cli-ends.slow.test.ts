@@ -1,8 +1,8 @@
 /** Revoking connected actors from the CLI, with a working and a hung delivery service. */
 import { afterAll, describe, expect, test, vi } from "vitest";
-import { stopAllProcesses, eventually } from "../support/cli.ts";
-import { stopProcess } from "../support/stopped.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+import { stopAllProcesses, eventually } from "../support/programs/cli.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 120_000 });

@@ -20,12 +20,12 @@ import {
   readLogin,
   writeLogin,
 } from "../../cli/identity/login-file.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import { newBearerJwk } from "../../shared/identity/keys/bearer.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { type Person, followPages } from "../support/browsing.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { type Person, followPages } from "../support/identity/browsing.ts";
 import {
   type CliOptions,
   type Item,
@@ -35,12 +35,12 @@ import {
   matching,
   startCli,
   textsOf,
-} from "../support/cli.ts";
-import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
-import { NATIVE_CLIENT, unsignedToken } from "../support/native-client.ts";
-import { freePort } from "../support/nats-server.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { sleep } from "../support/process-usage.ts";
+} from "../support/programs/cli.ts";
+import { type IdentityProvider, startIdentityProvider } from "../support/identity/identity-provider.ts";
+import { NATIVE_CLIENT, unsignedToken } from "../support/identity/native-client.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { sleep } from "../support/programs/process-usage.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

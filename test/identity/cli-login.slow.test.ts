@@ -4,8 +4,16 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { signedIn, withSecret } from "../../cli/signed-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
-import { type Item, type CliResult, cli, eventually, processesUsing, matching, textsOf } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import {
+  type Item,
+  type CliResult,
+  cli,
+  eventually,
+  processesUsing,
+  matching,
+  textsOf,
+} from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -2,8 +2,8 @@
 import { renameSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import type { Item } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import type { Item } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -18,9 +18,9 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { IssuedList } from "../../shared/identity/keys/issued.ts";
 import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const { bucket } = spaceNames("main");
 let space: TestSpace;

@@ -25,10 +25,10 @@ import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";
 import { newCurveKey } from "../../shared/core/keys/xkey.ts";
 import { type CalloutBroker, startCalloutBroker } from "./support/callout-broker.ts";
-import { type MemoryAuth, type MemoryAuthOptions, bearerOf, memoryAuth } from "../support/memory-auth.ts";
-import { startBroker } from "../support/nats-server.ts";
-import { seeded } from "../support/seeded.ts";
-import { heapMiB } from "../support/process-usage.ts";
+import { type MemoryAuth, type MemoryAuthOptions, bearerOf, memoryAuth } from "../support/identity/memory-auth.ts";
+import { startBroker } from "../support/broker/nats-server.ts";
+import { seeded } from "../support/random/seeded.ts";
+import { heapMiB } from "../support/programs/process-usage.ts";
 
 let broker: CalloutBroker;
 const served: ServedCallout[] = [];

@@ -1,12 +1,12 @@
 /** Eviction notices depend only on the limit stamped on a copy (§8). */
 import { type NatsConnection, headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type TestSession, take } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { copiesOf, markerOf } from "../support/stored-copies.ts";
+import { type TestSession, take } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { copiesOf, markerOf } from "../support/messaging/stored-copies.ts";
 import { until } from "../support/until.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
-import type { Minted } from "../support/clients.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 let space: TestSpace;
 let store: NatsConnection;

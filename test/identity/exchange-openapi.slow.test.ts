@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 type Body = { content: Record<string, { schema: object }> };
 type Operation = { security?: object[]; requestBody?: Body; responses: Record<string, Body> };

@@ -6,12 +6,12 @@ import { renameSync, writeFileSync } from "node:fs";
 import { type Socket, connect as dial, createServer } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { shortLivedCreds } from "../support/short-lived-creds.ts";
-import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { shortLivedCreds } from "../support/identity/short-lived-creds.ts";
+import { type Sessions, sessionsOf, take, texts } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import { sleep } from "../support/process-usage.ts";
-import type { Minted } from "../support/clients.ts";
+import { sleep } from "../support/programs/process-usage.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 let space: TestSpace;
 let sessions: Sessions;

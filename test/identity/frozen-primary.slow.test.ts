@@ -12,12 +12,12 @@ import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { Outcome } from "../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { daemonCredential, freshHolder } from "../support/holders.ts";
-import { OWNER } from "../support/authority-dependencies.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { stopProcess } from "../support/stopped.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { daemonCredential, freshHolder } from "../support/identity/holders.ts";
+import { OWNER } from "../support/identity/authority-dependencies.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const HELD = "Became the primary auth process";
 const LOST = "Ledger scanner failed";

@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { scopeOptions } from "../support/scope.ts";
+import { scopeOptions } from "../support/spaces/scope.ts";
 import { createIdentity } from "../../shared/daemon/identity.ts";
 import { oneShotCalls } from "../../shared/daemon/calls.ts";
 import { openScope } from "../../shared/daemon/scope.ts";
@@ -21,7 +21,7 @@ import { ChatHolderRow, ChatOwnerRow, ChatSessionRow, chatKey } from "../../shar
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../shared/identity/rows/endpoints.ts";
 import { AclRow, CredentialRow, GateRow, HeadRow, UidRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { hashOf } from "../support/chat-dependencies.ts";
+import { hashOf } from "../support/identity/chat-dependencies.ts";
 import { type KilledAuth, startKilledAuth } from "./support/killed-auth.ts";
 
 let setup: KilledAuth;

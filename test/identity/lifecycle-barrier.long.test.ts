@@ -14,12 +14,12 @@ import {
 } from "../../shared/identity/contract/shapes.ts";
 import { type ExchangeAnswer, ExchangePath } from "../../shared/identity/contract/exchange.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { eventually } from "../support/cli.ts";
-import { type BarrierCaller, barrierCaller } from "../support/barrier-caller.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { eventually } from "../support/programs/cli.ts";
+import { type BarrierCaller, barrierCaller } from "../support/identity/barrier-caller.ts";
 import { failure } from "../support/refusal.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
-import { stopProcess } from "../support/stopped.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
 
 let space: TestSpace;
 let auth: AuthService;

@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Principal, principal } from "../../shared/core/contract/principals.ts";
 import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
 import { GateRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { eventually, including } from "../support/cli.ts";
+import { eventually, including } from "../support/programs/cli.ts";
 import { failure } from "../support/refusal.ts";
-import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
+import { type UserCluster, startUserCluster } from "../support/spaces/cluster-auth.ts";
 
 let space: UserCluster;
 beforeAll(async () => {

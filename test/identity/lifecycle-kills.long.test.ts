@@ -15,10 +15,10 @@ import { type Principal, principal } from "../../shared/core/contract/principals
 import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow, GateRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { eventually } from "../support/cli.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { eventually } from "../support/programs/cli.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { storeAuthorityDeps } from "./support/store-authority.ts";
 import { expectWholeLedger } from "./support/ledger-audit.ts";
 
@@ -42,7 +42,7 @@ beforeAll(async () => {
   auth = await startAuthService(space, {
     waitMs: 60_000,
     env: {
-      NODE_OPTIONS: `--import=${join(import.meta.dirname, "..", "support", "durable-steps.ts")}`,
+      NODE_OPTIONS: `--import=${join(import.meta.dirname, "../support/faults/durable-steps.ts")}`,
       COTAL_TEST_DURABLE: DURABLE,
       COTAL_TEST_DIE_FILE: die(),
     },

@@ -2,12 +2,12 @@
 import { rmSync } from "node:fs";
 import { type TestContext, expect, test, vi } from "vitest";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { type Session, type SessionEvent, connect } from "../../shared/sdk/index.ts";
 import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
-import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
-import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn } from "../support/native-client.ts";
+import { type IdentityProvider, startIdentityProvider } from "../support/identity/identity-provider.ts";
+import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn } from "../support/identity/native-client.ts";
 import { type SignInServers, startSignInServers } from "./support/sign-in-servers.ts";
 import { until } from "../support/until.ts";
 

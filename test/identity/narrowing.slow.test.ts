@@ -6,11 +6,11 @@ import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { groupOf } from "../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { inGroups } from "../support/member-groups.ts";
-import { type Sessions, type TestSession, take, texts } from "../support/sessions.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
-import { copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { inGroups } from "../support/spaces/member-groups.ts";
+import { type Sessions, type TestSession, take, texts } from "../support/spaces/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { copiesOf, markerOf, rowsOf } from "../support/messaging/stored-copies.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 90_000 });

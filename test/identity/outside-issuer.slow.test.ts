@@ -7,12 +7,12 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { newAuthority } from "../support/certificates.ts";
-import { cli } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { type TokenIssuer, startTokenIssuer } from "../support/token-issuer.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { newAuthority } from "../support/http/certificates.ts";
+import { cli } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { type TokenIssuer, startTokenIssuer } from "../support/identity/token-issuer.ts";
 
 const authority = newAuthority();
 const proxy = createServer();

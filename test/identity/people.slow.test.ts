@@ -13,8 +13,8 @@ import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts"
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { type Session, approvalsOf, listPeople } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
-import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
-import { commitFiles, createRepository } from "../support/repository.ts";
+import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
+import { commitFiles, createRepository } from "../support/changes/repository.ts";
 import { writeLogin } from "../../cli/identity/login-file.ts";
 
 const POLL = { timeout: 60_000, interval: 100 };

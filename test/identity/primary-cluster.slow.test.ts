@@ -3,7 +3,7 @@
  * cases are in primary-crashes.long.test.ts.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { AuthService } from "../support/auth-service.ts";
+import type { AuthService } from "../support/identity/auth-service.ts";
 import {
   BECAME_PRIMARY,
   HOLDER_LIVENESS_UNKNOWN,
@@ -11,7 +11,7 @@ import {
   primaryRow,
   logCounter,
 } from "./support/primary-observer.ts";
-import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
+import { type UserCluster, startUserCluster } from "../support/spaces/cluster-auth.ts";
 
 let space: UserCluster;
 beforeAll(async () => {

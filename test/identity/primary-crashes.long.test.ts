@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { AuthService } from "../support/auth-service.ts";
+import type { AuthService } from "../support/identity/auth-service.ts";
 import {
   BECAME_PRIMARY,
   HOLDER_LIVENESS_UNKNOWN,
@@ -12,7 +12,7 @@ import {
   primaryRow,
   logCounter,
 } from "./support/primary-observer.ts";
-import { type UserCluster, startUserCluster } from "../support/cluster-auth.ts";
+import { type UserCluster, startUserCluster } from "../support/spaces/cluster-auth.ts";
 
 let space: UserCluster;
 beforeAll(async () => {

@@ -21,13 +21,13 @@ import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { ActorRow, PrimaryRow } from "../../shared/identity/rows/actors.ts";
 import { CredentialRow, GateRow, HeadRow, UidRow } from "../../shared/identity/rows/ledger.ts";
-import { eventually } from "../support/cli.ts";
+import { eventually } from "../support/programs/cli.ts";
 import { openPrimary } from "./support/open-primary.ts";
-import { EVERYTHING, OWNER, CHECK_RESULTS, SIGN_IN } from "../support/authority-dependencies.ts";
+import { EVERYTHING, OWNER, CHECK_RESULTS, SIGN_IN } from "../support/identity/authority-dependencies.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { storeAuthorityDeps } from "./support/store-authority.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import {
   type ConsumerSpec,
   dlvConsumer,

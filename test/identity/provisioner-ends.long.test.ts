@@ -1,6 +1,6 @@
 /** The provisioner survives operator retirement, credential expiry and corruption in one space's ledger. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { scopeOptions } from "../support/scope.ts";
+import { scopeOptions } from "../support/spaces/scope.ts";
 import { openScope } from "../../shared/daemon/scope.ts";
 import { openSpace } from "../../services/provisioner/open-space.ts";
 import { ensureOperatorCredential, ensureSpaceTrust } from "../../services/trust/space-trust.ts";
@@ -11,8 +11,8 @@ import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { CredentialRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { NO_JOURNAL_HOOKS } from "../support/jobs-endpoint.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { NO_JOURNAL_HOOKS } from "../support/endpoints/jobs-endpoint.ts";
 import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);

@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { newAuthority } from "../support/certificates.ts";
-import { type CliResult, cli, eventually, textsOf } from "../support/cli.ts";
-import { ask } from "../support/listeners.ts";
-import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
-import { freePort } from "../support/nats-server.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { newAuthority } from "../support/http/certificates.ts";
+import { type CliResult, cli, eventually, textsOf } from "../support/programs/cli.ts";
+import { ask } from "../support/identity/listeners.ts";
+import { type IdentityProvider, startIdentityProvider } from "../support/identity/identity-provider.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 

@@ -2,13 +2,13 @@
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { startManagedSpace } from "../support/managed-space.ts";
-import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/traffic.ts";
+import { startManagedSpace } from "../support/spaces/managed-space.ts";
+import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/messaging/traffic.ts";
 
 const LIFETIME_SECONDS = 30;
 const PROGRAM = `

@@ -2,11 +2,11 @@
 import { randomUUID } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { frontRoot } from "../support/holders.ts";
-import { put } from "../support/raw-jetstream.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
-import { stopProcess } from "../support/stopped.ts";
+import { frontRoot } from "../support/identity/holders.ts";
+import { put } from "../support/broker/raw-jetstream.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
 import { until } from "../support/until.ts";
 
 const LEASE = "$KV.cotal_leases_main.lease.delivery.fanout.0";

@@ -10,11 +10,11 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { NatkeyRow, PrimaryRow } from "../../shared/identity/rows/actors.ts";
 import { CredentialRow } from "../../shared/identity/rows/ledger.ts";
 import { connect as connectAs, openChatSession } from "../../shared/sdk/index.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { eventually } from "../support/cli.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { eventually } from "../support/programs/cli.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const { bucket } = spaceNames("main");
 

@@ -12,10 +12,10 @@ import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { type ConnectionLimits, SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
-import { bearerOf, memoryAuth } from "../support/memory-auth.ts";
+import { bearerOf, memoryAuth } from "../support/identity/memory-auth.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 const { channels } = spaceNames("main").bucket;
 const [stream, subject] = [bucketStream(channels), kvKey(channels, SPACE_KEY)];

@@ -5,9 +5,9 @@ import { type CotalError, ErrorCode } from "../../shared/core/contract/errors.ts
 import { failure } from "../support/refusal.ts";
 import { type SignInServers, startSignInServers } from "./support/sign-in-servers.ts";
 import { ID_TOKEN, OWNER } from "./support/small-exchange.ts";
-import { startLink } from "../support/tcp-link.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
-import { sleep } from "../support/process-usage.ts";
+import { sleep } from "../support/programs/process-usage.ts";
 
 vi.setConfig({ testTimeout: 90_000 });
 

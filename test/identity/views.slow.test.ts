@@ -34,16 +34,16 @@ import { PurgeAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts"
 import { HistoryAnswer } from "../../shared/messaging/contract/reads-shapes.ts";
 import { endpointKey } from "../../shared/identity/rows/endpoints.ts";
 import { expectUploadReadable } from "../conformance/support/upload.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { daemonCredential, freshHolder, frontRoot } from "../support/holders.ts";
-import { type Probe, createProber, tap } from "../support/probe.ts";
-import { api, put } from "../support/raw-jetstream.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { daemonCredential, freshHolder, frontRoot } from "../support/identity/holders.ts";
+import { type Probe, createProber, tap } from "../support/broker/probe.ts";
+import { api, put } from "../support/broker/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { type TokenIssuer, startTokenIssuer } from "../support/token-issuer.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { type TokenIssuer, startTokenIssuer } from "../support/identity/token-issuer.ts";
 import { until } from "../support/until.ts";
-import { startLink } from "../support/tcp-link.ts";
-import { servedBy } from "../support/clients.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
+import { servedBy } from "../support/spaces/clients.ts";
 
 const MANAGER = "m".repeat(26);
 const subjects = spaceSubjects("main");

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { scratchDirectory } from "../compat/release.ts";
-import { processesUsing } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
-import { programFile } from "../support/programs.ts";
-import { createRepository, git, writeFiles } from "../support/repository.ts";
-import { startTerminal } from "../support/terminal.ts";
+import { processesUsing } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { programFile } from "../support/programs/programs.ts";
+import { createRepository, git, writeFiles } from "../support/changes/repository.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 
 test(
   "as on macOS, two simultaneous cotal up start one space, which lands a task and stops",

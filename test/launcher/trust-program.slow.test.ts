@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { startTrust } from "../../launcher/trust-program.ts";
+import { startTrust } from "../../launcher/processes/trust-program.ts";
 
 function start(signal?) {
   const state = mkdtempSync(join(tmpdir(), 'cotal "é" '));

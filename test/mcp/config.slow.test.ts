@@ -2,7 +2,7 @@
 import { isAbsolute, resolve } from "node:path";
 import { execa } from "execa";
 import { expect, test } from "vitest";
-import { cli, matching } from "../support/cli.ts";
+import { cli, matching } from "../support/programs/cli.ts";
 
 const mcp = (...args: string[]) => cli(["mcp", ...args, "--state", 'my "state"']);
 const command = matching(/^\/.*node/);

@@ -4,10 +4,10 @@ import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
-import { cli, processesUsing, startCli } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
-import { startMcp } from "../support/mcp.ts";
-import { programFile } from "../support/programs.ts";
+import { cli, processesUsing, startCli } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
+import { startMcp } from "../support/agents/mcp.ts";
+import { programFile } from "../support/programs/programs.ts";
 
 let space: LocalSpace;
 let carol: Session;

@@ -1,8 +1,8 @@
 /** `cotal mcp` in a space without authentication. */
 import { expect, onTestFinished, test } from "vitest";
-import { cli } from "../support/cli.ts";
-import { startMcp } from "../support/mcp.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+import { cli } from "../support/programs/cli.ts";
+import { startMcp } from "../support/agents/mcp.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 test("in an open space, an agent holds the role it names and is told that senders are not verified", async () => {
   const space = await startLocalSpace("--open");

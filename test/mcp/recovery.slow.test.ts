@@ -8,13 +8,13 @@ import Fastify from "fastify";
 import { type JWK, SignJWT, decodeJwt, decodeProtectedHeader } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { post } from "../../shared/identity/client/exchange.ts";
 import { type Session, type SessionEvent, connect } from "../../shared/sdk/index.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
-import { type McpAgent, startMcp } from "../support/mcp.ts";
-import { freePort } from "../support/nats-server.ts";
-import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
+import { type McpAgent, startMcp } from "../support/agents/mcp.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type LocalSpace, localSpaceAt } from "../support/spaces/local-space.ts";
 
 let space: LocalSpace;
 let bot: McpAgent;

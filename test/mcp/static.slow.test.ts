@@ -1,8 +1,8 @@
 /** `cotal mcp` in a space that uses credentials files. */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { type McpAgent, startMcp } from "../support/mcp.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type McpAgent, startMcp } from "../support/agents/mcp.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 let space: LocalSpace;
 

@@ -5,9 +5,9 @@ import { signedIn } from "../../cli/signed-in.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { AuthzMode, defineCluster, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { MAX_RESULT_BYTES } from "../../shared/mcp/format.ts";
-import { matching } from "../support/cli.ts";
-import { type McpAgent, startMcp, startRawMcp } from "../support/mcp.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { matching } from "../support/programs/cli.ts";
+import { type McpAgent, startMcp, startRawMcp } from "../support/agents/mcp.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 let space: LocalSpace;
 let carol: Session;

@@ -1,13 +1,13 @@
 /** Raw take requests (§8.1), and races between takes, cancels and daemon kills. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { anycastKey, type AnycastStatus } from "../../shared/messaging/contract/anycast.ts";
-import { api, dump, put } from "../support/raw-jetstream.ts";
-import { frontRoot } from "../support/holders.ts";
-import { seeded } from "../support/seeded.ts";
-import { type TestSession, take } from "../support/sessions.ts";
+import { api, dump, put } from "../support/broker/raw-jetstream.ts";
+import { frontRoot } from "../support/identity/holders.ts";
+import { seeded } from "../support/random/seeded.ts";
+import { type TestSession, take } from "../support/spaces/sessions.ts";
 import { type RawHolder, rawHolder } from "./support/takes.ts";
 import { until } from "../support/until.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 let space: TestSpace;
 let serial = 0;

@@ -9,11 +9,11 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { accountKeys, freshHolder, frontRoot } from "../support/holders.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import { createProber } from "../support/probe.ts";
-import { type SeededRandom, randomFor } from "../support/seeded.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { accountKeys, freshHolder, frontRoot } from "../support/identity/holders.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { createProber } from "../support/broker/probe.ts";
+import { type SeededRandom, randomFor } from "../support/random/seeded.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 /** A bounded number of segments from a small alphabet, so that patterns often overlap. */
 function somePattern({ int, chance, pick }: SeededRandom, most: number, letters: readonly string[]): string {

@@ -2,9 +2,9 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { RejectReason } from "../../shared/messaging/contract/message.ts";
-import { put } from "../support/raw-jetstream.ts";
-import { type Sessions, take, texts } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { put } from "../support/broker/raw-jetstream.ts";
+import { type Sessions, take, texts } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 let serial = 0;

@@ -10,9 +10,9 @@ import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { cli, eventually, including, matching, startCli, textsOf } from "../support/cli.ts";
+import { cli, eventually, including, matching, startCli, textsOf } from "../support/programs/cli.ts";
 import { until } from "../support/until.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -1,7 +1,7 @@
 /** The delivery service that `cotal up` starts with the space. */
 import { afterAll, describe, expect, test, vi } from "vitest";
-import { stopAllProcesses, eventually, processesUsing } from "../support/cli.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+import { stopAllProcesses, eventually, processesUsing } from "../support/programs/cli.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

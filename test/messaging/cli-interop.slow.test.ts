@@ -4,8 +4,8 @@
  */
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
-import { type Item, type Running, stopAllProcesses, eventually, matching, textsOf } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type Item, type Running, stopAllProcesses, eventually, matching, textsOf } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 120_000 });

@@ -1,7 +1,7 @@
 /** `cotal pending`, `cotal trace` and eviction notices. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { eventually, including, matching } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { eventually, including, matching } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 120_000 });

@@ -8,9 +8,9 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { findRecipient } from "../../cli/messaging/recipient.ts";
 import { createOutput } from "../../cli/core/output/output.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
-import { eventually, matching } from "../support/cli.ts";
-import { take } from "../support/sessions.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { eventually, matching } from "../support/programs/cli.ts";
+import { take } from "../support/spaces/sessions.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

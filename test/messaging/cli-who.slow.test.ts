@@ -1,7 +1,7 @@
 /** `cotal who CHANNEL` with real processes. */
 import { afterAll, describe, expect, test, vi } from "vitest";
-import { stopAllProcesses, eventually, matching } from "../support/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { stopAllProcesses, eventually, matching } from "../support/programs/cli.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 });
 afterAll(stopAllProcesses);

@@ -5,9 +5,9 @@ import { createConnection } from "node:net";
 import { join } from "node:path";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
-import { type Sessions, take, texts } from "../support/sessions.ts";
-import { nearMiss } from "../support/near-miss.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type Sessions, take, texts } from "../support/spaces/sessions.ts";
+import { nearMiss } from "../support/random/near-miss.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 import type { SessionOptions } from "../../shared/sdk/index.ts";
 import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
@@ -17,7 +17,7 @@ import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/ident
 import { ProvisionerSpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 describe("broker outages", () => {
   let space: TestSpace;

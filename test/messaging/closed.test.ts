@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../shared/sdk/session/session.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-closed-"));
 let space: TestSpace;

@@ -1,7 +1,14 @@
 /** Kills and restarts three brokers in turn for a minute, including the leader of CHAT. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NOTHING_LOST, compare, liftCountLimits, memberSession, startTraffic, storedIds } from "../support/traffic.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import {
+  NOTHING_LOST,
+  compare,
+  liftCountLimits,
+  memberSession,
+  startTraffic,
+  storedIds,
+} from "../support/messaging/traffic.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const FOR_MS = 60_000;
 let space: TestSpace;

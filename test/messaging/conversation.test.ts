@@ -1,8 +1,8 @@
 /** The main path: sessions that talk in an open space with a real provisioner, and in an authenticated one. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { dump, waitingPulls } from "../support/raw-jetstream.ts";
-import { type Sessions, take, texts } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { dump, waitingPulls } from "../support/broker/raw-jetstream.ts";
+import { type Sessions, take, texts } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 import { dmDurable } from "../../shared/core/contract/names.ts";
 

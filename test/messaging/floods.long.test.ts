@@ -3,12 +3,12 @@
  * bounded.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Flooder, flooder, subscribeToTheLimit } from "../support/floods.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type Flooder, flooder, subscribeToTheLimit } from "../support/messaging/floods.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import { heapMiB, residentMiB, sleep, collectUnhandledRejections } from "../support/process-usage.ts";
-import type { Minted } from "../support/clients.ts";
+import { heapMiB, residentMiB, sleep, collectUnhandledRejections } from "../support/programs/process-usage.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 /** Generous: an honest client waits no longer than this for anything, whatever the flood. */
 const PATIENCE_MS = 10_000;

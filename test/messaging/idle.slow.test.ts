@@ -1,9 +1,9 @@
 /** Copies of posts already received live are fetched in batches, once a second. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { dlvDurable, spaceNames } from "../../shared/core/contract/names.ts";
-import { api } from "../support/raw-jetstream.ts";
-import { type Sessions, take } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { api } from "../support/broker/raw-jetstream.ts";
+import { type Sessions, take } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 const POSTS = 100;

@@ -4,9 +4,9 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { verifyArtifact } from "../../shared/sdk/index.ts";
 import { RejectReason } from "../../shared/messaging/contract/message.ts";
-import { api, makeDurable, put } from "../support/raw-jetstream.ts";
-import { type Sessions, type TestSession, take, texts } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { api, makeDurable, put } from "../support/broker/raw-jetstream.ts";
+import { type Sessions, type TestSession, take, texts } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 let space: TestSpace;

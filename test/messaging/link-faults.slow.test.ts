@@ -6,11 +6,11 @@ import { durableState } from "../../shared/core/broker/consumers/durable-state.t
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
 import { LIVENESS_WINDOW_MS } from "../../shared/messaging/contract/presence.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { startLink } from "../support/tcp-link.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
-import { shortLivedCreds } from "../support/short-lived-creds.ts";
+import { shortLivedCreds } from "../support/identity/short-lived-creds.ts";
 
 const all = { subscribe: [">"], publish: [">"] };
 let space: TestSpace;

@@ -1,12 +1,12 @@
 /** 300 agents join one space and receive a post. Then 60 are deprovisioned while the rest continue. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
-import { daemonCredential, freshHolder } from "../support/holders.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { daemonCredential, freshHolder } from "../support/identity/holders.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import { residentMiB, sleep, collectUnhandledRejections } from "../support/process-usage.ts";
-import type { Minted } from "../support/clients.ts";
+import { residentMiB, sleep, collectUnhandledRejections } from "../support/programs/process-usage.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const AGENTS = 300;
 const OUT = 60;

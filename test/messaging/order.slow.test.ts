@@ -1,7 +1,7 @@
 /** Message ordering guarantees (§4). */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Sessions, take } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type Sessions, take } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 let space: TestSpace;
 let sessions: Sessions;

@@ -1,9 +1,9 @@
 /** Presence records, permissions and rosters on a real broker. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { RosterChange } from "../../shared/sdk/index.ts";
-import { api, put, streamFacts } from "../support/raw-jetstream.ts";
-import { type Sessions, take } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { api, put, streamFacts } from "../support/broker/raw-jetstream.ts";
+import { type Sessions, take } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 const BUCKET = "$KV.cotal_presence_main";

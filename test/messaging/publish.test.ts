@@ -1,10 +1,10 @@
 /** Send receipts and failures. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { api, dump, makeStream } from "../support/raw-jetstream.ts";
-import { type TestBroker, startBroker } from "../support/nats-server.ts";
-import type { Sessions } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { api, dump, makeStream } from "../support/broker/raw-jetstream.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import type { Sessions } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { connect as dial } from "@nats-io/transport-node";

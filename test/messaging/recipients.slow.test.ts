@@ -3,11 +3,11 @@ import { type User, decode, encodeUser } from "@nats-io/jwt";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Audience, type Sent, resolveRecipient } from "../../shared/sdk/index.ts";
-import { accountKeys } from "../support/holders.ts";
-import { type TestSession, take, texts } from "../support/sessions.ts";
-import { api } from "../support/raw-jetstream.ts";
-import { stopProcess } from "../support/stopped.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { accountKeys } from "../support/identity/holders.ts";
+import { type TestSession, take, texts } from "../support/spaces/sessions.ts";
+import { api } from "../support/broker/raw-jetstream.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
 

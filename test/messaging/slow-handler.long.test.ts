@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { AckBody, jsAck, jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
-import type { Sessions } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import type { Sessions } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import { sleep } from "../support/process-usage.ts";
+import { sleep } from "../support/programs/process-usage.ts";
 
 const HANDLING_MS = 180_000;
 

@@ -5,11 +5,11 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { CotalError, type InboxItem } from "../../shared/sdk/index.ts";
 import { injectFaults, schedule } from "./support/chaos.ts";
-import { type SeededRandom, randomFor, seeded } from "../support/seeded.ts";
-import type { Sessions, TestSession } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type SeededRandom, randomFor, seeded } from "../support/random/seeded.ts";
+import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-import { heapMiB, sleep, collectUnhandledRejections } from "../support/process-usage.ts";
+import { heapMiB, sleep, collectUnhandledRejections } from "../support/programs/process-usage.ts";
 
 const STORM_MS = 180_000;
 const CHANNELS = ["general", "team.a"];

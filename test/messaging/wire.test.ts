@@ -2,7 +2,7 @@
 import { type Socket, connect as dial, createServer } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Session, connect } from "../../shared/sdk/index.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 let space: TestSpace;

@@ -5,11 +5,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Project, createGitUrl, installInEmptyProject, sharedTarball } from "../support/installed-package.ts";
-import { freePort } from "../support/nats-server.ts";
+import {
+  type Project,
+  createGitUrl,
+  installInEmptyProject,
+  sharedTarball,
+} from "../support/programs/installed-package.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { expectServingExample } from "../support/serving/example.ts";
-import { blockWith } from "../support/documented.ts";
-import { startSpace } from "../support/space.ts";
+import { blockWith } from "../support/programs/documented.ts";
+import { startSpace } from "../support/spaces/space.ts";
 
 const MODULES = join(import.meta.dirname, "..", "..", "node_modules");
 

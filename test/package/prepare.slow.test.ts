@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { scratchDirectory } from "../compat/release.ts";
-import { commitToRepository, installInEmptyProject } from "../support/installed-package.ts";
+import { commitToRepository, installInEmptyProject } from "../support/programs/installed-package.ts";
 import { newUser, readmeLine } from "./readme.ts";
 
 function createSource() {

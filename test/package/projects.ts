@@ -5,12 +5,12 @@ import { delimiter, join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
-import { PLANNED_PERSONA, type Plan, plannedTask } from "../support/coding-agent.ts";
-import { installInEmptyProject, sharedTarball } from "../support/installed-package.ts";
-import { freePort } from "../support/nats-server.ts";
-import { PROJECTS, buildProject, installNpmTools, missingTools } from "../support/projects.ts";
-import { git } from "../support/repository.ts";
-import { startTerminal } from "../support/terminal.ts";
+import { PLANNED_PERSONA, type Plan, plannedTask } from "../support/agents/coding-agent.ts";
+import { installInEmptyProject, sharedTarball } from "../support/programs/installed-package.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { PROJECTS, buildProject, installNpmTools, missingTools } from "../support/changes/projects.ts";
+import { git } from "../support/changes/repository.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 
 const WAIT_MS = 300_000;
 

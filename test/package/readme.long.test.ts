@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { createGitUrl } from "../support/installed-package.ts";
+import { createGitUrl } from "../support/programs/installed-package.ts";
 import { newUser, readmeLine } from "./readme.ts";
 
 test("a git URL lands a task by the README's lines", { timeout: 900_000 }, async () => {

@@ -2,7 +2,7 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
-import { sharedTarball } from "../support/installed-package.ts";
+import { sharedTarball } from "../support/programs/installed-package.ts";
 import { newUser, readmeLine } from "./readme.ts";
 
 test("a tarball lands a task by the README's lines, without scripts or downloads", { timeout: 900_000 }, async () => {

@@ -4,14 +4,14 @@ import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished } from "vitest";
-import { writeSavedSettings } from "../../launcher/state-folder.ts";
+import { writeSavedSettings } from "../../launcher/state/state-folder.ts";
 import { scratchDirectory } from "../compat/release.ts";
-import { codeBlocks, commandsOf } from "../support/documented.ts";
-import { userEnv } from "../support/installed-package.ts";
-import { startMirror } from "../support/mirror.ts";
-import { freePort } from "../support/nats-server.ts";
-import { createRepository, git } from "../support/repository.ts";
-import { startTerminal } from "../support/terminal.ts";
+import { codeBlocks, commandsOf } from "../support/programs/documented.ts";
+import { userEnv } from "../support/programs/installed-package.ts";
+import { startMirror } from "../support/http/mirror.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { createRepository, git } from "../support/changes/repository.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 
 export function readmeLine(start: string): string {
   const lines = codeBlocks("README.md").flatMap(({ text }) => commandsOf(text));

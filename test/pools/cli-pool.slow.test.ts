@@ -6,9 +6,9 @@ import { signedIn } from "../../cli/signed-in.ts";
 import { agentsOf } from "../../shared/agents/client/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { defineCluster, registerVirtualEndpoint } from "../../shared/sdk/endpoint/index.ts";
-import { type ManagedSpace, startManagedSpace, untilAgent } from "../support/managed-space.ts";
-import { POOL_ENDPOINT as endpoint, textPool } from "../support/pool-endpoint.ts";
-import { startLocalSpace } from "../support/local-space.ts";
+import { type ManagedSpace, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
+import { POOL_ENDPOINT as endpoint, textPool } from "../support/endpoints/pool-endpoint.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 
 const sourceUrl = (folder: string): string => new URL(`../../shared/${folder}/index.ts`, import.meta.url).href;
 const WORKER = `

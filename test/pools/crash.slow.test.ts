@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { startWorker } from "../../shared/sdk/endpoint/index.ts";
-import { runJournal } from "../support/journal.ts";
-import { POOL_ENDPOINT as endpoint, poolEndpoint, textPool } from "../support/pool-endpoint.ts";
-import { startSpace } from "../support/space.ts";
+import { runJournal } from "../support/endpoints/journal.ts";
+import { POOL_ENDPOINT as endpoint, poolEndpoint, textPool } from "../support/endpoints/pool-endpoint.ts";
+import { startSpace } from "../support/spaces/space.ts";
 
 const WRITES = ["reservation", "decision", "item", "lease", "result"];
 

@@ -8,9 +8,9 @@ import { storedMessages } from "../../shared/backup/messages.ts";
 import { parseEntry } from "../../shared/actions/server/facts.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { WorkFact } from "../../shared/pools/rows.ts";
-import { collect } from "../support/jobs-endpoint.ts";
-import { POOL_ENDPOINT as endpoint, poolEndpoint, staticLogin, textPool } from "../support/pool-endpoint.ts";
-import { startSpace } from "../support/space.ts";
+import { collect } from "../support/endpoints/jobs-endpoint.ts";
+import { POOL_ENDPOINT as endpoint, poolEndpoint, staticLogin, textPool } from "../support/endpoints/pool-endpoint.ts";
+import { startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 const ITEMS = 10_000;

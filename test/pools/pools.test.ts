@@ -10,16 +10,21 @@ import { type WorkFunction, defineAction, startWorker, z } from "../../shared/sd
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { type Lease, TakeAnswer, VerdictsAnswer } from "../../shared/pools/contract/commands.ts";
 import { poolDurable, poolSubjects } from "../../shared/pools/contract/subjects.ts";
-import { aborted, collect } from "../support/jobs-endpoint.ts";
-import { runJournal } from "../support/journal.ts";
-import { POOL_ENDPOINT as endpoint, type PoolEndpoint, poolEndpoint, textPool } from "../support/pool-endpoint.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { aborted, collect } from "../support/endpoints/jobs-endpoint.ts";
+import { runJournal } from "../support/endpoints/journal.ts";
+import {
+  POOL_ENDPOINT as endpoint,
+  type PoolEndpoint,
+  poolEndpoint,
+  textPool,
+} from "../support/endpoints/pool-endpoint.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
-import { storedSubjects } from "../support/stored-work.ts";
+import { storedSubjects } from "../support/spaces/stored-work.ts";
 
 const POOLS = [
   ...["shared", "large", "manual", "edited", "corrupt", "pruned"].map((name) => textPool(name, { leaseMs: 600_000 })),

@@ -5,11 +5,11 @@
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { senderOf } from "../../services/delivery/jetstream-api/senders.ts";
-import { frontRoot, personOf } from "../support/holders.ts";
+import { frontRoot, personOf } from "../support/identity/holders.ts";
 import { HEADER_TRICKS, baits, patternTargets, targets } from "./support/attacks.ts";
-import { type Tap, createProber, headerBlock, publishOptions, tap } from "../support/probe.ts";
-import { type Answer, api, dump, put } from "../support/raw-jetstream.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type Tap, createProber, headerBlock, publishOptions, tap } from "../support/broker/probe.ts";
+import { type Answer, api, dump, put } from "../support/broker/raw-jetstream.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import {
   type Difference,
   type Picture,
@@ -19,7 +19,7 @@ import {
 } from "./support/store-snapshot.ts";
 import { type Person, caller, dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const cluster = import.meta.url.endsWith("?cluster");
 /** This header stops a replicated stream, so on three brokers only the last test sends it. */

@@ -5,10 +5,10 @@
 import { decode } from "@nats-io/jwt";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
-import { daemonCredential, freshHolder, personOf } from "../support/holders.ts";
-import { type Probe, createProber } from "../support/probe.ts";
-import { echoHead, putHead } from "../support/heads.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { daemonCredential, freshHolder, personOf } from "../support/identity/holders.ts";
+import { type Probe, createProber } from "../support/broker/probe.ts";
+import { echoHead, putHead } from "../support/identity/heads.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { admin } from "./expected/admin.ts";
 import { CAPABILITIES, SCOPE, agent } from "./expected/agent.ts";
 import { authCallout } from "./expected/auth-callout.ts";

@@ -13,16 +13,16 @@ import {
   fillWildcards,
   mintProfileCredentials,
 } from "./support/every-credential.ts";
-import { echoHead, putHead } from "../support/heads.ts";
-import { type Probe, createProber, publishOptions, tap } from "../support/probe.ts";
-import { frontRoot } from "../support/holders.ts";
-import { dump, put } from "../support/raw-jetstream.ts";
+import { echoHead, putHead } from "../support/identity/heads.ts";
+import { type Probe, createProber, publishOptions, tap } from "../support/broker/probe.ts";
+import { frontRoot } from "../support/identity/holders.ts";
+import { dump, put } from "../support/broker/raw-jetstream.ts";
 import { failure } from "../support/refusal.ts";
-import { type Sessions, type TestSession, take, texts } from "../support/sessions.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { backstopOf, markerOf } from "../support/stored-copies.ts";
+import { type Sessions, type TestSession, take, texts } from "../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { backstopOf, markerOf } from "../support/messaging/stored-copies.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 let space: TestSpace;
 let sessions: Sessions;

@@ -4,14 +4,14 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Row } from "../../shared/core/contract/permission-row.ts";
-import { daemonCredential, freshHolder, frontRoot, personOf } from "../support/holders.ts";
+import { daemonCredential, freshHolder, frontRoot, personOf } from "../support/identity/holders.ts";
 import { ensureStreams, streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { transferStream } from "../../shared/core/broker/streams/resources.ts";
 import { jsApi, objectChunks, objectMeta } from "../../shared/core/contract/broker-subjects.ts";
-import { type Probe, createProber, tap } from "../support/probe.ts";
-import { put } from "../support/raw-jetstream.ts";
-import { echoHead, putHead } from "../support/heads.ts";
+import { type Probe, createProber, tap } from "../support/broker/probe.ts";
+import { put } from "../support/broker/raw-jetstream.ts";
+import { echoHead, putHead } from "../support/identity/heads.ts";
 import {
   ACCOUNT,
   BUILT_PROFILES,
@@ -25,7 +25,7 @@ import {
   fillWildcards,
   mintProfileCredentials,
 } from "./support/every-credential.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { objectStream, transferBucket, transferObject } from "../../shared/core/contract/names.ts";
 import { type Person, dash } from "./expected/kit.ts";
 import { until } from "../support/until.ts";

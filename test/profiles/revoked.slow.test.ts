@@ -10,15 +10,15 @@ import {
 import { createAccount, createUser, decode, encodeUser } from "@nats-io/jwt";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
-import { accountKeys, daemonCredential, freshHolder, frontRoot, personOf } from "../support/holders.ts";
-import { createProber, tap } from "../support/probe.ts";
-import { api, dump, put } from "../support/raw-jetstream.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { accountKeys, daemonCredential, freshHolder, frontRoot, personOf } from "../support/identity/holders.ts";
+import { createProber, tap } from "../support/broker/probe.ts";
+import { api, dump, put } from "../support/broker/raw-jetstream.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 const S = "main";
 let space: TestSpace;

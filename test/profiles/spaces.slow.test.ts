@@ -2,14 +2,14 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { targets, baits } from "./support/attacks.ts";
-import { frontRoot, personOf } from "../support/holders.ts";
-import { createProber, tap } from "../support/probe.ts";
-import { api, put } from "../support/raw-jetstream.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { frontRoot, personOf } from "../support/identity/holders.ts";
+import { createProber, tap } from "../support/broker/probe.ts";
+import { api, put } from "../support/broker/raw-jetstream.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { type Difference, difference, pictureOf, untilDaemonsRegistered } from "./support/store-snapshot.ts";
 import { type Person, caller, dash, dot } from "./expected/kit.ts";
 import { until } from "../support/until.ts";
-import type { Minted } from "../support/clients.ts";
+import type { Minted } from "../support/spaces/clients.ts";
 
 let space: TestSpace;
 let alice: Minted;

@@ -8,11 +8,11 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { ServingClient } from "../../shared/serving/index.ts";
-import { cli, withDaemons } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
+import { cli, withDaemons } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/published.ts";
 import { atAnyRevision } from "./support/gateway-space.ts";
-import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/local-space.ts";
+import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/spaces/local-space.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-serving-"));
 const handled: string[] = [];

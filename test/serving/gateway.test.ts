@@ -13,7 +13,7 @@ import { decode, encode } from "../../shared/serving/contract/codec.ts";
 import { Proof, type Query } from "../../shared/serving/rows/records.ts";
 import { type Reason, refuse } from "../../shared/serving/contract/refusals.ts";
 import { commandRequest, signRead, signSend } from "../../shared/serving/client/signing.ts";
-import { newAuthority } from "../support/certificates.ts";
+import { newAuthority } from "../support/http/certificates.ts";
 import {
   type Answer,
   type GatewaySpace,

@@ -4,14 +4,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { readStackRecord, writeStackRecord } from "../../launcher/stack-record.ts";
-import { launcherPaths } from "../../launcher/state-folder.ts";
-import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/cli.ts";
-import { personaText } from "../support/managed-space.ts";
-import { freePort } from "../support/nats-server.ts";
-import { sourceFile } from "../support/programs.ts";
-import { createRepository, worktreesOf, writeFiles } from "../support/repository.ts";
-import { type LocalSpace, localSpaceAt } from "../support/local-space.ts";
+import { readStackRecord, writeStackRecord } from "../../launcher/stack/record.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
+import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/programs/cli.ts";
+import { personaText } from "../support/spaces/managed-space.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { sourceFile } from "../support/programs/programs.ts";
+import { createRepository, worktreesOf, writeFiles } from "../support/changes/repository.ts";
+import { type LocalSpace, localSpaceAt } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 });
 

@@ -9,9 +9,9 @@ import { queues } from "../../services/provisioner/check/queues.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { api, put } from "../support/raw-jetstream.ts";
-import type { Sessions } from "../support/sessions.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../support/space.ts";
+import { api, put } from "../support/broker/raw-jetstream.ts";
+import type { Sessions } from "../support/spaces/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 
 const MINUTE = 60_000;

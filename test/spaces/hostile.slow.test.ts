@@ -5,8 +5,8 @@ import type { SpaceContext } from "../../services/provisioner/context.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { unlimitedBuckets } from "../support/unpaced.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { unlimitedBuckets } from "../support/spaces/unpaced.ts";
 
 const names = spaceNames("main");
 const subjects = spaceSubjects("main");

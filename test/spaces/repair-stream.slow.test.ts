@@ -5,11 +5,11 @@ import { execa } from "execa";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
-import { cli } from "../support/cli.ts";
-import type { TestBroker } from "../support/nats-server.ts";
-import { writeFiles } from "../support/repository.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { CHANNEL, memberSession, storedIds } from "../support/traffic.ts";
+import { cli } from "../support/programs/cli.ts";
+import type { TestBroker } from "../support/broker/nats-server.ts";
+import { writeFiles } from "../support/changes/repository.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { CHANNEL, memberSession, storedIds } from "../support/messaging/traffic.ts";
 import { until } from "../support/until.ts";
 
 const SCRIPT = join(import.meta.dirname, "../../deploy/repair-stream");

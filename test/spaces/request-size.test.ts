@@ -1,6 +1,6 @@
 /** The size limit on commands that every member may call. */
 import { expect, onTestFinished, test } from "vitest";
-import { startSpace } from "../support/space.ts";
+import { startSpace } from "../support/spaces/space.ts";
 
 test("an oversized request is rejected with the limit, and the next one is served", async () => {
   const space = await startSpace({ delivery: false });

@@ -2,10 +2,10 @@
 import { cpSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { cli } from "../support/cli.ts";
+import { cli } from "../support/programs/cli.ts";
 import { until } from "../support/until.ts";
-import { startSpace } from "../support/space.ts";
-import { liftCountLimits, memberSession } from "../support/traffic.ts";
+import { startSpace } from "../support/spaces/space.ts";
+import { liftCountLimits, memberSession } from "../support/messaging/traffic.ts";
 
 test("direct messages arrive after every replica lost the newest ones", async () => {
   const cluster = await startSpace({ cluster: true });

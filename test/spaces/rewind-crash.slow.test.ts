@@ -17,8 +17,8 @@ import { ensureConsumer } from "../../shared/core/broker/streams/ensure.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
-import { startFanout } from "../support/fanout.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { startFanout } from "../support/messaging/fanout.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
 
 const AHEAD = 6;

@@ -9,8 +9,8 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { DEFAULTS_KEY, SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
-import { LONG_TIMEOUT } from "../support/request-timeout.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 
 let space: TestSpace;
 beforeAll(async () => {

@@ -25,9 +25,9 @@ import { type ServiceArgs, ServiceStatus } from "../../shared/user-services/cont
 import { SERVICE_FAMILY } from "../../shared/user-services/rows.ts";
 import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { CLOCK } from "../support/clock-endpoint.ts";
+import { CLOCK } from "../support/endpoints/clock-endpoint.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 let space: TestSpace;
 let store: NatsConnection;

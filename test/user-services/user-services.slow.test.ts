@@ -21,10 +21,10 @@ import { ServiceStatus } from "../../shared/user-services/contract.ts";
 import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
-import { type AuthService, startAuthService } from "../support/auth-service.ts";
-import { runCommand } from "../support/cli.ts";
+import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
+import { runCommand } from "../support/programs/cli.ts";
 import { failure } from "../support/refusal.ts";
-import { type TestSpace, startSpace } from "../support/space.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

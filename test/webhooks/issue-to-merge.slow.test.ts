@@ -3,12 +3,12 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
-import { cli } from "../support/cli.ts";
-import { TESTS_GITEA, startGitea } from "../support/gitea.ts";
-import { DECOY, coderPlan, createTeam, takeIssueToMerge } from "../support/issue-flow.ts";
-import { createLocalSpace } from "../support/local-space.ts";
-import { freePort } from "../support/nats-server.ts";
-import { git, writeFiles } from "../support/repository.ts";
+import { cli } from "../support/programs/cli.ts";
+import { TESTS_GITEA, startGitea } from "../support/changes/gitea.ts";
+import { DECOY, coderPlan, createTeam, takeIssueToMerge } from "../support/changes/issue-flow.ts";
+import { createLocalSpace } from "../support/spaces/local-space.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { git, writeFiles } from "../support/changes/repository.ts";
 
 test.runIf(TESTS_GITEA && TESTS_SANDBOX)(
   "a labelled issue becomes one merged pull request",
@@ -24,7 +24,7 @@ test.runIf(TESTS_GITEA && TESTS_SANDBOX)(
     const tokens = join(cwd, "tokens");
     const command = [
       process.execPath,
-      join(import.meta.dirname, "../support/coding-agent.mjs"),
+      join(import.meta.dirname, "../support/agents/coding-agent.mjs"),
       coderPlan([tokens, space.state]),
     ];
     writeFiles(personas, { "planned.md": `---\n${JSON.stringify({ command })}\n---\n` });

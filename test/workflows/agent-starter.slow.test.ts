@@ -6,8 +6,8 @@ import { agentsOf } from "../../shared/agents/client/index.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { personaText } from "../support/managed-space.ts";
-import { startWorkflowSpace } from "../support/workflow-space.ts";
+import { personaText } from "../support/spaces/managed-space.ts";
+import { startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 const source = `
   const outcomes = [];

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type BudgetOption, type Runs, runsOf } from "../../shared/workflows/client/index.ts";
-import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 180_000 });

@@ -4,11 +4,11 @@ import { nextTick } from "../../services/workflow/commands/schedules.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { compile, dryRun } from "../../shared/workflows/language/index.ts";
-import { matching } from "../support/cli.ts";
-import { type SeededRandom, TEST_SEED, runs, seeded } from "../support/seeded.ts";
+import { matching } from "../support/programs/cli.ts";
+import { type SeededRandom, TEST_SEED, runs, seeded } from "../support/random/seeded.ts";
 import { until } from "../support/until.ts";
-import { type TestHost, interceptSteps } from "../support/workflow-host.ts";
-import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
+import { type TestHost, interceptSteps } from "../support/workflows/workflow-host.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 import { type Shop, openShop, shopStep as step, undoStep as undo } from "./support/shop.ts";
 
 vi.setConfig({ testTimeout: 90_000 });

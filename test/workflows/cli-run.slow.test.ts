@@ -2,11 +2,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { withDaemons } from "../support/cli.ts";
-import { programFile } from "../support/programs.ts";
-import { startTerminal } from "../support/terminal.ts";
+import { withDaemons } from "../support/programs/cli.ts";
+import { programFile } from "../support/programs/programs.ts";
+import { startTerminal } from "../support/programs/terminal.ts";
 import { until } from "../support/until.ts";
-import { type LocalSpace, startLocalSpace } from "../support/local-space.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
 let space: LocalSpace;
 

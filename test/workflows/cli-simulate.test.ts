@@ -6,7 +6,7 @@ import { execa } from "execa";
 import { afterAll, expect, test } from "vitest";
 import { BUILTINS } from "../../shared/workflows/language/engine/builtins.ts";
 import { compile, dryRun, parseScript } from "../../shared/workflows/language/index.ts";
-import { type CliResult, matching, runCommand } from "../support/cli.ts";
+import { type CliResult, matching, runCommand } from "../support/programs/cli.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const REFERENCE = ["steps", "language", "library"]

@@ -8,8 +8,8 @@ import { agentsOf } from "../../shared/agents/client/agents.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { Admission, RunStatus, mayActivate } from "../../shared/workflows/rows/records.ts";
-import { matching } from "../support/cli.ts";
-import { freePort } from "../support/nats-server.ts";
+import { matching } from "../support/programs/cli.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { until } from "../support/until.ts";
 import {
   type TestHost,
@@ -17,13 +17,13 @@ import {
   crashAtEachAppend,
   interceptSteps,
   openTestHost,
-} from "../support/workflow-host.ts";
+} from "../support/workflows/workflow-host.ts";
 import { SAMPLE_PROGRAMS } from "./support/workflow-programs.ts";
 import { approveWhenAsked, expectSampleResult } from "./support/workflow-samples.ts";
-import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 import { hash } from "node:crypto";
 import { z } from "zod";
-import { localSpaceAt } from "../support/local-space.ts";
+import { localSpaceAt } from "../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 150_000 });
 

@@ -5,7 +5,7 @@ import { openStore } from "../../services/workflow/store/store.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { operationStore } from "../../shared/identity/server/operation-store.ts";
-import { startSpace } from "../support/space.ts";
+import { startSpace } from "../support/spaces/space.ts";
 
 const space = await startSpace();
 afterAll(() => space.stop());

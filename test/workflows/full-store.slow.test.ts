@@ -2,12 +2,12 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { matching, withDaemons } from "../support/cli.ts";
-import { runTrust } from "../support/programs.ts";
-import { put } from "../support/raw-jetstream.ts";
-import { storedBytes } from "../support/stored-work.ts";
+import { matching, withDaemons } from "../support/programs/cli.ts";
+import { runTrust } from "../support/programs/programs.ts";
+import { put } from "../support/broker/raw-jetstream.ts";
+import { storedBytes } from "../support/spaces/stored-work.ts";
 import { until } from "../support/until.ts";
-import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 const POLL = { timeout: 60_000, interval: 500 };

@@ -9,10 +9,10 @@ import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { compile, dryRun } from "../../shared/workflows/language/index.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { workflowKey } from "../../shared/workflows/rows/runs.ts";
-import { matching } from "../support/cli.ts";
+import { matching } from "../support/programs/cli.ts";
 import { until } from "../support/until.ts";
-import { type TestHost, crashAtEachAppend } from "../support/workflow-host.ts";
-import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import { type TestHost, crashAtEachAppend } from "../support/workflows/workflow-host.ts";
+import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 90_000 });
 

@@ -9,10 +9,10 @@ import { type Session, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { RUN_TOOL } from "../../shared/mcp/run-tool.ts";
 import type { ToolContext } from "../../shared/mcp/tool.ts";
-import { connectStoreObserver } from "../support/store-observer.ts";
+import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 import { until } from "../support/until.ts";
-import type { TestHost } from "../support/workflow-host.ts";
-import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
+import type { TestHost } from "../support/workflows/workflow-host.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -5,11 +5,11 @@ import { leaderNext } from "../../shared/core/broker/storage/leader.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { put } from "../support/raw-jetstream.ts";
-import { startLink } from "../support/tcp-link.ts";
+import { put } from "../support/broker/raw-jetstream.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
-import type { TestHost } from "../support/workflow-host.ts";
-import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import type { TestHost } from "../support/workflows/workflow-host.ts";
+import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 90_000 });
 

@@ -12,10 +12,10 @@ import type { ToolContext } from "../../shared/mcp/tool.ts";
 import { HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { Admission, RunSpec, RunStatus, journalSubject } from "../../shared/workflows/rows/records.ts";
 import { ScheduleRow, workflowKey } from "../../shared/workflows/rows/runs.ts";
-import { matching } from "../support/cli.ts";
+import { matching } from "../support/programs/cli.ts";
 import { until } from "../support/until.ts";
-import type { TestHost } from "../support/workflow-host.ts";
-import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflow-space.ts";
+import type { TestHost } from "../support/workflows/workflow-host.ts";
+import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
 
 vi.setConfig({ testTimeout: 60_000 });

@@ -7,9 +7,9 @@ import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { agentsOf } from "../../shared/agents/client/agents.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
-import { personaText } from "../support/managed-space.ts";
-import type { TestHost } from "../support/workflow-host.ts";
-import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
+import { personaText } from "../support/spaces/managed-space.ts";
+import type { TestHost } from "../support/workflows/workflow-host.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -5,8 +5,8 @@ import { agentsOf } from "../../shared/agents/client/agents.ts";
 import { NameRow, nameKey } from "../../shared/agents/rows.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { until } from "../support/until.ts";
-import type { TestHost } from "../support/workflow-host.ts";
-import { type WorkflowSpace, startWorkflowSpace } from "../support/workflow-space.ts";
+import type { TestHost } from "../support/workflows/workflow-host.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 

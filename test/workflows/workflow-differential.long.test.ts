@@ -1,6 +1,6 @@
 /** The full-size comparison of the workflow language with Node. */
 import { test } from "vitest";
-import { TEST_SEED } from "../support/seeded.ts";
+import { TEST_SEED } from "../support/random/seeded.ts";
 import { assertSameAsNode } from "./support/workflow-differential.ts";
 
 test("F2.01 100,000 generated programs give the same values as Node", async () => {

@@ -2,11 +2,11 @@
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
-import { sourceFile } from "../support/programs.ts";
+import { sourceFile } from "../support/programs/programs.ts";
 import { until } from "../support/until.ts";
 import { SAMPLE_PROGRAMS } from "./support/workflow-programs.ts";
 import { approveWhenAsked, expectSampleResult } from "./support/workflow-samples.ts";
-import { ENDPOINT, startWorkflowSpace } from "../support/workflow-space.ts";
+import { ENDPOINT, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 test.each(["before", "after"])(
   "F2.12 SIGKILL %s every append changes no result",

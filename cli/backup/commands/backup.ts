@@ -10,7 +10,7 @@ import { backUp } from "../../../shared/backup/read-space.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../../shared/core/contract/subjects.ts";
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
-import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { argument } from "../../core/exit.ts";
 import { assertSpaceExists } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";

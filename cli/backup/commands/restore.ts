@@ -17,12 +17,17 @@ import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../../share
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
-import { withBroker } from "../../../launcher/broker-only.ts";
-import { takeLock } from "../../../launcher/lock.ts";
-import { runningStack } from "../../../launcher/stack-record.ts";
-import { recordRestoredSpace } from "../../../launcher/project-spaces.ts";
-import { DEFAULT_PORT, launcherPaths, readSavedSettings, writeSavedSettings } from "../../../launcher/state-folder.ts";
-import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { withBroker } from "../../../launcher/broker/broker-only.ts";
+import { takeLock } from "../../../launcher/stack/lock.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
+import { recordRestoredSpace } from "../../../launcher/state/project-spaces.ts";
+import {
+  DEFAULT_PORT,
+  launcherPaths,
+  readSavedSettings,
+  writeSavedSettings,
+} from "../../../launcher/state/state-folder.ts";
+import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { diagnose } from "../../spaces/doctor/diagnosis.ts";
 import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
 import { printFinding } from "../../spaces/doctor/findings.ts";

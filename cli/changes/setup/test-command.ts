@@ -1,7 +1,7 @@
 /** Chooses the command with which `cotal do` tests a change, and declares it to a local manager. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { launcherPaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
 import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { tokenizer } from "acorn";
 import { z } from "zod";
-import { launcherPaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { Change, ChangeRef, LandResult } from "../../../shared/changes/contract/workspace.ts";

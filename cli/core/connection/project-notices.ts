@@ -1,8 +1,8 @@
 /** Tells the user when a command reaches agents that work outside the current project. */
 import { existsSync } from "node:fs";
-import { runningStack } from "../../../launcher/stack-record.ts";
-import { projectOf, projectSpaces, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
-import { findProject, realPath, searchPath } from "../../../launcher/project.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
+import { projectOf, projectSpaces, spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
+import { findProject, realPath, searchPath } from "../../../launcher/state/project.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine, table } from "../output/text.ts";
 import { type CommonOptions, type Target, choosesSpace } from "./target.ts";

@@ -1,12 +1,12 @@
 /** Adds a project's space to the running broker, the first time that agents or runs are started in the project. */
 import { existsSync } from "node:fs";
-import { storedAgents } from "../../../launcher/managed-agents.ts";
-import { unusedSettings } from "../../../launcher/manager-start.ts";
-import { runningStack } from "../../../launcher/stack-record.ts";
-import { claimSpace, projectOf, spaceOfDirectory, updateProject } from "../../../launcher/project-spaces.ts";
-import { findProject } from "../../../launcher/project.ts";
-import { knownSpaces } from "../../../launcher/state-folder.ts";
-import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { storedAgents } from "../../../launcher/stack/managed-agents.ts";
+import { unusedSettings } from "../../../launcher/stack/manager-start.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
+import { claimSpace, projectOf, spaceOfDirectory, updateProject } from "../../../launcher/state/project-spaces.ts";
+import { findProject } from "../../../launcher/state/project.ts";
+import { knownSpaces } from "../../../launcher/state/state-folder.ts";
+import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { storedAuthMode } from "../../../shared/identity/keys/space-file.ts";
 import type { Output } from "../output/output.ts";

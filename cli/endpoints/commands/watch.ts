@@ -1,6 +1,6 @@
 /** `cotal watch`: prints an endpoint's events, or its records as they change. */
 import type { Command } from "commander";
-import { stopSignals } from "../../../launcher/stop-signals.ts";
+import { stopSignals } from "../../../launcher/processes/stop-signals.ts";
 import { setLongTimeout } from "../../../shared/core/async/wait.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { type WatchOptions, watchEvents, watchRecords } from "../../../shared/endpoints/client/watch.ts";

@@ -10,7 +10,7 @@ import { type Principal, dotForm } from "../../../shared/core/contract/principal
 import { resolveFromRoster } from "../../../shared/messaging/client/presence/roster.ts";
 import { DeprovisionAnswer, Done } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { adminCredentials } from "../identity.ts";
 import { storedIdentities, resolveWithStoredFallback } from "../stored-identities.ts";
 import { type CommandClient, operatorCredentials, withClient } from "../../core/connection/operator.ts";

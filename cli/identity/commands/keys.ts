@@ -1,8 +1,8 @@
 /** `cotal keys`: rotates a space's or the broker's keys in two steps. Old and new keys are both valid in between. */
 import type { Command } from "commander";
 import { z } from "zod";
-import { runningStack } from "../../../launcher/stack-record.ts";
-import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
+import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { assertSpaceExists } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withConnectAdvice } from "../../core/connection/connect.ts";

@@ -2,8 +2,8 @@
 import { realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { Argument, type Command } from "commander";
-import { projectSpaces } from "../../../launcher/project-spaces.ts";
-import { stopSignals } from "../../../launcher/stop-signals.ts";
+import { projectSpaces } from "../../../launcher/state/project-spaces.ts";
+import { stopSignals } from "../../../launcher/processes/stop-signals.ts";
 import { DEFAULT_SPACE, type Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import { HOOK_CLIENTS, renderHooks } from "../hook/clients.ts";

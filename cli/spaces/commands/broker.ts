@@ -1,7 +1,7 @@
 /** `cotal broker`: installs nats-server, or shows which binary `cotal up` uses. */
 import { type Command, Option } from "commander";
-import { brokerVersion, findBroker, installedBrokerPath } from "../../../launcher/broker-binary.ts";
-import { installBroker } from "../../../launcher/broker-install.ts";
+import { brokerVersion, findBroker, installedBrokerPath } from "../../../launcher/broker/binary.ts";
+import { installBroker } from "../../../launcher/broker/install.ts";
 import {
   RECOMMENDED_BROKER,
   debianSource,
@@ -9,7 +9,7 @@ import {
   isMirrorUrl,
   releaseSource,
   releasesUrl,
-} from "../../../launcher/broker-sources.ts";
+} from "../../../launcher/broker/sources.ts";
 import { UsageError } from "../../core/exit.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";

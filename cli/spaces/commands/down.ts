@@ -1,6 +1,6 @@
 /** `cotal down`: stops the local broker and services, and waits for them to exit. */
 import type { Command } from "commander";
-import { stopStack } from "../../../launcher/control.ts";
+import { stopStack } from "../../../launcher/stack/control.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { listProjects, projectTable } from "../../core/connection/project-notices.ts";
 import { stateOf } from "../../core/connection/target.ts";

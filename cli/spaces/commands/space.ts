@@ -1,10 +1,10 @@
 /** `cotal space`: adds a space to a broker, or shows a space's settings. */
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
-import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
-import { runningStack } from "../../../launcher/stack-record.ts";
-import { recordProject, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
-import { findProject } from "../../../launcher/project.ts";
+import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
+import { recordProject, spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
+import { findProject } from "../../../launcher/state/project.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { assertHasLetterOrDigit } from "../../../shared/core/contract/channels.ts";
 import { spaceToken } from "../../../shared/core/contract/subjects.ts";

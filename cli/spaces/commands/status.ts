@@ -1,7 +1,7 @@
 /** `cotal status`: shows the health of the local broker and services. */
 import type { Command } from "commander";
-import { type ChildStatus, type StackStatus, stackStatus } from "../../../launcher/control.ts";
-import { projectOf, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
+import { type ChildStatus, type StackStatus, stackStatus } from "../../../launcher/stack/control.ts";
+import { projectOf, spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { ProbedService } from "../../../shared/core/contract/subjects.ts";
 import type { LivenessGrade, ResponderState } from "../../../shared/messaging/contract/liveness.ts";

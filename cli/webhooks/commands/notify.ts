@@ -2,8 +2,8 @@
 import { existsSync, rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { Argument, type Command, Option } from "commander";
-import { NOTIFIER, changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/notifier.ts";
-import { runningStack } from "../../../launcher/stack-record.ts";
+import { NOTIFIER, changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/stack/notifier.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";

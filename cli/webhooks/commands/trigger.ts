@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { basename, parse } from "node:path";
 import { Command, Option } from "commander";
-import { webhookPaths } from "../../../launcher/notifier.ts";
+import { webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";

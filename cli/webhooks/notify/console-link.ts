@@ -1,6 +1,6 @@
 /** Finds the web console for a notification's link. The link signs nobody in. */
 import { z } from "zod";
-import { type SpaceLocation, webhookPaths } from "../../../launcher/notifier.ts";
+import { type SpaceLocation, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { ProcessIdentity, isAlive, ownIdentity } from "../../../shared/daemon/process/process-identity.ts";

@@ -1,8 +1,8 @@
 /** Sends the notifications of one or more spaces, and follows changes to their settings. */
 import { rmSync } from "node:fs";
 import { z } from "zod";
-import { usesDesktop, webhookPaths } from "../../../launcher/notifier.ts";
-import { runningStack } from "../../../launcher/stack-record.ts";
+import { usesDesktop, webhookPaths } from "../../../launcher/stack/notifier.ts";
+import { runningStack } from "../../../launcher/stack/record.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";

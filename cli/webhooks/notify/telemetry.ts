@@ -1,5 +1,5 @@
 /** The notifier's metrics and log lines. */
-import type { SpaceLocation } from "../../../launcher/notifier.ts";
+import type { SpaceLocation } from "../../../launcher/stack/notifier.ts";
 import type { ClientProcess } from "../process.ts";
 import type { Destination } from "./destinations.ts";
 import type { OutboxListener } from "./outbox.ts";

@@ -9,7 +9,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { type SpaceLocation, webhookPaths } from "../../../launcher/notifier.ts";
+import { type SpaceLocation, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";

@@ -1,7 +1,7 @@
 /** A trigger's files in the state directory. Each trigger has a folder. */
 import { join } from "node:path";
 import { z } from "zod";
-import { type SpaceLocation, webhookPaths } from "../../../launcher/notifier.ts";
+import { type SpaceLocation, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { listIfThere } from "../../../shared/core/files.ts";
 import { readStored } from "../files.ts";

@@ -16,7 +16,7 @@ export type DaemonSpec = {
   readonly purpose: string;
   /** The auth modes in which it runs. */
   readonly modes: readonly AuthMode[];
-  /** Its `--max-semi-space-size`; see `launcher/daemon-memory.ts`. */
+  /** Its `--max-semi-space-size`; see `launcher/processes/daemon-memory.ts`. */
   readonly semiSpaceMib: number;
   /** The services of `docker-compose.yml` that run it. */
   readonly containers: readonly string[];

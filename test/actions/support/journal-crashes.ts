@@ -15,9 +15,9 @@ import {
 } from "../../../shared/actions/contract/subjects.ts";
 import { obligationKey } from "../../../shared/identity/rows/obligations.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { aborted, jobsEndpoint, rawSubmission, refOf } from "../../support/jobs-endpoint.ts";
-import { expectSettled, runJournal } from "../../support/journal.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { aborted, jobsEndpoint, rawSubmission, refOf } from "../../support/endpoints/jobs-endpoint.ts";
+import { expectSettled, runJournal } from "../../support/endpoints/journal.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 /** Starts a journal that crashes at the given write. `crashed` resolves once it has gone. */

@@ -5,9 +5,9 @@ import { readFact } from "../../../shared/actions/server/facts.ts";
 import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { QuarantineFact } from "../../../shared/actions/contract/facts.ts";
 import { factSubject } from "../../../shared/actions/contract/subjects.ts";
-import { echo, jobsEndpoint, rawSubmission, refOf } from "../../support/jobs-endpoint.ts";
-import { expectSettled } from "../../support/journal.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { echo, jobsEndpoint, rawSubmission, refOf } from "../../support/endpoints/jobs-endpoint.ts";
+import { expectSettled } from "../../support/endpoints/journal.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 
 const MALFORMED = Object.entries({
   "not UTF-8 JSON": "not json",

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type CallTool, toolCaller } from "../../../services/manager/runner/scripted/json-rpc.ts";
-import { startManagedSpace } from "../../support/managed-space.ts";
+import { startManagedSpace } from "../../support/spaces/managed-space.ts";
 
 test("only an agent with the capability spawn can list personas, spawn and despawn", async () => {
   const space = await startManagedSpace();

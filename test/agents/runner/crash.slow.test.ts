@@ -4,9 +4,9 @@ import { adoptRunner, notifyRetired } from "../../../services/manager/runner/con
 import { openStore } from "../../../services/manager/runner/turns/store.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { isAlive, signalProcess } from "../../../shared/daemon/process/process-identity.ts";
-import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type Sessions, take } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
+import { type Sessions, take } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 let space: TestSpace;

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { countCost, openUsageMeter } from "../../../services/manager/runner/drivers/acp-usage.ts";
 import { readStatus } from "../../../services/manager/runner/files.ts";
 import { openStatus } from "../../../services/manager/runner/status.ts";
-import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let runners: Runners;

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { stopRemainingAgents } from "../../../launcher/managed-agents.ts";
-import { launcherPaths } from "../../../launcher/state-folder.ts";
+import { stopRemainingAgents } from "../../../launcher/stack/managed-agents.ts";
+import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { adoptRunner } from "../../../services/manager/runner/control/handle.ts";
 import {
   identify,
@@ -15,9 +15,9 @@ import {
 } from "../../../shared/daemon/process/process-identity.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { leavingChildren } from "../support/descendants.ts";
-import { programFile } from "../../support/programs.ts";
-import { type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { programFile } from "../../support/programs/programs.ts";
+import { type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let runners: Runners;

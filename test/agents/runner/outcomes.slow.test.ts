@@ -1,9 +1,9 @@
 /** What senders and workflows are told about a turn. Real runners on a real broker; the test plays the agent. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Session } from "../../../shared/sdk/index.ts";
-import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type Sessions, take } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
+import { type Sessions, take } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let sessions: Sessions;

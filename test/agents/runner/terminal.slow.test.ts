@@ -8,9 +8,9 @@ import { openStore } from "../../../services/manager/runner/turns/store.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
-import { OWNER, type Runners, runnersOf } from "../../support/runners.ts";
-import type { Sessions } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { OWNER, type Runners, runnersOf } from "../../support/agents/runners.ts";
+import type { Sessions } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 const QUIET_MS = 500;

@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { readOptional } from "../../../services/manager/runner/files.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
-import { sourceFile } from "../../support/programs.ts";
-import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
-import { type Sessions, take } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { sourceFile } from "../../support/programs/programs.ts";
+import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
+import { type Sessions, take } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 let space: TestSpace;

@@ -1,13 +1,13 @@
 /** Manager scenarios that run with a few agents in CI, and at full size in the long tests. */
 import { readdirSync } from "node:fs";
 import { expect } from "vitest";
-import { launcherPaths } from "../../../launcher/state-folder.ts";
+import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { consumerNames } from "../../../shared/core/broker/consumers/list.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { processesUsing } from "../../support/cli.ts";
-import { type ManagedSpace, collect, sigkill, untilAgent } from "../../support/managed-space.ts";
-import { connectStoreObserver } from "../../support/store-observer.ts";
+import { processesUsing } from "../../support/programs/cli.ts";
+import { type ManagedSpace, collect, sigkill, untilAgent } from "../../support/spaces/managed-space.ts";
+import { connectStoreObserver } from "../../support/spaces/store-observer.ts";
 import { until } from "../../support/until.ts";
 
 const names = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, n) => `${prefix}${n}`);

@@ -6,7 +6,7 @@ import { agentsOf } from "../../../shared/agents/client/index.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { type ManagedSpace, personaText, untilAgent } from "../../support/managed-space.ts";
+import { type ManagedSpace, personaText, untilAgent } from "../../support/spaces/managed-space.ts";
 
 /** A running manager named `laptop`, and a session of its owner on another machine. */
 export type Laptop = {

@@ -11,7 +11,7 @@ import { asksForSandbox, assertSandboxKnown } from "../../../shared/agents/sandb
 import type { StatusAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { allowsHost, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
-import { writeFiles } from "../../support/repository.ts";
+import { writeFiles } from "../../support/changes/repository.ts";
 
 const text = (fields: string): string => `---\nagent: scripted\n${fields}\n---\nsandbox: true\n`;
 const read = (fields: string) => parsePersona(text(fields), "p.md");

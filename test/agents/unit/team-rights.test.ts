@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
-import { runCommand } from "../../support/cli.ts";
+import { runCommand } from "../../support/programs/cli.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-rights-"));

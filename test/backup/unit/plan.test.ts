@@ -21,7 +21,7 @@ import { rootCredentialId } from "../../../shared/identity/server/credentials/ro
 import { groupOf } from "../../../shared/messaging/rows.ts";
 import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";
 
 const SYSTEM = `u_${"s".repeat(26)}`;

@@ -5,11 +5,11 @@
 import { fork } from "node:child_process";
 import { join } from "node:path";
 import { leaderNext } from "../../../shared/core/broker/storage/leader.ts";
-import { POOL_ENDPOINT, poolEndpoint, textPool } from "../../support/pool-endpoint.ts";
-import { startSpace } from "../../support/space.ts";
-import { ask, endChild } from "../child.ts";
-import { type Metric, type Report, benchLine } from "../line.ts";
-import { inTurn } from "../rounds.ts";
+import { POOL_ENDPOINT, poolEndpoint, textPool } from "../../support/endpoints/pool-endpoint.ts";
+import { startSpace } from "../../support/spaces/space.ts";
+import { ask, endChild } from "../support/child.ts";
+import { type Metric, type Report, benchLine } from "../support/line.ts";
+import { inTurn } from "../support/rounds.ts";
 import { fillQueue, repeat } from "./bare.ts";
 import type { Role } from "./process.ts";
 import { endpointToken } from "../../../shared/endpoints/contract/wire/names.ts";

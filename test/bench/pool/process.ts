@@ -2,9 +2,9 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type Session, connect } from "../../../shared/sdk/index.ts";
 import { startWorker } from "../../../shared/sdk/endpoint/index.ts";
-import { POOL_ENDPOINT, staticLogin, textPool } from "../../support/pool-endpoint.ts";
-import { connectStoreObserver } from "../../support/store-observer.ts";
-import { answerParent } from "../child.ts";
+import { POOL_ENDPOINT, staticLogin, textPool } from "../../support/endpoints/pool-endpoint.ts";
+import { connectStoreObserver } from "../../support/spaces/store-observer.ts";
+import { answerParent } from "../support/child.ts";
 import { IN_FLIGHT, serveBareOwner, workBare, workPlain } from "./bare.ts";
 
 export type Role = "owner" | "ours" | "bare" | "plain";

@@ -2,9 +2,9 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { benchLine, median, percentile, tableRow } from "../line.ts";
-import { searchCapacity } from "../load-capacity.ts";
-import { inTurn } from "../rounds.ts";
+import { benchLine, median, percentile, tableRow } from "../support/line.ts";
+import { searchCapacity } from "../load/load-capacity.ts";
+import { inTurn } from "../support/rounds.ts";
 
 const RATE = { metric: "publish_rate", unit: "1/s", aim: ">= 0.65", note: "beside one account" };
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { benchLine } from "../line.ts";
-import { repeated } from "../rounds.ts";
+import { benchLine } from "../support/line.ts";
+import { repeated } from "../support/rounds.ts";
 
 test("repeated rounds report medians, but never hide a round with failures", async () => {
   const [times, failures, lines] = [[9, 1, 4], [0, 7, 0], []];

@@ -21,7 +21,7 @@ test.each([
     const timers = mock.method(globalThis, "setTimeout");
     process.on("SIGUSR2", () => timers.mock.calls.find((call) => call.arguments[1] === 600_000).arguments[0]());
     process.exitCode = await supervise(["-e", process.argv[2]], 600_000);`;
-  const file = join(import.meta.dirname, "../supervise.ts");
+  const file = join(import.meta.dirname, "../support/supervise.ts");
   const running = execa(process.execPath, ["--input-type=module", "-e", script, file, DETACH + rest], {
     reject: false,
   });

@@ -6,11 +6,11 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { SYNC_INTERVAL } from "../../../services/trust/server-config.ts";
 import { connect } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import { withDaemons } from "../../support/cli.ts";
+import { withDaemons } from "../../support/programs/cli.ts";
 import { until } from "../../support/until.ts";
-import { ask, endChild } from "../child.ts";
+import { ask, endChild } from "../support/child.ts";
 import type { Engine } from "./engine.ts";
-import { type LocalSpace, startLocalSpace } from "../../support/local-space.ts";
+import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
 
 const ENDPOINT = "com.example.steps";
 const source = `

@@ -1,6 +1,6 @@
 /** What the `workflow` benchmark needs from each side, and the measurements that it makes on both. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { median } from "../line.ts";
+import { median } from "../support/line.ts";
 
 export type Engine = {
   /** Starts a run of sequential steps and waits for its result. */

@@ -6,7 +6,7 @@ import { Agent, createServer as createHttpServer, request } from "node:http";
 import { createServer } from "node:http2";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { answerParent } from "../child.ts";
+import { answerParent } from "../support/child.ts";
 import { RESULT } from "./engine.ts";
 
 /** The parts of Restate's SDK that are used here. It is not a dependency, so its own types are not available. */

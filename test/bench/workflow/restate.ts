@@ -5,9 +5,9 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { freePort } from "../../support/nats-server.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 import { until } from "../../support/until.ts";
-import { ask, endChild } from "../child.ts";
+import { ask, endChild } from "../support/child.ts";
 import type { Engine } from "./engine.ts";
 import type { StepKind } from "./restate-service.ts";
 

@@ -4,14 +4,14 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { connect } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import { withDaemons } from "../../support/cli.ts";
+import { withDaemons } from "../../support/programs/cli.ts";
 import { until } from "../../support/until.ts";
-import { type Metric, type Report, benchLine } from "../line.ts";
-import { peakMiB } from "../resident.ts";
-import { sized } from "../rounds.ts";
+import { type Metric, type Report, benchLine } from "../support/line.ts";
+import { peakMiB } from "../support/resident.ts";
+import { sized } from "../support/rounds.ts";
 import { withCotal } from "./cotal.ts";
 import { replayMs } from "./engine.ts";
-import { startLocalSpace } from "../../support/local-space.ts";
+import { startLocalSpace } from "../../support/spaces/local-space.ts";
 
 const SLEEPING_RUNS = sized(3000, 10_000);
 

@@ -2,7 +2,7 @@
 import { nextMacrotask } from "../../../shared/workflows/language/runtime/eventual.ts";
 import { largePrograms } from "../../workflows/support/large-values.ts";
 import { TestHost, outcomeOf } from "../../workflows/support/workflow-engine.ts";
-import { type Report, benchLine } from "../line.ts";
+import { type Report, benchLine } from "../support/line.ts";
 
 function cpuMs(): number {
   const { user, system } = process.threadCpuUsage();

@@ -1,7 +1,7 @@
 /** The service that Cotal's runs call, in a process of its own. */
 import { signedIn } from "../../../cli/signed-in.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/sdk/endpoint/index.ts";
-import { answerParent } from "../child.ts";
+import { answerParent } from "../support/child.ts";
 import { RESULT } from "./engine.ts";
 
 const [server = "", state = "", endpoint = ""] = process.argv.slice(2);

@@ -5,8 +5,8 @@
  * HTTP request. An action is durable for its receiver too, like Restate's service call.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Report, benchLine } from "../line.ts";
-import { isFull, printRound, sized } from "../rounds.ts";
+import { type Report, benchLine } from "../support/line.ts";
+import { isFull, printRound, sized } from "../support/rounds.ts";
 import { withCotal } from "./cotal.ts";
 import { type Engine, replayMs, stepMs, stepsRate } from "./engine.ts";
 import { RESTATE_VERSION, withRestate } from "./restate.ts";

@@ -1,6 +1,6 @@
 /** The health view. */
 import { expect, test } from "vitest";
-import { sigkill } from "../../support/managed-space.ts";
+import { sigkill } from "../../support/spaces/managed-space.ts";
 import { expectText } from "../browser.ts";
 import { alice, connectAs, expectAccessible, page, space } from "./shared.ts";
 

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
-import { git } from "../../support/repository.ts";
+import { git } from "../../support/changes/repository.ts";
 import { click, expectText } from "../browser.ts";
 import { MARKUP, expectAccessible, space } from "./shared.ts";
 

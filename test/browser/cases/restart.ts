@@ -1,6 +1,6 @@
 /** An open page during a broker restart. */
 import { expect, test } from "vitest";
-import { sigkill } from "../../support/managed-space.ts";
+import { sigkill } from "../../support/spaces/managed-space.ts";
 import { expectText, sendMessage } from "../browser.ts";
 import { numbered } from "../sizes.ts";
 import { alice, page, space } from "./shared.ts";

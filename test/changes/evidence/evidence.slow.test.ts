@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
 import { describeEvidence } from "../../../shared/changes/contract/evidence-text.ts";
-import { freePort } from "../../support/nats-server.ts";
-import { type Files, commitFiles, git, writeFiles } from "../../support/repository.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
+import { type Files, commitFiles, git, writeFiles } from "../../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";
 

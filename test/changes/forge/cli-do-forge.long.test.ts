@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { newRoot } from "../support/forge-workspace.ts";
 import { startGitHub } from "../support/github.ts";
-import { cli, withDaemons } from "../../support/cli.ts";
-import { PLANNED_PERSONA, plannedTask } from "../../support/coding-agent.ts";
-import { createLocalSpace } from "../../support/local-space.ts";
-import { createRepository, git, writeFiles } from "../../support/repository.ts";
+import { cli, withDaemons } from "../../support/programs/cli.ts";
+import { PLANNED_PERSONA, plannedTask } from "../../support/agents/coding-agent.ts";
+import { createLocalSpace } from "../../support/spaces/local-space.ts";
+import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 
 const PATIENCE = { timeout: 90_000, interval: 500 };
 const DO = join(import.meta.dirname, "../../../examples/workflows/do.js");

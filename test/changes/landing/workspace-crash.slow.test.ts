@@ -3,12 +3,12 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { readStackRecord } from "../../../launcher/stack-record.ts";
+import { readStackRecord } from "../../../launcher/stack/record.ts";
 import type { Step } from "../../../services/manager/host-api.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { identify } from "../../../shared/daemon/process/process-identity.ts";
-import { sigkill, startManagedSpace } from "../../support/managed-space.ts";
-import { commitFiles, createRepository, git, worktreesOf, writeFiles } from "../../support/repository.ts";
+import { sigkill, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { commitFiles, createRepository, git, worktreesOf, writeFiles } from "../../support/changes/repository.ts";
 import { WORKSPACE_CHILD, newWorkspace, shell } from "../support/workspace-fixture.ts";
 import { newJobId, openTestWorkspace } from "../support/workspace.ts";
 

@@ -6,9 +6,9 @@ import { type Change, type LandResult, agentsOf } from "../../../shared/agents/c
 import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { type Runs, runsOf } from "../../../shared/workflows/client/index.ts";
 import { identify, isAlive } from "../../../shared/daemon/process/process-identity.ts";
-import { type ManagedSpace, startManagedSpace } from "../../support/managed-space.ts";
+import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { present } from "../../support/named.ts";
-import { commitFiles, createRepository, git } from "../../support/repository.ts";
+import { commitFiles, createRepository, git } from "../../support/changes/repository.ts";
 import { approveWhenAsked } from "../../workflows/support/workflow-samples.ts";
 
 const POLL = { timeout: 60_000, interval: 100 };

@@ -5,7 +5,7 @@ import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { newRoot } from "../support/forge-workspace.ts";
 import { startGitHub } from "../support/github.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
-import { commitFiles, git, writeFiles } from "../../support/repository.ts";
+import { commitFiles, git, writeFiles } from "../../support/changes/repository.ts";
 import { scriptedTask, startPlanProject } from "../support/plans.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 60_000 });

@@ -6,9 +6,9 @@ import { expect, onTestFinished, test } from "vitest";
 import type { Board } from "../../../cli/changes/plan/board.ts";
 import { questionsOf } from "../../../cli/changes/plan/follow.ts";
 import { readAllSteps, retryOutages, runsOf } from "../../../shared/workflows/client/runs.ts";
-import { sigkill } from "../../support/managed-space.ts";
-import { git } from "../../support/repository.ts";
-import { randomFor } from "../../support/seeded.ts";
+import { sigkill } from "../../support/spaces/managed-space.ts";
+import { git } from "../../support/changes/repository.ts";
+import { randomFor } from "../../support/random/seeded.ts";
 import { scriptedTask, startPlanProject } from "../support/plans.ts";
 
 /** Each task's file lists the files that it needs. */

@@ -5,9 +5,9 @@ import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import { programFile } from "../../support/programs.ts";
-import { git, writeFiles } from "../../support/repository.ts";
-import { startTerminal } from "../../support/terminal.ts";
+import { programFile } from "../../support/programs/programs.ts";
+import { git, writeFiles } from "../../support/changes/repository.ts";
+import { startTerminal } from "../../support/programs/terminal.ts";
 import { scriptedTask, startPlanProject } from "../support/plans.ts";
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 120_000 });

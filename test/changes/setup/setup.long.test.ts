@@ -6,8 +6,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { PROJECTS, installNpmTools, missingTools } from "../../support/projects.ts";
-import type { Files } from "../../support/repository.ts";
+import { PROJECTS, installNpmTools, missingTools } from "../../support/changes/projects.ts";
+import type { Files } from "../../support/changes/repository.ts";
 import { type Sample, expectOwnCodeTested } from "../support/setup.ts";
 
 const { npm, pnpm, Go, Cargo, Husky, "npm workspaces": workspaces, "editable Python": python } = PROJECTS;

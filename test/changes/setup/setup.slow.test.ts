@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { PROJECTS } from "../../support/projects.ts";
-import { git } from "../../support/repository.ts";
+import { PROJECTS } from "../../support/changes/projects.ts";
+import { git } from "../../support/changes/repository.ts";
 import { SANDBOXES, type Sample, expectOwnCodeTested, openProject } from "../support/setup.ts";
 
 const python = PROJECTS["editable Python"];

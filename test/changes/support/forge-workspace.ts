@@ -6,7 +6,7 @@ import { onTestFinished } from "vitest";
 import type { WorkspaceSettings } from "../../../services/manager/changes/open.ts";
 import { Feedback, type RepositoryArgs } from "../../../shared/changes/contract/forge.ts";
 import type { DiffArgs } from "../../../shared/changes/contract/workspace.ts";
-import { type Files, writeFiles } from "../../support/repository.ts";
+import { type Files, writeFiles } from "../../support/changes/repository.ts";
 import { openTestWorkspace } from "./workspace.ts";
 
 export function newRoot(parent = tmpdir()): string {

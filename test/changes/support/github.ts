@@ -11,8 +11,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { onTestFinished } from "vitest";
-import { newAuthority } from "../../support/certificates.ts";
-import { git } from "../../support/repository.ts";
+import { newAuthority } from "../../support/http/certificates.ts";
+import { git } from "../../support/changes/repository.ts";
 
 type Item = Record<string, unknown>;
 export type Answer = [status: number, body?: unknown, headers?: Record<string, string>];

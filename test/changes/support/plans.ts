@@ -8,11 +8,11 @@ import { formatChecklist } from "../../../cli/changes/plan/checklist.ts";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import type { PlanTask } from "../../../shared/changes/contract/plan.ts";
-import { cli } from "../../support/cli.ts";
-import { PLANNED_PERSONA } from "../../support/coding-agent.ts";
-import { localSpaceAt } from "../../support/local-space.ts";
-import { freePort } from "../../support/nats-server.ts";
-import { type Files, createRepository, git } from "../../support/repository.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { PLANNED_PERSONA } from "../../support/agents/coding-agent.ts";
+import { localSpaceAt } from "../../support/spaces/local-space.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
+import { type Files, createRepository, git } from "../../support/changes/repository.ts";
 import { until } from "../../support/until.ts";
 
 /** The coder runs the script in each of its turns. The commit's subject is the id. */

@@ -5,8 +5,8 @@ import { execa } from "execa";
 import { expect, onTestFinished, vi } from "vitest";
 import { detectTestCommand } from "../../../cli/changes/setup/detect-tests.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
-import { type Project, buildProject } from "../../support/projects.ts";
-import { type Files, git, writeFiles } from "../../support/repository.ts";
+import { type Project, buildProject } from "../../support/changes/projects.ts";
+import { type Files, git, writeFiles } from "../../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { newWorkspace, shell } from "./workspace-fixture.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { type Files, createRepository } from "../../support/repository.ts";
+import { type Files, createRepository } from "../../support/changes/repository.ts";
 import { type TestWorkspace, openTestWorkspace } from "./workspace.ts";
 
 export const WORKSPACE_CHILD = join(import.meta.dirname, "workspace-child.ts");

@@ -5,12 +5,12 @@ import { join } from "node:path";
 import { execaSync } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
-import { cli } from "../../support/cli.ts";
-import { localSpaceAt } from "../../support/local-space.ts";
-import { freePort } from "../../support/nats-server.ts";
-import { programFile } from "../../support/programs.ts";
-import { createRepository, git, writeFiles } from "../../support/repository.ts";
-import { type Terminal, startTerminal } from "../../support/terminal.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { localSpaceAt } from "../../support/spaces/local-space.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
+import { programFile } from "../../support/programs/programs.ts";
+import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
+import { type Terminal, startTerminal } from "../../support/programs/terminal.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

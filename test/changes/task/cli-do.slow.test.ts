@@ -7,13 +7,13 @@ import { execaSync } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { EDIT_OPTION } from "../../../shared/agents/programs/programs.ts";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
-import { cli } from "../../support/cli.ts";
-import { PLANNED_PERSONA, plannedTask } from "../../support/coding-agent.ts";
-import { freePort } from "../../support/nats-server.ts";
-import { programFile } from "../../support/programs.ts";
-import { commitFiles, createRepository, git, writeFiles } from "../../support/repository.ts";
-import { type Terminal, startTerminal } from "../../support/terminal.ts";
-import { localSpaceAt } from "../../support/local-space.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { PLANNED_PERSONA, plannedTask } from "../../support/agents/coding-agent.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
+import { programFile } from "../../support/programs/programs.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
+import { type Terminal, startTerminal } from "../../support/programs/terminal.ts";
+import { localSpaceAt } from "../../support/spaces/local-space.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 

@@ -4,7 +4,7 @@ import { existsSync, lstatSync, readFileSync, rmSync, symlinkSync } from "node:f
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
-import { type Files, commitFiles, createRepository, git, writeFiles } from "../../support/repository.ts";
+import { type Files, commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";
 

@@ -1,7 +1,7 @@
 /** Tools that search parent directories or subdirectories find only their own tree. Needs `cargo`. */
 import { execa } from "execa";
 import { expect, test } from "vitest";
-import { writeFiles } from "../../support/repository.ts";
+import { writeFiles } from "../../support/changes/repository.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";
 
 test("a crate that its workspace excludes is tested in a worktree", async () => {

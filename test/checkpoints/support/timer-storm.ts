@@ -6,9 +6,9 @@ import { retryWhileLeaderless } from "../../../shared/backup/messages.ts";
 import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import type { Checkpoints, Host } from "../../../shared/sdk/endpoint/index.ts";
 import { settlementFilter, settlementSubject } from "../../../shared/checkpoints/rows.ts";
-import { DEPLOY, hostDeploy } from "../../support/deploy-endpoint.ts";
-import type { TestBroker } from "../../support/nats-server.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { DEPLOY, hostDeploy } from "../../support/endpoints/deploy-endpoint.ts";
+import type { TestBroker } from "../../support/broker/nats-server.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 type Storm = {

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, expect, test } from "vitest";
-import { cli } from "../../support/cli.ts";
-import { programFile } from "../../support/programs.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { programFile } from "../../support/programs/programs.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-completion-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { cli } from "../../support/cli.ts";
+import { cli } from "../../support/programs/cli.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Command groups and their subcommands. */

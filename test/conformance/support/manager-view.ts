@@ -6,7 +6,7 @@ import { Link } from "../../../services/manager/remote/link.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import { ExchangeHeader } from "../../../shared/identity/contract/exchange.ts";
-import { createProber } from "../../support/probe.ts";
+import { createProber } from "../../support/broker/probe.ts";
 import { bearerLogin, stockClient } from "./stock-client.ts";
 
 /** Posts to the exchange as the person whose SDK credentials are `user`. */

@@ -1,8 +1,8 @@
 /** Starts a space in any auth mode, and adds members that use either the SDK or stock nats.js. */
 import { retry } from "../../../shared/core/async/retry.ts";
-import { startAuthService } from "../../support/auth-service.ts";
-import { extend } from "../../support/fixture.ts";
-import { startSpace } from "../../support/space.ts";
+import { startAuthService } from "../../support/identity/auth-service.ts";
+import { extend } from "../../support/spaces/fixture.ts";
+import { startSpace } from "../../support/spaces/space.ts";
 import { bearerLogin, openLogin, staticLogin, stockClient } from "./stock-client.ts";
 
 const LISTS = { subscribe: ["team.>", "general"], publish: ["team.>", "general"] };

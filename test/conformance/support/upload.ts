@@ -4,7 +4,7 @@ import { expect, onTestFinished } from "vitest";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { ensureStreams } from "../../../shared/core/broker/streams/ensure.ts";
 import { transferStream } from "../../../shared/core/broker/streams/resources.ts";
-import { createProber } from "../../support/probe.ts";
+import { createProber } from "../../support/broker/probe.ts";
 import { postAs } from "./manager-view.ts";
 import { bearerLogin, stockClient } from "./stock-client.ts";
 

@@ -10,7 +10,7 @@ import { describeChange } from "../../../services/manager/runner/turns/tool-call
 import { GIT_DIFF } from "../../../shared/changes/contract/workspace.ts";
 import { MAX_LONG_NOTE_LENGTH, denialWith, fullNoteOf } from "../../../shared/checkpoints/contract/long-note.ts";
 import { CheckpointResponse, MAX_CHECKPOINT_BYTES } from "../../../shared/checkpoints/contract/shapes.ts";
-import { createRepository, git, writeFiles } from "../../support/repository.ts";
+import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "cotal-review-"));
 const ODD_NAME = 'é "quoted"\nname';

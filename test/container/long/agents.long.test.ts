@@ -12,7 +12,7 @@ import { runsOf } from "../../../shared/workflows/client/index.ts";
 import agentPackages from "../../agent-programs/package.json" with { type: "json" };
 import { modelEnvironment } from "../../agent-programs/team-model.ts";
 import { agentsOf } from "../support/agents.ts";
-import { type Item, textsOf } from "../../support/cli.ts";
+import { type Item, textsOf } from "../../support/programs/cli.ts";
 import {
   POLL,
   doctor,
@@ -26,10 +26,10 @@ import {
   startWaitingRun,
 } from "../support/compose-team.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
-import { blockWith, checkout } from "../../support/documented.ts";
-import { programFile } from "../../support/programs.ts";
+import { blockWith, checkout } from "../../support/programs/documented.ts";
+import { programFile } from "../../support/programs/programs.ts";
 import { type ExampleSetup, expectServingExample } from "../../support/serving/example.ts";
-import { startTerminal } from "../../support/terminal.ts";
+import { startTerminal } from "../../support/programs/terminal.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });
 

@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { agentsOf } from "../support/agents.ts";
-import { stopAllProcesses } from "../../support/cli.ts";
+import { stopAllProcesses } from "../../support/programs/cli.ts";
 import {
   POLL,
   definePersonas,
@@ -18,8 +18,8 @@ import {
   startWaitingRun,
 } from "../support/compose-team.ts";
 import { type Compose, DAEMON_SERVICES, composeProject } from "../support/compose.ts";
-import { checkout, documentedCommand } from "../../support/documented.ts";
-import { NOTHING_LOST, type Traffic, compare, readBackIds, startTraffic } from "../../support/traffic.ts";
+import { checkout, documentedCommand } from "../../support/programs/documented.ts";
+import { NOTHING_LOST, type Traffic, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 import { alertSooner, alerts, scrapeOften } from "../prometheus.ts";
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });

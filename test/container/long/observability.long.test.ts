@@ -8,13 +8,13 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { scratchDirectory } from "../../compat/release.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
-import { stopAllProcesses, eventually } from "../../support/cli.ts";
+import { stopAllProcesses, eventually } from "../../support/programs/cli.ts";
 import { POLL, definePersonas, finishWaitingRun, servingSetup, startWaitingRun } from "../support/compose-team.ts";
 import { type Compose, DAEMON_SERVICES, composeProject } from "../support/compose.ts";
-import { checkout, documentedCommand } from "../../support/documented.ts";
-import { freePort } from "../../support/nats-server.ts";
+import { checkout, documentedCommand } from "../../support/programs/documented.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 import { expectServingExample } from "../../support/serving/example.ts";
-import { take } from "../../support/sessions.ts";
+import { take } from "../../support/spaces/sessions.ts";
 import { prometheusApi, query, scrapeOften, targets } from "../prometheus.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });

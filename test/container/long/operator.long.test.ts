@@ -22,15 +22,15 @@ import type { InboxItem } from "../../../shared/sdk/index.ts";
 import type { ExchangedBearer } from "../../../shared/identity/client/exchange.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
-import { type Item, stopAllProcesses, eventually } from "../../support/cli.ts";
+import { type Item, stopAllProcesses, eventually } from "../../support/programs/cli.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { POLL, expectCleanDoctor } from "../support/compose-team.ts";
 import { type Compose, DAEMON_SERVICES, composeProject } from "../support/compose.ts";
-import { blockWith, checkout, commandsOf, documentedCommand } from "../../support/documented.ts";
+import { blockWith, checkout, commandsOf, documentedCommand } from "../../support/programs/documented.ts";
 import { presentBearer, presentFile } from "../support/presented.ts";
 import { failure } from "../../support/refusal.ts";
-import { take, texts } from "../../support/sessions.ts";
-import { CHANNEL, NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/traffic.ts";
+import { take, texts } from "../../support/spaces/sessions.ts";
+import { CHANNEL, NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 

@@ -16,7 +16,7 @@ import {
 } from "../support/compose-team.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
 import { expectServingExample } from "../../support/serving/example.ts";
-import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/traffic.ts";
+import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 import { alerts } from "../prometheus.ts";
 
 vi.setConfig({ testTimeout: 1_200_000, hookTimeout: 900_000 });

@@ -9,11 +9,11 @@ import { connect as dialTls } from "node:tls";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { exchangeOnce } from "../../../cli/identity/sign-in.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { newAuthority } from "../../support/certificates.ts";
-import { stopAllProcesses, eventually, textsOf } from "../../support/cli.ts";
+import { newAuthority } from "../../support/http/certificates.ts";
+import { stopAllProcesses, eventually, textsOf } from "../../support/programs/cli.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
-import { checkout, documentedCommand } from "../../support/documented.ts";
-import { ask } from "../../support/listeners.ts";
+import { checkout, documentedCommand } from "../../support/programs/documented.ts";
+import { ask } from "../../support/identity/listeners.ts";
 import { presentBearer } from "../support/presented.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });

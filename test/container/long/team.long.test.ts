@@ -5,12 +5,12 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { cli, startCli, stopAllProcesses } from "../../support/cli.ts";
-import { blockWith, checkout, commandsOf } from "../../support/documented.ts";
-import { startGitea } from "../../support/gitea.ts";
-import { DECOY, coderPlan, createTeam, takeIssueToMerge } from "../../support/issue-flow.ts";
-import { freePort } from "../../support/nats-server.ts";
-import { writeFiles } from "../../support/repository.ts";
+import { cli, startCli, stopAllProcesses } from "../../support/programs/cli.ts";
+import { blockWith, checkout, commandsOf } from "../../support/programs/documented.ts";
+import { startGitea } from "../../support/changes/gitea.ts";
+import { DECOY, coderPlan, createTeam, takeIssueToMerge } from "../../support/changes/issue-flow.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
+import { writeFiles } from "../../support/changes/repository.ts";
 import { composeProject } from "../support/compose.ts";
 
 /** Does what a browser does with Gitea's forms for signing in and for consent. */
@@ -77,7 +77,7 @@ test("two signed-in people take a labelled issue to a merged pull request", { ti
   await project.shell(block("deploy/certificates"));
   appendFileSync(join(root, "authorities.pem"), gitea.certificate);
   await project.shell(block("deploy/personas"));
-  cpSync(join(root, "test/support/coding-agent.mjs"), join(root, "deploy/personas/agent.mjs"));
+  cpSync(join(root, "test/support/agents/coding-agent.mjs"), join(root, "deploy/personas/agent.mjs"));
   const command = JSON.stringify([
     "node",
     "/personas/agent.mjs",

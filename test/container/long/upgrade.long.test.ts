@@ -4,10 +4,10 @@ import { extractRelease, hasRelease, scratchDirectory } from "../../compat/relea
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { POLL, definePersonas, expectReviewCompletes, servingSetup, startReview } from "../support/compose-team.ts";
 import { DAEMON_SERVICES, composeProject } from "../support/compose.ts";
-import { blockWith } from "../../support/documented.ts";
+import { blockWith } from "../../support/programs/documented.ts";
 import { expectServingExample } from "../../support/serving/example.ts";
-import { take, texts } from "../../support/sessions.ts";
-import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/traffic.ts";
+import { take, texts } from "../../support/spaces/sessions.ts";
+import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 
 const PAUSE_MS = 50;
 const OPTIONS = { timeout: 900_000, skip: !hasRelease };

@@ -1,6 +1,6 @@
 /** The Compose profiles `notify` and `triggers`. A second trigger stands in for the receiver of notifications. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { freePort } from "../../support/nats-server.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 import { deliverAsGitHub, issueOpened } from "../../webhooks/support/webhooks.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
 

@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
 import { type Session, connect } from "../../../shared/sdk/index.ts";
-import { eventually } from "../../support/cli.ts";
+import { eventually } from "../../support/programs/cli.ts";
 import type { Compose } from "./compose.ts";
 
 export type Agents = {

@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { DockerComposeEnvironment, Wait, getContainerRuntimeClient } from "testcontainers";
 import { DAEMONS, DAEMON_NAMES } from "../../../shared/identity/keys/daemons.ts";
-import { type Item, type Running, cli, startCli } from "../../support/cli.ts";
-import { freePort } from "../../support/nats-server.ts";
-import { recordState, printed } from "../../support/printed.ts";
+import { type Item, type Running, cli, startCli } from "../../support/programs/cli.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
+import { recordState, printed } from "../../support/harness/printed.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 

@@ -3,8 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect } from "vitest";
-import { cli } from "../../support/cli.ts";
-import { personaText, startManagedSpace } from "../../support/managed-space.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { personaText, startManagedSpace } from "../../support/spaces/managed-space.ts";
 
 export async function startEnvironmentSpace(image: string) {
   const space = await startManagedSpace();

@@ -4,11 +4,11 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts";
-import { createProber, tap } from "../../support/probe.ts";
-import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/raw-jetstream.ts";
+import { type BareBroker, startBareBroker } from "../../support/broker/bare-accounts.ts";
+import { createProber, tap } from "../../support/broker/probe.ts";
+import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/broker/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 const INBOX = "_INBOX.>";
 const create = (filter: string) => `$JS.API.CONSUMER.CREATE.CHAT.reader.${filter}`;

@@ -5,8 +5,8 @@ import { connect, headers } from "@nats-io/transport-node";
 import { expect, onTestFinished, test } from "vitest";
 import { combineWrites, enablePooledWrites } from "../../../shared/core/broker/connection/pooled-writes.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import { startBroker } from "../../support/nats-server.ts";
-import { tap } from "../../support/probe.ts";
+import { startBroker } from "../../support/broker/nats-server.ts";
+import { tap } from "../../support/broker/probe.ts";
 
 test("a connection with pooled and combined writes sends subjects, headers and payloads of any size unchanged", async () => {
   const broker = await startBroker();

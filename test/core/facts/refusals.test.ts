@@ -13,11 +13,11 @@ import {
 } from "@nats-io/transport-node";
 import { encodeAuthorizationResponse, createAccount, type KeyPair, decode, encodeUser, fromPublic } from "@nats-io/jwt";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts";
+import { type BareBroker, startBareBroker } from "../../support/broker/bare-accounts.ts";
 import { type BareOperator, type BareUser, NO_LIMITS, startBareOperator } from "../support/bare-operator.ts";
-import { type TestBroker, startBroker } from "../../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../../support/broker/nats-server.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 /** Collects the status events of a connection. */
 function statuses(nc: NatsConnection): Status[] {

@@ -11,10 +11,10 @@ import {
   privateServices,
   startBareOperator,
 } from "../support/bare-operator.ts";
-import { type Tap, publishOptions, tap } from "../../support/probe.ts";
-import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/raw-jetstream.ts";
+import { type Tap, publishOptions, tap } from "../../support/broker/probe.ts";
+import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/broker/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 const NEXT = "$JS.API.CONSUMER.MSG.NEXT.BOX";
 const EXPORTED = ["chat.>", "$KV.presence.>", `${NEXT}.*`, "$JS.ACK.BOX.>"];

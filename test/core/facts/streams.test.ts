@@ -1,9 +1,17 @@
 /** JetStream behaviour that the ledger, message stores and timers rely on, tested on a bare broker. */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts";
-import { publishOptions, tap } from "../../support/probe.ts";
-import { type Answer, api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/raw-jetstream.ts";
+import { type BareBroker, startBareBroker } from "../../support/broker/bare-accounts.ts";
+import { publishOptions, tap } from "../../support/broker/probe.ts";
+import {
+  type Answer,
+  api,
+  dump,
+  makeDurable,
+  makeStream,
+  put,
+  streamFacts,
+} from "../../support/broker/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
 
 let broker: BareBroker;

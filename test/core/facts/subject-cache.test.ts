@@ -4,7 +4,7 @@
 import { connect } from "@nats-io/transport-node";
 import { expect, test } from "vitest";
 import { NO_SUBJECT_CACHE, serverConfigText } from "../../../services/trust/server-config.ts";
-import { freePort, startBroker } from "../../support/nats-server.ts";
+import { freePort, startBroker } from "../../support/broker/nats-server.ts";
 
 const PLACE = {
   host: "127.0.0.1",

@@ -15,7 +15,7 @@ import {
   encodeUser,
   type KeyPair,
 } from "@nats-io/jwt";
-import { type TestBroker, startBroker } from "../../support/nats-server.ts";
+import { type TestBroker, startBroker } from "../../support/broker/nats-server.ts";
 
 export const NO_LIMITS = {
   subs: -1,

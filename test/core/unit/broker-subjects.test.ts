@@ -16,7 +16,7 @@ import {
   sys,
 } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { nearMissText } from "../../support/near-miss.ts";
+import { nearMissText } from "../../support/random/near-miss.ts";
 
 test("builds the expected API subjects", () => {
   expect(jsApi).toMatchObject({ all: "$JS.API.>", info: "$JS.API.INFO" });

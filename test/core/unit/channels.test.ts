@@ -16,7 +16,7 @@ import {
   matches,
   sanitizeToken,
 } from "../../../shared/core/contract/channels.ts";
-import { patterns, smallChannels } from "../../support/arbitraries.ts";
+import { patterns, smallChannels } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 describe("W3.02 sanitising", () => {

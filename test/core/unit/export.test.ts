@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { createOtlpTracer } from "../../../shared/core/tracing/otlp.ts";
 import { exportProtocol } from "../../../shared/core/tracing/settings.ts";
 import type { Tracer } from "../../../shared/core/tracing/types.ts";
-import { type OtlpReceiver, startOtlpReceiver } from "../../support/otlp-receiver.ts";
+import { type OtlpReceiver, startOtlpReceiver } from "../../support/http/otlp-receiver.ts";
 import { until } from "../../support/until.ts";
 
 const ON = { OTEL_EXPORTER_OTLP_ENDPOINT: "https://collector.example" };

@@ -11,7 +11,7 @@ import {
   spaceNames,
   transferBucket,
 } from "../../../shared/core/contract/names.ts";
-import { lifecycleUids, principals, roles, spaces } from "../../support/arbitraries.ts";
+import { lifecycleUids, principals, roles, spaces } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const UID = "abcdefghijklmnopqrstuvwxyz";

@@ -20,7 +20,7 @@ import {
 } from "../../../shared/core/contract/principals.ts";
 import { dlvDurable, dmDurable } from "../../../shared/core/contract/names.ts";
 import { parseSubject, spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { lifecycleUids, principals } from "../../support/arbitraries.ts";
+import { lifecycleUids, principals } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const tokens = fc.string({

@@ -17,7 +17,7 @@ import {
   spaceSubjects,
   spaceToken,
 } from "../../../shared/core/contract/subjects.ts";
-import { channels, principals, roles, spaces } from "../../support/arbitraries.ts";
+import { channels, principals, roles, spaces } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 type Vector = {

@@ -21,7 +21,7 @@ import { EndpointEvent, EndpointReply, EndpointRequest } from "../../../shared/e
 import { parseDataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import * as shapes from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import * as rows from "../../../shared/identity/rows/ledger.ts";
-import { expectTotal, nearMiss, nearMissBytes, nearMissText } from "../../support/near-miss.ts";
+import { expectTotal, nearMiss, nearMissBytes, nearMissText } from "../../support/random/near-miss.ts";
 import { checkName } from "../../../shared/core/contract/principals.ts";
 
 const UID = "abcdefghijklmnopqrstuvwxyz";

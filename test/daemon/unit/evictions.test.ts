@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { evictViaDelivery } from "../../../shared/daemon/evictions.ts";
-import { OWNER } from "../../support/authority-dependencies.ts";
+import { OWNER } from "../../support/identity/authority-dependencies.ts";
 
 test.each([
   [undefined, [["a"], ["b"], ["c"], ["d"], ["e", "f"]]],

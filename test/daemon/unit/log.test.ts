@@ -5,7 +5,7 @@ import { type Log, createLog, limitRepeats } from "../../../shared/daemon/proces
 import { REDACTED, redactText, safeText, scrub } from "../../../shared/daemon/process/redact.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { hostile } from "../../support/near-miss.ts";
+import { hostile } from "../../support/random/near-miss.ts";
 
 function capture(level: "trace" | "info" | "silent" = "trace"): {
   log: Log;

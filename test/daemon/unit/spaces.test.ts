@@ -11,7 +11,7 @@ import {
   superviseSpaces,
 } from "../../../shared/daemon/spaces.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
-import { eventually } from "../../support/cli.ts";
+import { eventually } from "../../support/programs/cli.ts";
 
 type Over = Partial<Pick<SuperviseSpacesOptions<unknown>, "spaces" | "discover" | "renewEvery">>;
 

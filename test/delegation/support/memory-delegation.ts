@@ -3,8 +3,14 @@ import type { DelegationDeps } from "../../../services/auth/delegation/dependenc
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { LedgerBucket, LedgerStore } from "../../../shared/identity/server/store.ts";
 import { ECHO } from "./handle-grants.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, SYSTEM, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
+import {
+  EVERYTHING,
+  OWNER,
+  SIGN_IN,
+  SYSTEM,
+  memoryAuthorityDeps,
+} from "../../support/identity/authority-dependencies.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 export const MANAGER_INSTANCE = "m".repeat(26);

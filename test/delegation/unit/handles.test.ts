@@ -23,8 +23,8 @@ import { keyIdOf, signArtifact, verifyArtifact } from "../../../shared/delegatio
 import { newKey, rawPublicKey } from "../../../shared/core/keys/keys.ts";
 import { memoryDelegation } from "../support/memory-delegation.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "../support/handle-grants.ts";
-import { crashLoop } from "../../support/memory-ledger.ts";
-import { OWNER } from "../../support/authority-dependencies.ts";
+import { crashLoop } from "../../support/identity/memory-ledger.ts";
+import { OWNER } from "../../support/identity/authority-dependencies.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const grantsOf = (command: object): HandleGrant[] => [{ endpoint: ECHO, commands: [command as HandleCommand] }];

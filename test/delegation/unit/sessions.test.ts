@@ -12,7 +12,7 @@ import type { SessionGrant } from "../../../shared/delegation/contract/sessions.
 import { signArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { MANAGER_INSTANCE, memoryDelegation } from "../support/memory-delegation.ts";
-import { SimulatedCrash } from "../../support/memory-ledger.ts";
+import { SimulatedCrash } from "../../support/identity/memory-ledger.ts";
 
 const sessionId = "s".repeat(26);
 const key = newKey("user");

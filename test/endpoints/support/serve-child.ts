@@ -29,7 +29,7 @@ export const STEP_ENDPOINT = "com.acme.step";
 const say = (line: string): void => void writeSync(1, `${line}\n`);
 
 if (process.argv[1] === import.meta.filename) {
-  const { connectToBroker: dial, SPACE } = await import("../../support/desk.ts");
+  const { connectToBroker: dial, SPACE } = await import("../../support/endpoints/desk.ts");
   const [, , url = "", instanceId = ""] = process.argv;
   const { nc } = await dial(url, "step");
   await serveEndpoint({

@@ -14,9 +14,9 @@ import {
   parseEventTopic,
   parseFactTopic,
 } from "../../../shared/endpoints/contract/wire/topics.ts";
-import { lifecycleUids, principals, spaces } from "../../support/arbitraries.ts";
+import { lifecycleUids, principals, spaces } from "../../support/random/arbitraries.ts";
 import { blocks, commands, endpoints, epochs, ids } from "../support/endpoint-subjects.ts";
-import { expectTotal, nearMissText } from "../../support/near-miss.ts";
+import { expectTotal, nearMissText } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";

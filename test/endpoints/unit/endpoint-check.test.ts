@@ -19,7 +19,7 @@ import {
 } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type RequestFrame, readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import { MODES } from "../support/endpoint-subjects.ts";
-import { nearMiss } from "../../support/near-miss.ts";
+import { nearMiss } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 

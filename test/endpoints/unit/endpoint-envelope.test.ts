@@ -15,8 +15,8 @@ import {
   replyError,
 } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { readEvent, readReply, readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
-import { nearMiss, nearMissBytes } from "../../support/near-miss.ts";
-import { runs } from "../../support/seeded.ts";
+import { nearMiss, nearMissBytes } from "../../support/random/near-miss.ts";
+import { runs } from "../../support/random/seeded.ts";
 
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";
 const UID = "c".repeat(26);

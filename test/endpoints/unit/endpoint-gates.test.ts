@@ -10,9 +10,15 @@ import {
 } from "../../../services/auth/managers/operations.ts";
 import { bindAuthority } from "../../../shared/identity/server/authorities.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
-import { ENDPOINT, assigned, registered, servingOver, userKey } from "../../support/registration-dependencies.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER, memoryAuthorityDeps } from "../../support/identity/authority-dependencies.ts";
+import {
+  ENDPOINT,
+  assigned,
+  registered,
+  servingOver,
+  userKey,
+} from "../../support/identity/registration-dependencies.ts";
 
 const MINUTE = 60_000;
 const LIFE = 600;

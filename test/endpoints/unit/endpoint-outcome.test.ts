@@ -11,7 +11,7 @@ import {
   outcomeOf,
   responderOutcome,
 } from "../../../shared/endpoints/contract/wire/outcome.ts";
-import { nearMissBytes, nearMissText } from "../../support/near-miss.ts";
+import { nearMissBytes, nearMissText } from "../../support/random/near-miss.ts";
 
 const OUTCOMES = ["executed", "not-executed", "unknown"] as const;
 

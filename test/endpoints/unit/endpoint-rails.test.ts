@@ -15,11 +15,11 @@ import {
   parseRequestSubject,
 } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { matches } from "../../../shared/core/contract/channels.ts";
-import { spaces } from "../../support/arbitraries.ts";
+import { spaces } from "../../support/random/arbitraries.ts";
 import { MODES, addresses, callers, endpoints, epochs, nonces, requestByTable } from "../support/endpoint-subjects.ts";
-import { nearMissText } from "../../support/near-miss.ts";
+import { nearMissText } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const OWNER = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa";

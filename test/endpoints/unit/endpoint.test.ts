@@ -17,8 +17,8 @@ import {
   errorReply,
   replyError,
 } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import { lifecycleUids, principals, spaces } from "../../support/arbitraries.ts";
-import { nearMiss, nearMissText } from "../../support/near-miss.ts";
+import { lifecycleUids, principals, spaces } from "../../support/random/arbitraries.ts";
+import { nearMiss, nearMissText } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 

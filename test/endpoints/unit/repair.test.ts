@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import type { RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
-import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { OWNER } from "../../support/authority-dependencies.ts";
+import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { OWNER } from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {
@@ -13,7 +13,7 @@ import {
   registered,
   servingOver,
   userKey,
-} from "../../support/registration-dependencies.ts";
+} from "../../support/identity/registration-dependencies.ts";
 
 const A = userKey("A");
 const B = userKey("B");

@@ -25,7 +25,7 @@ import {
   RegistrationStatus,
   nextGovernanceHead,
 } from "../../../shared/endpoints/rows/instances.ts";
-import { lifecycleUids, principals } from "../../support/arbitraries.ts";
+import { lifecycleUids, principals } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const digest = (digit: string) => `sha256:${digit.repeat(64)}`;

@@ -16,7 +16,7 @@ import { createValidators } from "../../../shared/endpoints/contract/schema/vali
 import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { RESERVED_COMMANDS } from "../../../shared/endpoints/contract/wire/names.ts";
 import { failure } from "../../support/refusal.ts";
-import { heapMiB } from "../../support/process-usage.ts";
+import { heapMiB } from "../../support/programs/process-usage.ts";
 
 const nothing = () => Promise.resolve(undefined);
 const validators = createValidators();

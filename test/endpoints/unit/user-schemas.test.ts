@@ -14,7 +14,7 @@ import { parseArgs, parseResult } from "../../../shared/endpoints/server/payload
 import { compileUserContract } from "../../../shared/endpoints/server/user-schema/contract.ts";
 import { permissiveSchema } from "../../../shared/endpoints/server/user-schema/publish.ts";
 import { failure, refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 import { LEAF_SAMPLES, UNDECLARED, samples } from "../support/zod-arbitraries.ts";
 import pydantic from "../../vectors/pydantic.json" with { type: "json" };
 import released from "../../vectors/schema-digests.json" with { type: "json" };

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
-import { heapMiB } from "../../support/process-usage.ts";
+import { heapMiB } from "../../support/programs/process-usage.ts";
 
 test("PA.04: compiling 10,000 schemas caches at most 256 and leaks no memory", () => {
   const validators = createValidators();

@@ -8,7 +8,7 @@ import { createValidators } from "../../../shared/endpoints/contract/schema/vali
 import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { named } from "../../support/named.ts";
 import { refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 
 const parsed = (text: string): unknown => JSON.parse(text);
 

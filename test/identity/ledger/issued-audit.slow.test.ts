@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { auditIssued } from "../../../scripts/test/issued.ts";
 import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
-import { type AuthService, startAuthService } from "../../support/auth-service.ts";
-import { type IssuedAudit, auditIssues } from "../../support/issued-audit.ts";
-import { put } from "../../support/raw-jetstream.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type AuthService, startAuthService } from "../../support/identity/auth-service.ts";
+import { type IssuedAudit, auditIssues } from "../../support/harness/issued-audit.ts";
+import { put } from "../../support/broker/raw-jetstream.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let auth: AuthService;

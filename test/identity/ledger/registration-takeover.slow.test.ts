@@ -11,18 +11,18 @@ import { deriveReply, endpointSubjects, parseRequestSubject } from "../../../sha
 import { DeprovisionAnswer, RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
-import { CLOCK, ENDPOINT, clockService, expectTakenOver } from "../../support/clock-endpoint.ts";
-import { frontRoot } from "../../support/holders.ts";
-import { tap } from "../../support/probe.ts";
-import type { Sessions } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/identity/barrier-caller.ts";
+import { CLOCK, ENDPOINT, clockService, expectTakenOver } from "../../support/endpoints/clock-endpoint.ts";
+import { frontRoot } from "../../support/identity/holders.ts";
+import { tap } from "../../support/broker/probe.ts";
+import type { Sessions } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 import { hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
-import { manyCommands } from "../../support/signed-in-hosts.ts";
+import { manyCommands } from "../../support/identity/signed-in-hosts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { readUserJwt } from "../../../shared/identity/keys/user-jwt.ts";
-import type { Minted } from "../../support/clients.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 // The predecessor's credential must expire.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });

@@ -4,7 +4,7 @@
  */
 import { type Server, type Socket, connect as dial, createServer } from "node:net";
 import { once } from "node:events";
-import { freePort } from "../../support/nats-server.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 
 export type BrokerProxy = {
   readonly url: string;

@@ -7,8 +7,8 @@ import { type BrokerTrust, ensureBrokerTrust, systemCredential } from "../../../
 import { connectSystem, pushAccount } from "../../../services/trust/system-account.ts";
 import { systemJwt } from "../../../shared/profiles/accounts.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { runTrust, sourceFile } from "../../support/programs.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { runTrust, sourceFile } from "../../support/programs/programs.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 
 /** Restarts the broker with the configuration that the state directory now calls for. */
 export async function restartBroker({ state, broker }: TestSpace): Promise<void> {
@@ -19,7 +19,7 @@ export async function restartBroker({ state, broker }: TestSpace): Promise<void>
 
 /** Runs a trust command and kills it just before that file write. Returns false if it had fewer writes. */
 export async function killBeforeWrite({ state, url }: TestSpace, command: string, write: number): Promise<boolean> {
-  const preload = `--import=${join(import.meta.dirname, "../../support/dying-writes.ts")}`;
+  const preload = `--import=${join(import.meta.dirname, "../../support/faults/dying-writes.ts")}`;
   const args = [preload, sourceFile("services/trust/main"), command, "--state", state, "--server", url];
   const env = { COTAL_TEST_WRITES: String(write), COTAL_TEST_STRIKE: "before" };
   const { signal, stdout } = await execa(process.execPath, args, { env, reject: false });

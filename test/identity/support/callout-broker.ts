@@ -6,8 +6,8 @@ import type { Responder } from "../../../shared/identity/keys/callout.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import { type CurveKey, newCurveKey } from "../../../shared/core/keys/xkey.ts";
-import { bareUserJwt, connectResponder, nowSeconds } from "../../support/callout-responder.ts";
-import { type TestBroker, startBroker } from "../../support/nats-server.ts";
+import { bareUserJwt, connectResponder, nowSeconds } from "../../support/broker/callout-responder.ts";
+import { type TestBroker, startBroker } from "../../support/broker/nats-server.ts";
 
 export type CalloutSpace = {
   readonly keys: SpaceKeys;

@@ -9,7 +9,7 @@ import { signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
 import { newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import type { AuthKeys } from "../../../services/auth/keys.ts";
 import { startBrokerProxy } from "./broker-proxy.ts";
-import { nowSeconds } from "../../support/callout-responder.ts";
+import { nowSeconds } from "../../support/broker/callout-responder.ts";
 
 /** A generated request. */
 type Made = { readonly bytes: Uint8Array; readonly sender?: string };

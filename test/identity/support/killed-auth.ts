@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import type { LedgerBucket, LedgerStore } from "../../../shared/identity/server/store.ts";
-import { type AuthService, startAuthService } from "../../support/auth-service.ts";
-import { eventually } from "../../support/cli.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type AuthService, startAuthService } from "../../support/identity/auth-service.ts";
+import { eventually } from "../../support/programs/cli.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { expectWholeLedger } from "./ledger-audit.ts";
 
 /** Matches writes to the ledger and read lists, and the creation and deletion of durables. */
@@ -48,7 +48,7 @@ export async function startKilledAuth(env: Readonly<Record<string, string>> = {}
     waitMs: PATIENT_MS,
     env: {
       ...env,
-      NODE_OPTIONS: `--import=${join(import.meta.dirname, "../../support/durable-steps.ts")}`,
+      NODE_OPTIONS: `--import=${join(import.meta.dirname, "../../support/faults/durable-steps.ts")}`,
       COTAL_TEST_DURABLE: WRITES,
       COTAL_TEST_DIE_FILE: order,
     },

@@ -23,8 +23,8 @@ import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import type { SessionRow } from "../../../shared/delegation/rows.ts";
 import { type BearerClaims, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type MemoryAuth, type MemoryAuthOptions, memoryAuth } from "../../support/memory-auth.ts";
-import { SYSTEM } from "../../support/authority-dependencies.ts";
+import { type MemoryAuth, type MemoryAuthOptions, memoryAuth } from "../../support/identity/memory-auth.ts";
+import { SYSTEM } from "../../support/identity/authority-dependencies.ts";
 import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
 const ISSUER = "https://idp.test";

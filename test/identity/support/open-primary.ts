@@ -1,11 +1,11 @@
 /** Runs a test space's primary in the test process, without an edge. */
-import { scopeOptions } from "../../support/scope.ts";
+import { scopeOptions } from "../../support/spaces/scope.ts";
 import type { ServedSpace } from "../../../shared/daemon/spaces.ts";
 import { openScope } from "../../../shared/daemon/scope.ts";
 import { type AuthSpace, type OpenSpaceOptions, openSpace } from "../../../services/auth/open-space.ts";
-import { eventually } from "../../support/cli.ts";
-import { EVERYTHING } from "../../support/authority-dependencies.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { eventually } from "../../support/programs/cli.ts";
+import { EVERYTHING } from "../../support/identity/authority-dependencies.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 
 export type OpenPrimary = AuthSpace & ServedSpace;
 

@@ -1,9 +1,9 @@
 /** Observes a cluster's primary through its logs and claim row. */
 import { expect } from "vitest";
 import { PrimaryRow, actorKey } from "../../../shared/identity/rows/actors.ts";
-import type { AuthService } from "../../support/auth-service.ts";
-import { eventually } from "../../support/cli.ts";
-import type { UserCluster } from "../../support/cluster-auth.ts";
+import type { AuthService } from "../../support/identity/auth-service.ts";
+import { eventually } from "../../support/programs/cli.ts";
+import type { UserCluster } from "../../support/spaces/cluster-auth.ts";
 
 export const BECAME_PRIMARY = "Became the primary auth process";
 export const HOLDER_LIVENESS_UNKNOWN = "Cannot determine whether the primary auth process is alive";

@@ -4,7 +4,7 @@
  */
 import type { TestContext } from "vitest";
 import { type CalloutBroker, startCalloutBroker } from "./callout-broker.ts";
-import { type RunningResponder, startResponder } from "../../support/callout-responder.ts";
+import { type RunningResponder, startResponder } from "../../support/broker/callout-responder.ts";
 import { type SmallExchange, startSmallExchange } from "./small-exchange.ts";
 
 export type SignInServers = {

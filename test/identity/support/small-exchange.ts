@@ -15,7 +15,7 @@ import {
 import { type CalloutRequest, allowResponse, denyResponse } from "../../../shared/identity/keys/callout.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import type { CalloutSpace } from "./callout-broker.ts";
-import { nowSeconds } from "../../support/callout-responder.ts";
+import { nowSeconds } from "../../support/broker/callout-responder.ts";
 
 export const OWNER = `u_${"a".repeat(26)}`;
 export const ID_TOKEN = "aWQ.dG9rZW4.c2VjcmV0";

@@ -9,8 +9,8 @@ import type { AuthorityDeps } from "../../../services/auth/authority/dependencie
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
-import { EVERYTHING, EXECUTOR } from "../../support/authority-dependencies.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { EVERYTHING, EXECUTOR } from "../../support/identity/authority-dependencies.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 
 /** Inputs for the primary's dependencies. Lifecycle cleanup uses the same connection. */
 export function storeSource(space: TestSpace, store: Connection, crashAt?: WriteCrashPoint): AuthoritySource {

@@ -9,7 +9,7 @@ import { AuthFile, AuthSpaceFile } from "../../../shared/identity/keys/auth-fold
 import { readOrCreateKey, trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { keyFromSeed } from "../../../shared/core/keys/keys.ts";
 import { curveKeyFromSeed } from "../../../shared/core/keys/xkey.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let folder: string;

@@ -2,9 +2,9 @@
 import { expect, onTestFinished, test } from "vitest";
 import { ensureBrokerTrust } from "../../../services/trust/broker-trust.ts";
 import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "../support/broker-rotation.ts";
-import { cli } from "../../support/cli.ts";
-import { runTrust } from "../../support/programs.ts";
-import { startSpace } from "../../support/space.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { runTrust } from "../../support/programs/programs.ts";
+import { startSpace } from "../../support/spaces/space.ts";
 
 test("A.07 rotating the broker's keys ends the old ones and keeps clients' credentials", async () => {
   const space = await startSpace({ delivery: false });

@@ -16,13 +16,13 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { cli } from "../../support/cli.ts";
-import { type TestBroker, startBroker } from "../../support/nats-server.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { type TestBroker, startBroker } from "../../support/broker/nats-server.ts";
 import { ADDED_FILE, addedPort, addedSpaces } from "../../../shared/identity/keys/added-spaces.ts";
 import { DAEMON_NAMES, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 
 const PROGRAM = join(import.meta.dirname, "..", "..", "..", "services", "trust", "initialise.ts");
-const DYING = join(import.meta.dirname, "..", "..", "support", "dying-writes.ts");
+const DYING = join(import.meta.dirname, "../../support/faults/dying-writes.ts");
 /** Writes per crash. Must exceed those of a no-op run, or the loop never finishes. */
 const STRIDE = 7;
 

@@ -13,9 +13,9 @@ import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts"
 import { type Credential, formatCreds, parseCreds } from "../../../shared/identity/keys/creds.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { accountKeys } from "../../support/holders.ts";
+import { accountKeys } from "../../support/identity/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 beforeAll(async () => {

@@ -4,13 +4,13 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
-import { cli } from "../../support/cli.ts";
+import { cli } from "../../support/programs/cli.ts";
 import { failure } from "../../support/refusal.ts";
 import { AuthFile, formerKeyFile, nextKeyFile } from "../../../shared/identity/keys/auth-folder.ts";
-import { type AuthService, startAuthService } from "../../support/auth-service.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type AuthService, startAuthService } from "../../support/identity/auth-service.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { type JSONWebKeySet, compactVerify, createLocalJWKSet } from "jose";
-import type { Minted } from "../../support/clients.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 let space: TestSpace;
 let people: TestSpace;

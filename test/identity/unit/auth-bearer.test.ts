@@ -15,7 +15,7 @@ import {
   signBearer,
   verifyBearer,
 } from "../../../shared/identity/keys/bearer.ts";
-import { nearMissText } from "../../support/near-miss.ts";
+import { nearMissText } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const NOW = 1_800_000_000;

@@ -35,8 +35,8 @@ import {
 } from "../../../shared/identity/contract/authorities.ts";
 import { platformOwner } from "../../../shared/identity/keys/owner.ts";
 import { Link } from "../../../services/manager/remote/link.ts";
-import { startBroker } from "../../support/nats-server.ts";
-import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
+import { startBroker } from "../../support/broker/nats-server.ts";
+import { type Death, SimulatedCrash, memoryLedger } from "../../support/identity/memory-ledger.ts";
 import {
   EVERYTHING,
   NOW_MS,
@@ -44,7 +44,7 @@ import {
   SIGN_IN,
   STRANGER,
   memoryAuthorityDeps,
-} from "../../support/authority-dependencies.ts";
+} from "../../support/identity/authority-dependencies.ts";
 
 const key = (letter: string): string => `U${letter.repeat(55)}`;
 const digest = (digit: number): string => String(digit).repeat(64);

@@ -11,10 +11,10 @@ import { containedIn } from "../../../shared/core/contract/channels.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { AclRow, CredentialRow, GateRow } from "../../../shared/identity/rows/ledger.ts";
-import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
+import { type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/identity/authority-dependencies.ts";
 import { type ObservedWrite, stepped, observeWrites } from "../support/stepped-ledger.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
 

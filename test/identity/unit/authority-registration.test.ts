@@ -5,8 +5,8 @@ import { createRegistrationStep } from "../../../services/auth/authority/instanc
 import { principal, type Caller } from "../../../shared/core/contract/principals.ts";
 import { RegistrationStepAnswer, RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, STRANGER, SYSTEM, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER, STRANGER, SYSTEM, memoryAuthorityDeps } from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import {
   ENDPOINT,
@@ -16,7 +16,7 @@ import {
   credentialsOf,
   gateOf,
   userKey,
-} from "../../support/registration-dependencies.ts";
+} from "../../support/identity/registration-dependencies.ts";
 
 const UID = "p".repeat(26);
 const caller = (owner: string, actor: string): Caller => ({ principal: principal(owner, actor), uid: UID });

@@ -14,7 +14,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
 import { ROOT_CREDENTIAL_ID } from "../../../shared/core/contract/grammar.ts";
-import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
+import { type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
 import {
   EVERYTHING,
   NOW_MS,
@@ -23,7 +23,7 @@ import {
   STRANGER,
   SYSTEM,
   memoryAuthorityDeps,
-} from "../../support/authority-dependencies.ts";
+} from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };

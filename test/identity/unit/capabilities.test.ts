@@ -6,9 +6,9 @@ import type { Grant } from "../../../services/auth/authority/authority-type.ts";
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { ECHO, echoHead, headKey, headOf } from "../../support/heads.ts";
-import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
+import { ECHO, echoHead, headKey, headOf } from "../../support/identity/heads.ts";
+import { type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { memoryViews } from "../support/memory-views.ts";
 

@@ -17,11 +17,11 @@ import {
 } from "../../../shared/identity/rows/chat-sessions.ts";
 import { CredentialRow, GateRow, HeadRow } from "../../../shared/identity/rows/ledger.ts";
 import { bearerSigner, newBearerJwk, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
-import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
-import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, SIGN_IN } from "../../support/authority-dependencies.ts";
+import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/identity/chat-dependencies.ts";
+import { type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER, SIGN_IN } from "../../support/identity/authority-dependencies.ts";
 import { type ObservedWrite, stepped, observeWrites } from "../support/stepped-ledger.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 
 const SECONDS = NOW_MS / 1000;
 const cli = { owner: OWNER, actor: "cli" };

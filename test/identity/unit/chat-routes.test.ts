@@ -14,16 +14,16 @@ import { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
-import { hashOf } from "../../support/chat-dependencies.ts";
+import { hashOf } from "../../support/identity/chat-dependencies.ts";
 import {
   type MemoryAuth,
   type MemoryAuthOptions,
   ACCEPT_ALL_PROVIDER,
   bearerOf,
   memoryAuth,
-} from "../../support/memory-auth.ts";
-import { PLAIN_PUBLIC, ask, startListeners } from "../../support/listeners.ts";
-import { type IdentityProvider as Provider, startIdentityProvider } from "../../support/identity-provider.ts";
+} from "../../support/identity/memory-auth.ts";
+import { PLAIN_PUBLIC, ask, startListeners } from "../../support/identity/listeners.ts";
+import { type IdentityProvider as Provider, startIdentityProvider } from "../../support/identity/identity-provider.ts";
 
 const { Open, Bearer, Retire } = ChatSessionPath;
 const PATHS = [Open, Bearer, Retire] as const;

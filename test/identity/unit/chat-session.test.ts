@@ -8,7 +8,7 @@ import {
   ChatOpenRequest,
   ChatSessionPath,
 } from "../../../shared/identity/contract/chat-sessions.ts";
-import { hashOf } from "../../support/chat-dependencies.ts";
+import { hashOf } from "../../support/identity/chat-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 
 const OWNER = `u_${"a".repeat(26)}`;

@@ -14,9 +14,9 @@ import { CHAT_ACTOR, LIFECYCLE_UID } from "../../../shared/core/contract/grammar
 import { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../../shared/identity/rows/chat-sessions.ts";
 import { bearerSigner, newBearerJwk, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
-import { hashOf, memoryChatDeps } from "../../support/chat-dependencies.ts";
-import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, SIGN_IN, STRANGER } from "../../support/authority-dependencies.ts";
+import { hashOf, memoryChatDeps } from "../../support/identity/chat-dependencies.ts";
+import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER, SIGN_IN, STRANGER } from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import type { OpenChatInput } from "../../../services/auth/authority/remote-primary.ts";
 

@@ -12,9 +12,9 @@ import {
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ChatHolderRow, chatKey } from "../../../shared/identity/rows/chat-sessions.ts";
-import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
-import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, SIGN_IN } from "../../support/authority-dependencies.ts";
+import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/identity/chat-dependencies.ts";
+import { type Death, SimulatedCrash, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER, SIGN_IN } from "../../support/identity/authority-dependencies.ts";
 import { until } from "../../support/until.ts";
 import type { OpenChatInput } from "../../../services/auth/authority/remote-primary.ts";
 

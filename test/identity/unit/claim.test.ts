@@ -13,9 +13,9 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import { ROOT_CREDENTIAL_ID } from "../../../shared/core/contract/grammar.ts";
 import type { PrimaryRow } from "../../../shared/identity/rows/actors.ts";
-import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
-import { eventually } from "../../support/cli.ts";
-import { CHECK_RESULTS } from "../../support/authority-dependencies.ts";
+import { type MemoryLedger, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import { eventually } from "../../support/programs/cli.ts";
+import { CHECK_RESULTS } from "../../support/identity/authority-dependencies.ts";
 
 const never = new Promise<unknown>(() => undefined);
 

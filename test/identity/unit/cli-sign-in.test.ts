@@ -17,9 +17,13 @@ import {
 } from "../../../cli/identity/oidc/provider.ts";
 import { selectProvider } from "../../../cli/identity/oidc/select-provider.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { followPages } from "../../support/browsing.ts";
-import { type IdentityProvider, newSigningJwk, startIdentityProvider } from "../../support/identity-provider.ts";
-import { freePort } from "../../support/nats-server.ts";
+import { followPages } from "../../support/identity/browsing.ts";
+import {
+  type IdentityProvider,
+  newSigningJwk,
+  startIdentityProvider,
+} from "../../support/identity/identity-provider.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 const CLIENT = "cotal-cli";

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
-import { bearerOf, memoryAuth } from "../../support/memory-auth.ts";
+import { bearerOf, memoryAuth } from "../../support/identity/memory-auth.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
 const PEER = { listener: ListenerKind.Loopback, address: "127.0.0.1" };

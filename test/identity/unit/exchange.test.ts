@@ -10,8 +10,8 @@ import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { ExchangeAnswer, ExchangeRateLimitBody } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
-import { type MemoryAuth, bearerOf, memoryAuth } from "../../support/memory-auth.ts";
-import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
+import { type MemoryAuth, bearerOf, memoryAuth } from "../../support/identity/memory-auth.ts";
+import { type IdentityProvider, startIdentityProvider } from "../../support/identity/identity-provider.ts";
 
 const PEER = { listener: ListenerKind.Loopback, address: "127.0.0.1" } as const;
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };

@@ -6,7 +6,7 @@ import { notPrimary } from "../../../services/auth/authority/dependencies.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { noRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { OWNER } from "../../support/authority-dependencies.ts";
+import { OWNER } from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };

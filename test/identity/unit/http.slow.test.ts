@@ -21,10 +21,10 @@ import {
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { ExchangeAnswer, LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
-import { type MemoryAuth, memoryAuth } from "../../support/memory-auth.ts";
-import { seeded } from "../../support/seeded.ts";
+import { type MemoryAuth, memoryAuth } from "../../support/identity/memory-auth.ts";
+import { seeded } from "../../support/random/seeded.ts";
 import { failure } from "../../support/refusal.ts";
-import { heapMiB } from "../../support/process-usage.ts";
+import { heapMiB } from "../../support/programs/process-usage.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };
 const accessSecret = newAccessSecret();

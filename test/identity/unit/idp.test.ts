@@ -5,7 +5,11 @@ import { type JWTPayload, SignJWT, importJWK } from "jose";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { parseClaimRule } from "../../../services/auth/edge/claim-rules.ts";
 import { ProofFault, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
-import { type IdentityProvider, newSigningJwk, startIdentityProvider } from "../../support/identity-provider.ts";
+import {
+  type IdentityProvider,
+  newSigningJwk,
+  startIdentityProvider,
+} from "../../support/identity/identity-provider.ts";
 import { refusal } from "../../support/refusal.ts";
 
 let provider: IdentityProvider;

@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { type JoinLink, formatJoinLink, parseJoinLink } from "../../../shared/identity/contract/join-link.ts";
-import { channels, spaces } from "../../support/arbitraries.ts";
-import { nearMissText } from "../../support/near-miss.ts";
+import { channels, spaces } from "../../support/random/arbitraries.ts";
+import { nearMissText } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const plain = { server: "host:4222", space: "main", tls: false, channels: [] };

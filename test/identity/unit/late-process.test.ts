@@ -6,8 +6,14 @@ import { containedIn } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
-import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
+import {
+  EVERYTHING,
+  NOW_MS,
+  OWNER,
+  SIGN_IN,
+  memoryAuthorityDeps,
+} from "../../support/identity/authority-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };

@@ -13,8 +13,8 @@ import {
   UidRow,
   ledgerKey,
 } from "../../../shared/identity/rows/ledger.ts";
-import { channels, lifecycleUids, principals } from "../../support/arbitraries.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
+import { channels, lifecycleUids, principals } from "../../support/random/arbitraries.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";
 
 const UID = "abcdefghijklmnopqrstuvwxyz";

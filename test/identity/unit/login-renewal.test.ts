@@ -10,10 +10,15 @@ import { freshIdToken, isDue } from "../../../cli/identity/oidc/renew.ts";
 import { revokeSignIn } from "../../../cli/identity/oidc/revoke.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { identify, ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
-import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
-import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn, unsignedToken } from "../../support/native-client.ts";
+import { type IdentityProvider, startIdentityProvider } from "../../support/identity/identity-provider.ts";
+import {
+  type SignInFixture,
+  NATIVE_CLIENT,
+  createStoredSignIn,
+  unsignedToken,
+} from "../../support/identity/native-client.ts";
 import { failure } from "../../support/refusal.ts";
-import { sleep } from "../../support/process-usage.ts";
+import { sleep } from "../../support/programs/process-usage.ts";
 
 let idp: IdentityProvider;
 let kept: SignInFixture;

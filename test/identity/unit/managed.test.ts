@@ -12,8 +12,14 @@ import { runActor } from "../../../shared/identity/rows/runs.ts";
 import type { CallContext } from "../../../shared/endpoints/server/handlers.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type MemoryLedger, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
-import { OWNER, SIGN_IN, STRANGER, SYSTEM, memoryAuthorityDeps } from "../../support/authority-dependencies.ts";
+import { type MemoryLedger, SimulatedCrash, memoryLedger } from "../../support/identity/memory-ledger.ts";
+import {
+  OWNER,
+  SIGN_IN,
+  STRANGER,
+  SYSTEM,
+  memoryAuthorityDeps,
+} from "../../support/identity/authority-dependencies.ts";
 import { readUserJwt } from "../../../shared/identity/keys/user-jwt.ts";
 
 const CLI = { owner: OWNER, actor: "cli" };

@@ -10,7 +10,7 @@ import { newAccessSecret } from "../../../services/auth/edge/exchange-file.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { DevToken, ExchangeHeader, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind, VIEWS, View } from "../../../shared/endpoints/contract/wire/views.ts";
-import { type Authority, type Certificate, newAuthority } from "../../support/certificates.ts";
+import { type Authority, type Certificate, newAuthority } from "../../support/http/certificates.ts";
 import {
   type TestResponse,
   type TestRequest,
@@ -19,9 +19,9 @@ import {
   type TestListenersOptions,
   ask,
   startListeners,
-} from "../../support/listeners.ts";
-import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
-import { freePort } from "../../support/nats-server.ts";
+} from "../../support/identity/listeners.ts";
+import { type IdentityProvider, startIdentityProvider } from "../../support/identity/identity-provider.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 const BOTH = [ListenerKind.Loopback, ListenerKind.Public] as const;

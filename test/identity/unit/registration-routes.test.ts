@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { registrationRoutes } from "../../../services/auth/managers/routes.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
-import { memoryLedger } from "../../support/memory-ledger.ts";
+import { memoryLedger } from "../../support/identity/memory-ledger.ts";
 import { memoryViews, reasonOf } from "../support/memory-views.ts";
 
 test("W10.20 /manager-service-authority forwards a request only if its ID token has no purpose", async () => {

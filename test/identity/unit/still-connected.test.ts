@@ -9,7 +9,7 @@ import {
 } from "../../../shared/core/broker/cluster/principal-connections.ts";
 import { MAX_LOGIN_SECONDS } from "../../../shared/profiles/size-limits.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { OWNER } from "../../support/authority-dependencies.ts";
+import { OWNER } from "../../support/identity/authority-dependencies.ts";
 
 type Listed = { readonly cid: number; readonly authorized_user?: string; readonly jwt?: string };
 type Question = { readonly auth: boolean; readonly sort: string; readonly offset: number; readonly limit: number };

@@ -7,7 +7,7 @@ import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { BearerAct, MAX_BEARER_SECONDS, signBearer } from "../../../shared/identity/keys/bearer.ts";
-import { STRANGER } from "../../support/authority-dependencies.ts";
+import { STRANGER } from "../../support/identity/authority-dependencies.ts";
 import {
   DM_AUDIENCE,
   EVERY_SCOPE,

@@ -7,7 +7,7 @@ import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
-import { STRANGER } from "../../support/authority-dependencies.ts";
+import { STRANGER } from "../../support/identity/authority-dependencies.ts";
 import {
   HOST,
   type Registered,

@@ -5,17 +5,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { versionNotes } from "../../../cli/spaces/doctor/server-findings.ts";
-import { findBroker } from "../../../launcher/broker-binary.ts";
-import { ensureBroker } from "../../../launcher/broker-install.ts";
+import { findBroker } from "../../../launcher/broker/binary.ts";
+import { ensureBroker } from "../../../launcher/broker/install.ts";
 import {
   PINNED_CHECKSUMS,
   RECOMMENDED_BROKER,
   defaultSources,
   releaseName,
   releaseSource,
-} from "../../../launcher/broker-sources.ts";
-import { cli } from "../../support/cli.ts";
-import { sha256, startMirror } from "../../support/mirror.ts";
+} from "../../../launcher/broker/sources.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { sha256, startMirror } from "../../support/http/mirror.ts";
 
 const root = mkdtempSync(join(tmpdir(), "cotal-install-"));
 afterAll(() => rmSync(root, { recursive: true }));

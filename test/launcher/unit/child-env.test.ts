@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { childEnv } from "../../../launcher/child-env.ts";
+import { childEnv } from "../../../launcher/processes/child-env.ts";
 
 test("daemons inherit the flood settings, but not the CLI's", () => {
   onTestFinished(() => void vi.unstubAllEnvs());

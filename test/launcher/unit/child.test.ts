@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { type ChildOptions, trackChild } from "../../../launcher/child.ts";
-import { watchStart } from "../../../launcher/start-limit.ts";
+import { type ChildOptions, trackChild } from "../../../launcher/processes/child.ts";
+import { watchStart } from "../../../launcher/processes/start-limit.ts";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
-import { pretendPlatform } from "../../support/platform.ts";
+import { pretendPlatform } from "../../support/programs/platform.ts";
 
 test("a child that exits during start-up is not ready", async () => {
   const child = await trackChild({

@@ -4,13 +4,13 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, s
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { childEnv } from "../../../launcher/child-env.ts";
-import { stackStatus, stopStack } from "../../../launcher/control.ts";
-import { isLocked, takeLock } from "../../../launcher/lock.ts";
-import { lastLines, openLogFile } from "../../../launcher/log-file.ts";
-import { startStack } from "../../../launcher/stack.ts";
-import { type StackRecord, runningStack, readStackRecord, writeStackRecord } from "../../../launcher/stack-record.ts";
-import { daemonEnv, userDaemonSettings } from "../../../launcher/stack-settings.ts";
+import { childEnv } from "../../../launcher/processes/child-env.ts";
+import { stackStatus, stopStack } from "../../../launcher/stack/control.ts";
+import { isLocked, takeLock } from "../../../launcher/stack/lock.ts";
+import { lastLines, openLogFile } from "../../../launcher/processes/log-file.ts";
+import { startStack } from "../../../launcher/stack/stack.ts";
+import { type StackRecord, runningStack, readStackRecord, writeStackRecord } from "../../../launcher/stack/record.ts";
+import { daemonEnv, userDaemonSettings } from "../../../launcher/stack/settings.ts";
 import {
   terminateProcess,
   identify,
@@ -18,9 +18,9 @@ import {
   ownIdentity,
   signalProcess,
 } from "../../../shared/daemon/process/process-identity.ts";
-import { knownSpaces, launcherPaths, prepareState, readSavedSettings } from "../../../launcher/state-folder.ts";
+import { knownSpaces, launcherPaths, prepareState, readSavedSettings } from "../../../launcher/state/state-folder.ts";
 import { tryLock } from "../../../shared/core/keys/file-lock.ts";
-import { pretendPlatform } from "../../support/platform.ts";
+import { pretendPlatform } from "../../support/programs/platform.ts";
 import { refusal } from "../../support/refusal.ts";
 
 let state: string;

@@ -8,14 +8,14 @@ import {
   projectOf,
   recordRestoredSpace,
   spaceOfDirectory,
-} from "../../../launcher/project-spaces.ts";
+} from "../../../launcher/state/project-spaces.ts";
 import { resolveTarget } from "../../../cli/core/connection/target.ts";
-import { resolveStackSettings } from "../../../launcher/stack-settings.ts";
+import { resolveStackSettings } from "../../../launcher/stack/settings.ts";
 import { ensureSpaceTrust } from "../../../services/trust/space-trust.ts";
-import { launcherPaths, writeSavedSettings } from "../../../launcher/state-folder.ts";
+import { launcherPaths, writeSavedSettings } from "../../../launcher/state/state-folder.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { pretendPlatform } from "../../support/platform.ts";
-import { writeFiles } from "../../support/repository.ts";
+import { pretendPlatform } from "../../support/programs/platform.ts";
+import { writeFiles } from "../../support/changes/repository.ts";
 
 function machine() {
   const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-project-spaces-")));

@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { ownCommand } from "../../../cli/core/own-command.ts";
-import { findProject } from "../../../launcher/project.ts";
+import { findProject } from "../../../launcher/state/project.ts";
 import { worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
-import { writeFiles } from "../../support/repository.ts";
+import { writeFiles } from "../../support/changes/repository.ts";
 
 /** Creates files, and directories for paths that end in a slash. Returns a function that makes paths absolute. */
 function tree(...paths: string[]): (path: string) => string {

@@ -2,9 +2,9 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import type { StackEvent } from "../../../launcher/events.ts";
-import { servesSpace } from "../../../launcher/readyz.ts";
-import { waitForRegistration } from "../../../launcher/registration.ts";
+import type { StackEvent } from "../../../launcher/stack/events.ts";
+import { servesSpace } from "../../../launcher/processes/readyz.ts";
+import { waitForRegistration } from "../../../launcher/stack/registration.ts";
 import { createHealth } from "../../../shared/daemon/process/health.ts";
 import { addRegistrationCheck } from "../../../shared/daemon/registration-check.ts";
 

@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { StackEvent } from "../../../launcher/events.ts";
-import { endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "../../../launcher/standby.ts";
-import { launcherPaths, prepareState } from "../../../launcher/state-folder.ts";
+import type { StackEvent } from "../../../launcher/stack/events.ts";
+import { endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "../../../launcher/stack/standby.ts";
+import { launcherPaths, prepareState } from "../../../launcher/state/state-folder.ts";
 
 function newState() {
   const state = mkdtempSync(join(tmpdir(), "cotal-standby-"));

@@ -1,8 +1,8 @@
 /** A supervised child reports a failed first start and restarts after later exits. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { Child } from "../../../launcher/child.ts";
-import type { StackEvent } from "../../../launcher/events.ts";
-import { supervise } from "../../../launcher/supervisor.ts";
+import type { Child } from "../../../launcher/processes/child.ts";
+import type { StackEvent } from "../../../launcher/stack/events.ts";
+import { supervise } from "../../../launcher/processes/supervisor.ts";
 
 /** A child that runs until stopped. */
 function lasting(): Child {

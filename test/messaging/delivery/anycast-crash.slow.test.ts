@@ -10,10 +10,10 @@ import { type AnycastStore, brokerAnycastStore } from "../../../services/deliver
 import { ROW_RETENTION_MS, sweepAnycast } from "../../../services/delivery/anycast/sweep.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { api, dump, put } from "../../support/raw-jetstream.ts";
-import { seeded } from "../../support/seeded.ts";
-import type { Sessions, TestSession } from "../../support/sessions.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
+import { api, dump, put } from "../../support/broker/raw-jetstream.ts";
+import { seeded } from "../../support/random/seeded.ts";
+import type { Sessions, TestSession } from "../../support/spaces/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 let space: TestSpace;

@@ -1,13 +1,13 @@
 /** Role requests end to end, with real daemons and SDK sessions (§8.1). */
 import { randomUUID } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { frontRoot } from "../../support/holders.ts";
-import { publishOptions, tap } from "../../support/probe.ts";
-import { api, dump, put } from "../../support/raw-jetstream.ts";
-import { type TestSession, take, texts } from "../../support/sessions.ts";
+import { frontRoot } from "../../support/identity/holders.ts";
+import { publishOptions, tap } from "../../support/broker/probe.ts";
+import { api, dump, put } from "../../support/broker/raw-jetstream.ts";
+import { type TestSession, take, texts } from "../../support/spaces/sessions.ts";
 import { rawHolder } from "../support/takes.ts";
 import { until } from "../../support/until.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let serial = 0;

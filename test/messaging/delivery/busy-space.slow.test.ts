@@ -7,9 +7,9 @@ import { DurablePageAnswer } from "../../../shared/messaging/contract/delivery-s
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { connectionOf } from "../../../shared/sdk/session/connection-of.ts";
 import { failure } from "../../support/refusal.ts";
-import { type Sessions, type TestSession, take, texts } from "../../support/sessions.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
-import { backstopOf, copiesOf, markerOf } from "../../support/stored-copies.ts";
+import { type Sessions, type TestSession, take, texts } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { backstopOf, copiesOf, markerOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
 const ALL = { subscribe: [">"], publish: [">"] };

@@ -3,8 +3,8 @@
  * `test/messaging/cluster-traffic.long.test.ts`.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { cli } from "../../support/cli.ts";
-import { api } from "../../support/raw-jetstream.ts";
+import { cli } from "../../support/programs/cli.ts";
+import { api } from "../../support/broker/raw-jetstream.ts";
 import {
   NOTHING_LOST,
   compare,
@@ -12,8 +12,8 @@ import {
   memberSession,
   startTraffic,
   storedIds,
-} from "../../support/traffic.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+} from "../../support/messaging/traffic.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 type Listed = {
   readonly config: { readonly name: string; readonly num_replicas: number };

@@ -24,9 +24,9 @@ import { type Principal, dotForm } from "../../../shared/core/contract/principal
 import { type Credential, readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
 import { readTrustFile, trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { eventually } from "../../support/cli.ts";
-import { daemonCredential, freshHolder } from "../../support/holders.ts";
-import { type TestBrokers, startBrokers } from "../../support/space.ts";
+import { eventually } from "../../support/programs/cli.ts";
+import { daemonCredential, freshHolder } from "../../support/identity/holders.ts";
+import { type TestBrokers, startBrokers } from "../../support/spaces/space.ts";
 
 let cluster: TestBrokers;
 let system: Connection;

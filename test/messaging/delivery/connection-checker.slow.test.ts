@@ -16,14 +16,14 @@ import { readDescriptor } from "../../../shared/endpoints/contract/schema/descri
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
-import { daemonCredential, freshHolder } from "../../support/holders.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/identity/barrier-caller.ts";
+import { daemonCredential, freshHolder } from "../../support/identity/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
 import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
 import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
-import type { Minted } from "../../support/clients.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 useProductionTimings();
 

@@ -11,13 +11,13 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts
 import { type FeedMember, MembersAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Credential } from "../../../shared/identity/keys/creds.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { accountKeys, daemonCredential, freshHolder } from "../../support/holders.ts";
+import { accountKeys, daemonCredential, freshHolder } from "../../support/identity/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
-import { copiesOf, markerOf } from "../../support/stored-copies.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { copiesOf, markerOf } from "../../support/messaging/stored-copies.ts";
 import { until as untilWithin } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import type { Minted } from "../../support/clients.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 const BUCKET = "cotal_membership_main";
 

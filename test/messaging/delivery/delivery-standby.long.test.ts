@@ -5,14 +5,14 @@ import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { readLease } from "../../../shared/core/broker/leases/lease.ts";
-import { joining, startFanout } from "../../support/fanout.ts";
-import { inGroups } from "../../support/member-groups.ts";
-import { type Sessions, type TestSession, take, texts } from "../../support/sessions.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
-import { stopProcess } from "../../support/stopped.ts";
-import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
+import { joining, startFanout } from "../../support/messaging/fanout.ts";
+import { inGroups } from "../../support/spaces/member-groups.ts";
+import { type Sessions, type TestSession, take, texts } from "../../support/spaces/sessions.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { stopProcess } from "../../support/faults/stopped.ts";
+import { copiesOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 
@@ -169,7 +169,7 @@ test("W8.11 a writer superseded just before its batch stores none of it", async 
   let last = 0;
   for (const words of wanted) last = await fanout.post("z", words);
   // Its claim is the first step, and its copies are the second.
-  const script = join(import.meta.dirname, "../../support/fanout-child.ts");
+  const script = join(import.meta.dirname, "../../support/messaging/fanout-child.ts");
   const child = spawn(process.execPath, [script, fanout.broker.url, "2", "stop"], {
     stdio: ["ignore", "pipe", "inherit"],
   });

@@ -11,11 +11,11 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Membership } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { type TestFanout, joining, leaving, startFanout } from "../../support/fanout.ts";
-import { copiesOf } from "../../support/stored-copies.ts";
+import { type TestFanout, joining, leaving, startFanout } from "../../support/messaging/fanout.ts";
+import { copiesOf } from "../../support/messaging/stored-copies.ts";
 import type { Change } from "../../../services/delivery/fanout/requests.ts";
 
-const CHILD = join(import.meta.dirname, "../../support/fanout-child.ts");
+const CHILD = join(import.meta.dirname, "../../support/messaging/fanout-child.ts");
 const POSTS = 10_000;
 const MEMBERS = 20;
 const CHANNELS = ["kill.a", "kill.b", "kill.c", "kill.d", "kill.e"];

@@ -8,13 +8,13 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { principal } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { crashUntilComplete } from "../../support/crash.ts";
-import { type TestFanout, OWNER, type Running, joining, leaving, startFanout } from "../../support/fanout.ts";
+import { crashUntilComplete } from "../../support/faults/crash.ts";
+import { type TestFanout, OWNER, type Running, joining, leaving, startFanout } from "../../support/messaging/fanout.ts";
 import { delayed, holdAnswers } from "../support/held-answers.ts";
 import { failure } from "../../support/refusal.ts";
-import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
+import { copiesOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 let fanout: TestFanout;
 beforeAll(async () => {

@@ -4,11 +4,11 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { failure } from "../../support/refusal.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
-import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { copiesOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import type { Minted } from "../../support/clients.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 let space: TestSpace;
 let store: NatsConnection;

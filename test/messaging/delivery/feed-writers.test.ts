@@ -13,9 +13,9 @@ import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { type FeedEntry, feedEntry } from "../../../shared/messaging/contract/membership-feed.ts";
 import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
 import { readTrustFile, trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { crashUntilComplete } from "../../support/crash.ts";
-import { daemonCredential, freshHolder } from "../../support/holders.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { crashUntilComplete } from "../../support/faults/crash.ts";
+import { daemonCredential, freshHolder } from "../../support/identity/holders.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 const BUCKET = "cotal_membership_main";

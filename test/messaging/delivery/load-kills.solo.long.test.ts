@@ -11,12 +11,12 @@ import { expect, onTestFinished, test } from "vitest";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { runInProcess } from "../../support/cli-in-process.ts";
+import { runInProcess } from "../../support/programs/cli-in-process.ts";
 import type { LoadPlan } from "../support/load-child.ts";
-import type { TestBroker } from "../../support/nats-server.ts";
-import { randomFor } from "../../support/seeded.ts";
-import { startSpace } from "../../support/space.ts";
-import { connectStoreObserver } from "../../support/store-observer.ts";
+import type { TestBroker } from "../../support/broker/nats-server.ts";
+import { randomFor } from "../../support/random/seeded.ts";
+import { startSpace } from "../../support/spaces/space.ts";
+import { connectStoreObserver } from "../../support/spaces/store-observer.ts";
 
 const CHILD = join(import.meta.dirname, "..", "support", "load-child.ts");
 const PROCESSES = 4;

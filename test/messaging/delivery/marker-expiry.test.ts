@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { expect, onTestFinished, test } from "vitest";
-import { joining, startFanout } from "../../support/fanout.ts";
-import { copiesOf, markerOf } from "../../support/stored-copies.ts";
+import { joining, startFanout } from "../../support/messaging/fanout.ts";
+import { copiesOf, markerOf } from "../../support/messaging/stored-copies.ts";
 
 const DLV = "DLV_main";
 const AGE_MS = 500;

@@ -13,9 +13,9 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import type { Minted } from "../../support/clients.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 type History = z.infer<typeof HistoryAnswer>;
 

@@ -11,11 +11,11 @@ import { generateLifecycleUid } from "../../../shared/core/contract/principals.t
 import { daemonInstance, isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
 import { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import { failure } from "../../support/refusal.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
-import { stopProcess } from "../../support/stopped.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { stopProcess } from "../../support/faults/stopped.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import type { Minted } from "../../support/clients.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 const POSTS = 60;
 const PAGE = 7;

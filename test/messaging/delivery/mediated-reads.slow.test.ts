@@ -15,9 +15,9 @@ import { readActiveChannels } from "../../../shared/messaging/client/channels/po
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import type { Minted } from "../../support/clients.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 /** A KV delete marker. */
 const deleted = headers();

@@ -5,7 +5,7 @@
  */
 import { expect, test } from "vitest";
 import { runMembers } from "../support/member-run.ts";
-import { randomFor } from "../../support/seeded.ts";
+import { randomFor } from "../../support/random/seeded.ts";
 
 test("W4.04 W7.11 W7.12 10,000 posts on 5 channels reach 20 member processes despite 100 kills", async () => {
   const kills = { before: 25, after: 25, anywhere: 20, daemon: 25, broker: 5 };

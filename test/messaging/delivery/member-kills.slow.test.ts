@@ -1,7 +1,7 @@
 /** The short run of `test/messaging/delivery/member-kills.long.test.ts`: every kind of kill, a few times. */
 import { expect, test } from "vitest";
 import { runMembers } from "../support/member-run.ts";
-import { randomFor } from "../../support/seeded.ts";
+import { randomFor } from "../../support/random/seeded.ts";
 
 test("W4.04 W7.11 W7.12 posts reach every member despite kills, and repeat only after one", async () => {
   const kills = { before: 2, after: 2, anywhere: 1, daemon: 2, broker: 1 };

@@ -1,7 +1,7 @@
 /** The traffic monitor identifies signed-in members on a cluster. The delivery service uses only the first server. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { until } from "../../support/until.ts";
-import { type UserCluster, startUserCluster } from "../../support/cluster-auth.ts";
+import { type UserCluster, startUserCluster } from "../../support/spaces/cluster-auth.ts";
 
 let space: UserCluster;
 beforeAll(async () => {

@@ -2,12 +2,12 @@
 import { type NatsConnection, connect, credsAuthenticator } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { flooder } from "../../support/floods.ts";
-import { tap } from "../../support/probe.ts";
-import { api, dump } from "../../support/raw-jetstream.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { flooder } from "../../support/messaging/floods.ts";
+import { tap } from "../../support/broker/probe.ts";
+import { api, dump } from "../../support/broker/raw-jetstream.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
-import type { Minted } from "../../support/clients.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 const WAIT_MS = 40_000;
 const OPTIONS = { timeout: 90_000 };

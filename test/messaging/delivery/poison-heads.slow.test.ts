@@ -4,11 +4,11 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { api, dump, put } from "../../support/raw-jetstream.ts";
-import { take, texts } from "../../support/sessions.ts";
-import { markerOf } from "../../support/stored-copies.ts";
+import { api, dump, put } from "../../support/broker/raw-jetstream.ts";
+import { take, texts } from "../../support/spaces/sessions.ts";
+import { markerOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 let space: TestSpace;
 let store: NatsConnection;

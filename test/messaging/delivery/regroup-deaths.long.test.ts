@@ -1,9 +1,9 @@
 /** Crashes a regroup at each step, with joins in progress and one group ahead of the others. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
-import { type TestFanout, startFanout } from "../../support/fanout.ts";
+import { type TestFanout, startFanout } from "../../support/messaging/fanout.ts";
 import { hasDied, regroupingOf } from "../support/regrouping.ts";
-import { markerOf } from "../../support/stored-copies.ts";
+import { markerOf } from "../../support/messaging/stored-copies.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 

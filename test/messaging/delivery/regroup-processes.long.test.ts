@@ -8,8 +8,8 @@ import { GroupsShowAnswer } from "../../../shared/messaging/contract/delivery-sh
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { failure } from "../../support/refusal.ts";
-import { startSpace } from "../../support/space.ts";
-import { copiesOf, markerOf } from "../../support/stored-copies.ts";
+import { startSpace } from "../../support/spaces/space.ts";
+import { copiesOf, markerOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
 vi.setConfig({ testTimeout: 240_000 });

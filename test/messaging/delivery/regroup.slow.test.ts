@@ -9,9 +9,9 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type TestFanout, joining, startFanout } from "../../support/fanout.ts";
+import { type TestFanout, joining, startFanout } from "../../support/messaging/fanout.ts";
 import { hasDied, regroupingOf, upTo } from "../support/regrouping.ts";
-import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
+import { copiesOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
@@ -160,7 +160,7 @@ test("A.03 W8.11 a paused writer for the old count can neither commit nor claim"
   const wanted = Array.from({ length: 30 }, (_, n) => `z${n}`);
   for (const words of wanted) await own.post("z", words);
   // Its claim is the first step, and its copies are the second.
-  const script = join(import.meta.dirname, "..", "..", "support", "fanout-child.ts");
+  const script = join(import.meta.dirname, "../../support/messaging/fanout-child.ts");
   const child = spawn(process.execPath, [script, own.broker.url, "2", "stop"], {
     stdio: ["ignore", "pipe", "inherit"],
   });

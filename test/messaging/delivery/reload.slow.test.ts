@@ -12,10 +12,10 @@ import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
-import { accountKeys, freshHolder } from "../../support/holders.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/identity/barrier-caller.ts";
+import { accountKeys, freshHolder } from "../../support/identity/holders.ts";
 import { failure } from "../../support/refusal.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 let space: TestSpace;

@@ -6,12 +6,12 @@ import { SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
 import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
 import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { joining, leaving, startFanout } from "../../support/fanout.ts";
+import { joining, leaving, startFanout } from "../../support/messaging/fanout.ts";
 import { preparePowerCut } from "../support/power-cut.ts";
-import { take, texts } from "../../support/sessions.ts";
-import { copiesOf } from "../../support/stored-copies.ts";
+import { take, texts } from "../../support/spaces/sessions.ts";
+import { copiesOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
-import { startSpace } from "../../support/space.ts";
+import { startSpace } from "../../support/spaces/space.ts";
 
 const range = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, n) => first + n);
 

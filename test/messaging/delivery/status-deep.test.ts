@@ -6,8 +6,8 @@ import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type TestFanout, OWNER, startFanout } from "../../support/fanout.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { type TestFanout, OWNER, startFanout } from "../../support/messaging/fanout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 let fanout: TestFanout;
 beforeAll(async () => {

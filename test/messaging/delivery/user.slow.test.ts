@@ -10,10 +10,10 @@ import { type Principal, dotForm } from "../../../shared/core/contract/principal
 import { ActorRevokeAnswer } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
-import { type AuthService, startAuthService } from "../../support/auth-service.ts";
-import { type BarrierCaller, barrierCaller } from "../../support/barrier-caller.ts";
+import { type AuthService, startAuthService } from "../../support/identity/auth-service.ts";
+import { type BarrierCaller, barrierCaller } from "../../support/identity/barrier-caller.ts";
 import { useProductionTimings } from "../support/production-timings.ts";
-import { type DeliveryService, type TestSpace, startSpace } from "../../support/space.ts";
+import { type DeliveryService, type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { EndpointsAnswer } from "../../../shared/endpoints/contract/registry.ts";
 
 // An evicted user must be able to reconnect within the settle time.

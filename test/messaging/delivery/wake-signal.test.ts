@@ -3,9 +3,9 @@ import { type MsgHdrs, connect, headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type WakeSignal, createWakeSignal } from "../../../services/delivery/fanout/wake-signal.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { type TestFanout, startFanout } from "../../support/fanout.ts";
+import { type TestFanout, startFanout } from "../../support/messaging/fanout.ts";
 import { until } from "../../support/until.ts";
-import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { LONG_TIMEOUT } from "../../support/broker/request-timeout.ts";
 
 /** Long enough that only a signal ends the wait. */
 const FOR_EVER = 600_000;

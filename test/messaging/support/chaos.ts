@@ -1,10 +1,10 @@
 /**
  * Restarts or pauses the broker and provisioner on a seeded schedule, one fault at a time. Both are running at the end.
  */
-import type { SeededRandom } from "../../support/seeded.ts";
-import type { TestSpace } from "../../support/space.ts";
-import { sleep } from "../../support/process-usage.ts";
-import { stopProcess } from "../../support/stopped.ts";
+import type { SeededRandom } from "../../support/random/seeded.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
+import { sleep } from "../../support/programs/process-usage.ts";
+import { stopProcess } from "../../support/faults/stopped.ts";
 
 export type Fault = {
   /** The delay before the fault. */

@@ -3,9 +3,9 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { AckBody } from "../../../shared/core/contract/broker-subjects.ts";
 import { dlvDurable } from "../../../shared/core/contract/names.ts";
 import type { ShownMessage } from "./member-process.ts";
-import { dump } from "../../support/raw-jetstream.ts";
-import { copiesOf, rowsOf } from "../../support/stored-copies.ts";
-import type { Minted } from "../../support/clients.ts";
+import { dump } from "../../support/broker/raw-jetstream.ts";
+import { copiesOf, rowsOf } from "../../support/messaging/stored-copies.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 export type StoredPost = { readonly seq: number; readonly channel: string; readonly id: string };
 

@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { printed } from "../../support/printed.ts";
-import type { TestSpace } from "../../support/space.ts";
-import type { Minted } from "../../support/clients.ts";
+import { printed } from "../../support/harness/printed.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 export const MEMBER_ACK_WAIT_MS = 10_000;
 

@@ -8,10 +8,10 @@
 import { join } from "node:path";
 import { faultsOf, postsOf, watchAcks } from "./member-faults.ts";
 import { type Death, MEMBER_ACK_WAIT_MS, startMember } from "./member-process.ts";
-import { api } from "../../support/raw-jetstream.ts";
-import type { SeededRandom } from "../../support/seeded.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
-import { backstopOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
+import { api } from "../../support/broker/raw-jetstream.ts";
+import type { SeededRandom } from "../../support/random/seeded.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { backstopOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
 import { dlvDurable } from "../../../shared/core/contract/names.ts";
 
@@ -69,7 +69,7 @@ async function run(
     isOver || isCalm
       ? {}
       : {
-          NODE_OPTIONS: `--import=${join(import.meta.dirname, "../../support/durable-steps.ts")}`,
+          NODE_OPTIONS: `--import=${join(import.meta.dirname, "../../support/faults/durable-steps.ts")}`,
           COTAL_TEST_DIE: `${draw.pick(["before", "after"])}:${draw.int(2, 9)}`,
         },
   );

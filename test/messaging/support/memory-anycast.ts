@@ -7,7 +7,7 @@
 import type { AnycastStore, FoundRow, Notice, ScannedRequestRow } from "../../../services/delivery/anycast/store.ts";
 import type { AnycastRow, StoredRequest } from "../../../services/delivery/anycast/row.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { SimulatedCrash } from "../../support/memory-ledger.ts";
+import { SimulatedCrash } from "../../support/identity/memory-ledger.ts";
 
 export type Fault = { readonly at: number; readonly when: "before" | "after" | "answer lost" };
 

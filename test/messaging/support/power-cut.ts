@@ -1,7 +1,7 @@
 /** Simulates a power cut in which some streams lose their newest messages. */
 import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { TestBroker } from "../../support/nats-server.ts";
+import type { TestBroker } from "../../support/broker/nats-server.ts";
 
 /** Copies the message files of idle streams under `root`. The returned function restarts the broker on those copies. */
 export function preparePowerCut(broker: TestBroker, root: string, streams: readonly string[]): () => Promise<void> {

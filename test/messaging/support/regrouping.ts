@@ -4,8 +4,8 @@
  */
 import { expect } from "vitest";
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
-import { type TestFanout, type Running, joining } from "../../support/fanout.ts";
-import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
+import { type TestFanout, type Running, joining } from "../../support/messaging/fanout.ts";
+import { copiesOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 
 export const upTo = (groups: number): number[] => Array.from({ length: groups }, (_, group) => group);
 

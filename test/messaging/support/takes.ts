@@ -4,8 +4,8 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { dotForm, type Principal } from "../../../shared/core/contract/principals.ts";
 import { AnycastTakesAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import type { TestSpace } from "../../support/space.ts";
-import type { Minted } from "../../support/clients.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
+import type { Minted } from "../../support/spaces/clients.ts";
 
 export type RawHolder = {
   readonly nc: NatsConnection;

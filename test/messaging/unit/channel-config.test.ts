@@ -11,7 +11,7 @@ import {
   replayWindowMs,
 } from "../../../shared/messaging/contract/channel-config.ts";
 import { isChannelPattern } from "../../../shared/core/contract/channels.ts";
-import { channels } from "../../support/arbitraries.ts";
+import { channels } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 describe("W7.01 the bounds of an entry", () => {

@@ -5,7 +5,7 @@ import { createEvents } from "../../../shared/messaging/client/events.ts";
 import type { Reads } from "../../../shared/messaging/client/reads.ts";
 import { readRoster, resolveFromRoster } from "../../../shared/messaging/client/presence/roster.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { nearMiss } from "../../support/near-miss.ts";
+import { nearMiss } from "../../support/random/near-miss.ts";
 
 const NOW = 1_000_000;
 const record = (id: string, change: object = {}, card: object = {}) => ({

@@ -17,7 +17,7 @@ import {
   type ProbeOutcome,
   gradeLiveness,
 } from "../../../shared/messaging/contract/liveness.ts";
-import { nearMissBytes } from "../../support/near-miss.ts";
+import { nearMissBytes } from "../../support/random/near-miss.ts";
 
 const reply = (value: unknown): ProbeOutcome => ({
   kind: "reply",

@@ -12,9 +12,9 @@ import {
   checkMessage,
   readDelivery,
 } from "../../../shared/messaging/contract/message.ts";
-import { nearMiss } from "../../support/near-miss.ts";
+import { nearMiss } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 
 type Named = { readonly name: string; readonly message: unknown };
 type Sample = Named & { readonly subject: string; readonly kind: string; readonly message: CotalMessage };

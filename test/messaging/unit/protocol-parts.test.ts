@@ -3,9 +3,9 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { Part, checkParts, isPart, text, verifyArtifact } from "../../../shared/messaging/contract/parts.ts";
-import { nearMiss } from "../../support/near-miss.ts";
+import { nearMiss } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 
 const DIGEST = digestOf("");
 const artifact = { kind: "artifact", name: "patch.diff", mediaType: "text/x-diff", digest: DIGEST, size: 0 };

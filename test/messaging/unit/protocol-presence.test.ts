@@ -13,9 +13,9 @@ import {
   checkMeta,
   readPresence,
 } from "../../../shared/messaging/contract/presence.ts";
-import { nearMiss } from "../../support/near-miss.ts";
+import { nearMiss } from "../../support/random/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 import { checkName } from "../../../shared/core/contract/principals.ts";
 
 const KEY = "u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice";

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { channelLists } from "../../../shared/messaging/contract/acl-lists.ts";
 import { contains } from "../../../shared/core/contract/channels.ts";
 import { DEFAULT_LIMITS, SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
-import { patterns } from "../../support/arbitraries.ts";
+import { patterns } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const settings = {

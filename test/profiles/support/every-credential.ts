@@ -6,9 +6,9 @@ import { type BuiltProfile, PROFILES, type ScopeOf, profileRows } from "../../..
 import type { Account, Row } from "../../../shared/core/contract/permission-row.ts";
 import type { Credential } from "../../../shared/identity/keys/creds.ts";
 import type { Person } from "../expected/kit.ts";
-import { ECHO } from "../../support/heads.ts";
-import { daemonCredential, freshHolder, personOf } from "../../support/holders.ts";
-import type { TestSpace } from "../../support/space.ts";
+import { ECHO } from "../../support/identity/heads.ts";
+import { daemonCredential, freshHolder, personOf } from "../../support/identity/holders.ts";
+import type { TestSpace } from "../../support/spaces/space.ts";
 
 export const SPACE = "main";
 export const LAB = "lab";

@@ -3,7 +3,7 @@
  * background writes by daemons (leases, group markers and the membership feed) are excluded.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type Entry, api, dump } from "../../support/raw-jetstream.ts";
+import { type Entry, api, dump } from "../../support/broker/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
 
 export type StreamPicture = {

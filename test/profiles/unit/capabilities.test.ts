@@ -17,7 +17,7 @@ import {
   mintWorstService,
   worstAgent,
   worstService,
-} from "../../support/worst-credentials.ts";
+} from "../../support/identity/worst-credentials.ts";
 import { CAPABILITY_WORDS } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { readUserJwt, MAX_JWT_BYTES } from "../../../shared/identity/keys/user-jwt.ts";
 import type { GrantedCommand } from "../../../shared/endpoints/permissions.ts";

@@ -12,7 +12,7 @@ import { overlap } from "../../../shared/core/contract/channels.ts";
 import { AuthzMode, RESERVED_COMMANDS } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
-import { channels, lifecycleUids, principals, roles, spaces } from "../../support/arbitraries.ts";
+import { channels, lifecycleUids, principals, roles, spaces } from "../../support/random/arbitraries.ts";
 import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 import { READS_CLUSTER } from "../../../shared/spaces/contract/reads.ts";
 import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";

@@ -10,7 +10,7 @@ import { profileRows } from "../../../shared/profiles/matrix.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { overlap } from "../../../shared/core/contract/channels.ts";
 import { matches } from "../../../shared/core/contract/channels.ts";
-import { patterns, smallChannels } from "../../support/arbitraries.ts";
+import { patterns, smallChannels } from "../../support/random/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 import { MAX_JWT_BYTES } from "../../../shared/identity/keys/user-jwt.ts";
 

@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { installNode } from "../../../scripts/install-node.js";
-import { sha256, startMirror } from "../../support/mirror.ts";
-import { writeFiles } from "../../support/repository.ts";
+import { sha256, startMirror } from "../../support/http/mirror.ts";
+import { writeFiles } from "../../support/changes/repository.ts";
 
 const PLATFORM = `${process.platform}-${process.arch}`;
 const NAME = `node-v24.99.0-${PLATFORM}`;

@@ -21,7 +21,7 @@ type Doomed = { readonly url: string; readonly crashed: Promise<unknown> };
 
 async function startProcess({ url, state }: GatewaySpace, party: Party, point: WriteCrashPoint): Promise<Doomed> {
   const execArgv =
-    party.party === "client" ? ["--import", join(import.meta.dirname, "../../support/dying-writes.ts")] : [];
+    party.party === "client" ? ["--import", join(import.meta.dirname, "../../support/faults/dying-writes.ts")] : [];
   const env = { ...process.env, COTAL_TEST_WRITES: String(point.at), COTAL_TEST_STRIKE: point.when };
   const child = fork(join(import.meta.dirname, "victim.ts"), { execArgv, env });
   const crashed = once(child, "exit").then(([, signal]) => expect(signal).toBe("SIGKILL"));

@@ -19,9 +19,9 @@ import {
 import type { CallContext } from "../../../shared/endpoints/server/handlers.ts";
 import { type Invocation, ServingClient } from "../../../shared/serving/index.ts";
 import { commandRequest, publicKeyHex, signSend } from "../../../shared/serving/client/signing.ts";
-import { type TestSpace, startSpace } from "../../support/space.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { type ProcessorSetup, hostApplication, joinAsDaemon } from "./parts.ts";
-import { extend } from "../../support/fixture.ts";
+import { extend } from "../../support/spaces/fixture.ts";
 
 export type GatewaySpace = Awaited<ReturnType<typeof startGatewaySpace>>;
 export type TestService = Awaited<ReturnType<typeof createService>>;

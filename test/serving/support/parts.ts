@@ -18,7 +18,7 @@ import { refuse } from "../../../shared/serving/contract/refusals.ts";
 import { joinWithoutKeys } from "../../../shared/daemon/join.ts";
 import { openScope } from "../../../shared/daemon/scope.ts";
 import { type ApplicationOptions, servingApplication } from "../../../shared/serving/index.ts";
-import { scopeOptions } from "../../support/scope.ts";
+import { scopeOptions } from "../../support/spaces/scope.ts";
 
 type Crash = { readonly crashAt?: WriteCrashPoint };
 export type GatewaySetup = Crash &

@@ -5,7 +5,7 @@ import { type Codec, decode, encode } from "../../../shared/serving/contract/cod
 import { servingKey } from "../../../shared/serving/rows/keys.ts";
 import * as records from "../../../shared/serving/rows/records.ts";
 import { Refusal } from "../../../shared/serving/contract/refusals.ts";
-import { runs } from "../../support/seeded.ts";
+import { runs } from "../../support/random/seeded.ts";
 import vectors from "../../vectors/sv1.json" with { type: "json" };
 
 const { Operation, Rejection, Send, Submit } = records;

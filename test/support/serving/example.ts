@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished } from "vitest";
-import { blockWith } from "../documented.ts";
+import { blockWith } from "../programs/documented.ts";
 import { until } from "../until.ts";
 
 export type ExampleSetup = {

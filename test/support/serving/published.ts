@@ -6,7 +6,7 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { type Host, hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import { PolicyAnswer } from "../../../shared/serving/contract/commands.ts";
 import { type ApplicationOptions, servingApplication } from "../../../shared/serving/index.ts";
-import type { LocalSpace } from "../local-space.ts";
+import type { LocalSpace } from "../spaces/local-space.ts";
 
 export const ENDPOINT = "com.example.jobs";
 

@@ -8,7 +8,7 @@ import { EVENT_TYPES, agentEvent, approvalEvent, runEvent, testEvent } from "../
 import { Outbox, readOutbox } from "../../../cli/webhooks/notify/outbox.ts";
 import { hasRecovered } from "../../../cli/webhooks/notify/sources.ts";
 import { generateSecret } from "../../../cli/webhooks/signatures.ts";
-import { hasDesktop, webhookPaths } from "../../../launcher/notifier.ts";
+import { hasDesktop, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { Approval } from "../../../shared/checkpoints/client/approvals.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";

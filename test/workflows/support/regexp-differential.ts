@@ -6,7 +6,7 @@ import { createRegExp, regExpProblem } from "../../../shared/workflows/language/
 import { Meter } from "../../../shared/workflows/language/runtime/meter.ts";
 import { type Context, type Fn, type Value, elementsOf } from "../../../shared/workflows/language/runtime/values.ts";
 import { START } from "../../../shared/workflows/language/syntax/tree.ts";
-import { type SeededRandom, seeded } from "../../support/seeded.ts";
+import { type SeededRandom, seeded } from "../../support/random/seeded.ts";
 
 const words = (text: string): string[] => text.split(" ");
 

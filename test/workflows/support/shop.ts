@@ -3,7 +3,7 @@ import { signedIn } from "../../../cli/signed-in.ts";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/sdk/endpoint/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import type { WorkflowSpace } from "../../support/workflow-space.ts";
+import type { WorkflowSpace } from "../../support/workflows/workflow-space.ts";
 
 const SHOP = "com.example.shop";
 const io = { input: z.object({ what: z.string() }), output: z.object({}) };

@@ -2,7 +2,7 @@
  * A workflow host that lets each run store one step record, and then kills itself. Arguments: the server, the state
  * directory, and whether to stop `before` the next append or `after` this one.
  */
-import { interceptSteps, openTestHost } from "../../support/workflow-host.ts";
+import { interceptSteps, openTestHost } from "../../support/workflows/workflow-host.ts";
 
 const [url = "", state = "", when = ""] = process.argv.slice(2);
 /** Gives the other runs time to reach their own appends. */

@@ -5,7 +5,7 @@ import { compile, resolvePins } from "../../../shared/workflows/language/index.t
 import { Meter } from "../../../shared/workflows/language/runtime/meter.ts";
 import { Fn } from "../../../shared/workflows/language/runtime/values.ts";
 import { START } from "../../../shared/workflows/language/syntax/tree.ts";
-import { type SeededRandom, seeded } from "../../support/seeded.ts";
+import { type SeededRandom, seeded } from "../../support/random/seeded.ts";
 
 const words = (text: string): string[] => text.split(" ");
 

@@ -5,7 +5,7 @@ import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
 import { until } from "../../support/until.ts";
 import type { SampleProgram } from "./workflow-programs.ts";
-import type { WorkflowSpace } from "../../support/workflow-space.ts";
+import type { WorkflowSpace } from "../../support/workflows/workflow-space.ts";
 
 /** Plays the person, without needing a workflow host. */
 export async function approveWhenAsked({ session }: Pick<WorkflowSpace, "session">, runId: string): Promise<void> {

@@ -48,7 +48,7 @@ COTAL_AUTH_PUBLIC_TLS_KEY: /tls/tls.key
 
 {{- else if eq $name "provisioner" }}
 COTAL_REPLICAS: 3
-# See launcher/daemon-memory.ts.
+# See launcher/processes/daemon-memory.ts.
 MALLOC_MMAP_THRESHOLD_: 131072
 
 {{- else if eq $name "workflow" }}

@@ -41,7 +41,7 @@ const Preparation = z
   .object({
     /** What the setup did, for people. */
     setup: z.array(z.string()),
-    /** What the setup adds to the environment. See `../../../../shared/changes/setup/site.ts`. */
+    /** What the setup adds to the environment. See `shared/changes/setup/site.ts`. */
     variables: z.record(z.string(), z.string()),
     /** Whether the command `setup` creates more than dependencies, so that any tracked file may be its input. */
     builds: z.boolean(),

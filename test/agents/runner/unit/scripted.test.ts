@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
 import { respond } from "../../../../services/manager/runner/scripted/script.ts";
-import { matching } from "../../../support/cli.ts";
+import { matching } from "../../../support/programs/cli.ts";
 
 function startAgent() {
   const child = execa(process.execPath, [runnerProgram("scripted/main")], { reject: false, buffer: { stdout: false } });

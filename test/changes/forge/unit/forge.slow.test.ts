@@ -2,7 +2,7 @@
 import { chmodSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
-import { type Files, commitFiles, createRepository, git, writeFiles } from "../../../support/repository.ts";
+import { type Files, commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
 import { startGitHub } from "../../support/github.ts";
 import { TESTS_SANDBOX } from "../../../agents/support/sandbox.ts";

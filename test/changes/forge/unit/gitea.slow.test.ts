@@ -2,8 +2,8 @@
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { type Gitea, type GiteaUser, PATH_WITH_LFS, TESTS_GITEA, startGitea } from "../../../support/gitea.ts";
-import { commitFiles, createRepository, git, writeFiles } from "../../../support/repository.ts";
+import { type Gitea, type GiteaUser, PATH_WITH_LFS, TESTS_GITEA, startGitea } from "../../../support/changes/gitea.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 });

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { type Files, commitFiles, git, writeFiles } from "../../../support/repository.ts";
+import { type Files, commitFiles, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newWorkspace, shell } from "../../support/workspace-fixture.ts";
 
 afterEach(() => void vi.unstubAllEnvs());

@@ -23,7 +23,7 @@ import {
   installDependencies,
 } from "../../../../services/manager/changes/setup/index.ts";
 import type { Site } from "../../../../shared/changes/setup/site.ts";
-import { type Files, createRepository, git, writeFiles } from "../../../support/repository.ts";
+import { type Files, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 
 /** `ROOT` in a file stands for the directory that holds the checkout and the worktree. */
 function newSite(files: Files, untracked: Files = {}) {

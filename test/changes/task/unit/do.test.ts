@@ -7,8 +7,8 @@ import { chooseAgents } from "../../../../cli/changes/task/agents.ts";
 import { detectTestCommand } from "../../../../cli/changes/setup/detect-tests.ts";
 import { findWorkflows } from "../../../../cli/workflows/run/find-workflows.ts";
 import { createOutput } from "../../../../cli/core/output/output.ts";
-import { runCommand } from "../../../support/cli.ts";
-import { type Files, writeFiles } from "../../../support/repository.ts";
+import { runCommand } from "../../../support/programs/cli.ts";
+import { type Files, writeFiles } from "../../../support/changes/repository.ts";
 import { readAttached } from "../../../../cli/changes/task/attach.ts";
 import { parseAttempts } from "../../../../cli/changes/task/task.ts";
 

@@ -6,7 +6,7 @@ import { commandFiles } from "../../../../shared/agents/files/command-files.ts";
 import { readTeamFile } from "../../../../shared/agents/files/team-file.ts";
 import { identify } from "../../../../shared/daemon/process/process-identity.ts";
 import { MAX_GOAL_BYTES } from "../../../../shared/actions/contract/goal.ts";
-import { commitFiles, createRepository, git, writeFiles } from "../../../support/repository.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newWorkspace, shell } from "../../support/workspace-fixture.ts";
 import { newJobId, openTestWorkspace } from "../../support/workspace.ts";
 

@@ -12,7 +12,7 @@ import { processRunner } from "../../../../services/manager/changes/processes/pr
 import { withSandboxes } from "../../../../services/manager/sandbox/worktree.ts";
 import type { SandboxLimits } from "../../../../shared/agents/sandbox/settings.ts";
 import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
-import { commitFiles, createRepository, git, writeFiles } from "../../../support/repository.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "../../../agents/support/sandbox.ts";
 import { newWorkspace, shell } from "../../support/workspace-fixture.ts";
 import type { TestWorkspace } from "../../support/workspace.ts";

@@ -8,7 +8,7 @@ import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import { beginRetirement, completeRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
 import { beginNextEpoch } from "../../../../shared/identity/server/lifecycle/epoch.ts";
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
-import { type MemoryLedger, crashLoop, memoryLedger } from "../../../support/memory-ledger.ts";
+import { type MemoryLedger, crashLoop, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
 const HEAD = "lifecycle.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice";

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { resolveCapabilities } from "../../../../shared/identity/server/capabilities.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
-import { ECHO, echoHead, headKey, headOf } from "../../../support/heads.ts";
-import { memoryLedger } from "../../../support/memory-ledger.ts";
+import { ECHO, echoHead, headKey, headOf } from "../../../support/identity/heads.ts";
+import { memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const JOB = "com.example.job";

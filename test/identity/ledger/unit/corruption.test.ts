@@ -9,8 +9,8 @@ import { readRow } from "../../../../shared/identity/server/store.ts";
 import { GateRow } from "../../../../shared/identity/rows/ledger.ts";
 import { AUTH_FAMILIES, isPrunable } from "../../../../shared/identity/rows/families.ts";
 import { RECORD_KINDS } from "../../../../shared/endpoints/rows/record-kinds.ts";
-import { type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../../support/authority-dependencies.ts";
+import { type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };

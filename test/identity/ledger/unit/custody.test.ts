@@ -19,7 +19,7 @@ import { takeOver } from "../../../../shared/identity/server/lifecycle/takeover.
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { type NativeServiceUid, ReservationRow, serviceActor } from "../../../../shared/identity/rows/reservations.ts";
 import type { AclRow } from "../../../../shared/identity/rows/ledger.ts";
-import { type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
+import { type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import {
   EVERYTHING,
   OWNER,
@@ -27,7 +27,7 @@ import {
   SYSTEM,
   memoryAuthorityDeps,
   seededBytes,
-} from "../../../support/authority-dependencies.ts";
+} from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const alice = { owner: OWNER, actor: "alice" };

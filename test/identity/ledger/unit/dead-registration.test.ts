@@ -11,8 +11,8 @@ import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { stepEndpointGate } from "../../../../shared/identity/rows/endpoint-gate-machine.ts";
 import { type EndpointGateRow, endpointKey } from "../../../../shared/identity/rows/endpoints.ts";
-import { SimulatedCrash, type MemoryLedger } from "../../../support/memory-ledger.ts";
-import { NOW_MS, OWNER } from "../../../support/authority-dependencies.ts";
+import { SimulatedCrash, type MemoryLedger } from "../../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER } from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 import {
   A,
@@ -27,7 +27,7 @@ import {
   served,
   servingOver,
   halfRegisteredInstance,
-} from "../../../support/registration-dependencies.ts";
+} from "../../../support/identity/registration-dependencies.ts";
 
 const gone: PrincipalConnections = { kind: "none" };
 const live: PrincipalConnections = { kind: "some", count: 1 };

@@ -6,8 +6,8 @@ import { recordDerivedCredential, revokeHandle } from "../../../../shared/identi
 import { beginRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { CredentialRow } from "../../../../shared/identity/rows/ledger.ts";
-import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { OWNER, seededBytes } from "../../../support/authority-dependencies.ts";
+import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";
+import { OWNER, seededBytes } from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 import { stepped } from "../../support/stepped-ledger.ts";
 

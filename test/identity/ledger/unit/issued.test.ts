@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { createBootstrapRecorder } from "../../../../shared/identity/server/credentials/bootstrap.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
-import { matching } from "../../../support/cli.ts";
-import { memoryLedger } from "../../../support/memory-ledger.ts";
+import { matching } from "../../../support/programs/cli.ts";
+import { memoryLedger } from "../../../support/identity/memory-ledger.ts";
 
 const NOW = 1000;
 const one = (uid: string, key: string, more: object = {}) => ({

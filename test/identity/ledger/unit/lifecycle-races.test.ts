@@ -13,9 +13,9 @@ import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import { takeOver } from "../../../../shared/identity/server/lifecycle/takeover.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { CredentialRow, GateRow, HeadRow } from "../../../../shared/identity/rows/ledger.ts";
-import { type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
+import { type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import { stepped, observeWrites } from "../../support/stepped-ledger.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs } from "../../../support/random/seeded.ts";
 
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
 const HEAD = `lifecycle.${alice.owner}.alice`;

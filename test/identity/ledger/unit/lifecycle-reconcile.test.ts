@@ -3,14 +3,14 @@ import { describe, expect, test } from "vitest";
 import { GONE, type Liveness } from "../../../../services/auth/authority/liveness.ts";
 import { createAuthority } from "../../../../services/auth/authority/authority.ts";
 import type { AuthorityDeps } from "../../../../services/auth/authority/dependencies.ts";
-import { type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
+import { type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import {
   EXECUTOR,
   OWNER,
   CHECK_RESULTS,
   SIGN_IN,
   memoryAuthorityDeps,
-} from "../../../support/authority-dependencies.ts";
+} from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const p = { owner: OWNER, actor: "alice" };

@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 import { createAuthority } from "../../../../services/auth/authority/authority.ts";
 import type { AuthorityDeps } from "../../../../services/auth/authority/dependencies.ts";
 import { tryActorRetirement, finishActorRetirement } from "../../../../services/auth/authority/retire.ts";
-import { memoryLedger } from "../../../support/memory-ledger.ts";
-import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../../support/authority-dependencies.ts";
+import { memoryLedger } from "../../../support/identity/memory-ledger.ts";
+import { EVERYTHING, OWNER, SIGN_IN, memoryAuthorityDeps } from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
 import { until } from "../../../support/until.ts";
 

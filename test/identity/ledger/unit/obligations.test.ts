@@ -14,7 +14,7 @@ import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { ObligationRow, obligationKey, obligationMayMove } from "../../../../shared/identity/rows/obligations.ts";
 import { parseRecordKey } from "../../../../shared/endpoints/rows/record-kinds.ts";
-import { type MemoryLedger, crashLoop, memoryLedger } from "../../../support/memory-ledger.ts";
+import { type MemoryLedger, crashLoop, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import { failure } from "../../../support/refusal.ts";
 import { stepped } from "../../support/stepped-ledger.ts";
 

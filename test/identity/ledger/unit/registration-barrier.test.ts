@@ -5,9 +5,9 @@ import { expiryBarrier } from "../../../../shared/identity/server/instances/barr
 import { ErrorCode, RETRY_AFTER } from "../../../../shared/core/contract/errors.ts";
 import { principal } from "../../../../shared/core/contract/principals.ts";
 import type { EndpointCredentialRow } from "../../../../shared/identity/rows/endpoints.ts";
-import { NOW_MS, OWNER } from "../../../support/authority-dependencies.ts";
+import { NOW_MS, OWNER } from "../../../support/identity/authority-dependencies.ts";
 import { failure } from "../../../support/refusal.ts";
-import { ENDPOINT, userKey } from "../../../support/registration-dependencies.ts";
+import { ENDPOINT, userKey } from "../../../support/identity/registration-dependencies.ts";
 
 const instanceId = "i".repeat(26);
 const holder = principal(OWNER, `svc_${instanceId}`);

@@ -1,7 +1,7 @@
 /** Ledger operations for endpoint instances (§13.1): ownership, crashes at every write, keys and strict rows. */
 import { describe, expect, test } from "vitest";
-import { OWNER, STRANGER } from "../../../support/authority-dependencies.ts";
-import { SimulatedCrash, type MemoryLedger, crashLoop, memoryLedger } from "../../../support/memory-ledger.ts";
+import { OWNER, STRANGER } from "../../../support/identity/authority-dependencies.ts";
+import { SimulatedCrash, type MemoryLedger, crashLoop, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import { failure } from "../../../support/refusal.ts";
 import {
   A,
@@ -20,7 +20,7 @@ import {
   registered,
   served,
   servingOver,
-} from "../../../support/registration-dependencies.ts";
+} from "../../../support/identity/registration-dependencies.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import type { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { LIFECYCLE_UID } from "../../../../shared/core/contract/grammar.ts";

@@ -6,8 +6,8 @@ import { registrationLedger } from "../../../../shared/identity/server/instances
 import { RETRY_AFTER } from "../../../../shared/core/contract/errors.ts";
 import { ledgerKey } from "../../../../shared/identity/rows/ledger.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
-import { memoryLedger } from "../../../support/memory-ledger.ts";
-import { NOW_MS, OWNER, memoryAuthorityDeps } from "../../../support/authority-dependencies.ts";
+import { memoryLedger } from "../../../support/identity/memory-ledger.ts";
+import { NOW_MS, OWNER, memoryAuthorityDeps } from "../../../support/identity/authority-dependencies.ts";
 
 const name = { endpoint: "com.example.clock", owner: OWNER };
 const host = { owner: OWNER, actor: "clock", uid: "h".repeat(26) };

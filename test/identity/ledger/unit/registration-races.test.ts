@@ -8,8 +8,13 @@ import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../../shared/identity/rows/endpoints.ts";
 import { gateMayMove } from "../../../../shared/identity/rows/gate-machine.ts";
-import { type Death, SimulatedCrash, type MemoryLedger, memoryLedger } from "../../../support/memory-ledger.ts";
-import { OWNER } from "../../../support/authority-dependencies.ts";
+import {
+  type Death,
+  SimulatedCrash,
+  type MemoryLedger,
+  memoryLedger,
+} from "../../../support/identity/memory-ledger.ts";
+import { OWNER } from "../../../support/identity/authority-dependencies.ts";
 import {
   A,
   B,
@@ -25,9 +30,9 @@ import {
   servingOver,
   halfRegisteredInstance,
   userKey,
-} from "../../../support/registration-dependencies.ts";
+} from "../../../support/identity/registration-dependencies.ts";
 import { stepped, observeWrites } from "../../support/stepped-ledger.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs } from "../../../support/random/seeded.ts";
 
 type Outcome = { readonly key: string; readonly epoch: number } | { readonly code: string };
 

@@ -5,7 +5,7 @@ import { recordRootCredential } from "../../../../shared/identity/server/credent
 import { beginRetirement, completeRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
 import { revokeFamily } from "../../../../shared/identity/server/credentials/family.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
-import { type Death, type MemoryLedger, crashLoop, memoryLedger } from "../../../support/memory-ledger.ts";
+import { type Death, type MemoryLedger, crashLoop, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import { failure } from "../../../support/refusal.ts";
 
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };

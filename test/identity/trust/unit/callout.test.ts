@@ -17,7 +17,7 @@ import { keyFromSeed, newKey } from "../../../../shared/core/keys/keys.ts";
 import { type Claims, signedJwt } from "../../../../shared/core/keys/nats-jwt.ts";
 import { SENTINEL_LIFE_SECONDS, sentinelUser } from "../../../../shared/identity/keys/sentinel.ts";
 import { newCurveKey } from "../../../../shared/core/keys/xkey.ts";
-import { nearMiss, nearMissText } from "../../../support/near-miss.ts";
+import { nearMiss, nearMissText } from "../../../support/random/near-miss.ts";
 import { refusal } from "../../../support/refusal.ts";
 
 const NOW = 1_800_000_000;

@@ -14,7 +14,7 @@ import type { Account } from "../../../../shared/core/contract/permission-row.ts
 import { formatCreds, parseCreds, readCredsFile } from "../../../../shared/identity/keys/creds.ts";
 import { type MintRequest, mintUser } from "../../../../shared/profiles/jwt.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
-import { expectTotal, nearMiss, nearMissText } from "../../../support/near-miss.ts";
+import { expectTotal, nearMiss, nearMissText } from "../../../support/random/near-miss.ts";
 import { refusal } from "../../../support/refusal.ts";
 import { readUserJwt, MAX_JWT_BYTES } from "../../../../shared/identity/keys/user-jwt.ts";
 

@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { keyFromSeed, newKey, verifyNative } from "../../../../shared/core/keys/keys.ts";
 import { ownerToken, staticOwner, systemOwner } from "../../../../shared/identity/keys/owner.ts";
 import { refusal } from "../../../support/refusal.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs } from "../../../support/random/seeded.ts";
 
 /** Made by another implementation of HMAC and base32, over 32 zero bytes. */
 const OWNER_VECTORS = { alice: "u_o2mdd3mvwra5c2ynce3v62ci7b", acme: "u_obm2hj262pyz53wkzw2nk3vlzi" };

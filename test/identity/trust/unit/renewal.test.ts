@@ -11,7 +11,7 @@ import { readCredsFile } from "../../../../shared/identity/keys/creds.ts";
 import { DeliveryFile } from "../../../../shared/identity/keys/delivery-folder.ts";
 import { trustPaths } from "../../../../shared/identity/keys/folder.ts";
 import { LIFETIME_LIMIT, limitLifetime } from "../../../../shared/core/keys/lifetimes.ts";
-import { sourceFile } from "../../../support/programs.ts";
+import { sourceFile } from "../../../support/programs/programs.ts";
 
 const NOW = 1_700_000_000;
 const FILES = [

@@ -5,14 +5,14 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { sweepState } from "../../../../launcher/state-folder.ts";
+import { sweepState } from "../../../../launcher/state/state-folder.ts";
 import { sweepTrust } from "../../../../services/trust/sweep.ts";
 
 // A generous timeout for real processes on slow machines.
 vi.setConfig({ testTimeout: 60_000 });
 
 const PROGRAM = join(import.meta.dirname, "../../../../services/trust/main.ts");
-const DYING = join(import.meta.dirname, "../../../support/dying-writes.ts");
+const DYING = join(import.meta.dirname, "../../../support/faults/dying-writes.ts");
 const TMP = ".0123456789ab.tmp";
 
 function folder(): string {

@@ -26,8 +26,8 @@ import {
 } from "../../../../shared/messaging/contract/anycast.ts";
 import { readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import { type MemoryAnycast, type Step, memoryAnycast } from "../../support/memory-anycast.ts";
-import { SimulatedCrash } from "../../../support/memory-ledger.ts";
-import { seeded } from "../../../support/seeded.ts";
+import { SimulatedCrash } from "../../../support/identity/memory-ledger.ts";
+import { seeded } from "../../../support/random/seeded.ts";
 
 const OWNER = `u_${"a".repeat(26)}`;
 const ALICE = `${OWNER}.alice`;

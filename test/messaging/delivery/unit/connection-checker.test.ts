@@ -18,7 +18,7 @@ import { SETTLE_MS } from "../../../../shared/core/broker/cluster/principal-conn
 import { MAX_LOGIN_SECONDS } from "../../../../shared/profiles/size-limits.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { failure } from "../../../support/refusal.ts";
-import { OWNER } from "../../../support/authority-dependencies.ts";
+import { OWNER } from "../../../support/identity/authority-dependencies.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
 const bob = { owner: OWNER, actor: "bob" };

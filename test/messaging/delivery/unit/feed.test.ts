@@ -13,7 +13,7 @@ import type { ServerReply, Gather } from "../../../../shared/core/broker/cluster
 import { gitTree } from "../../../../scripts/check/tree.ts";
 import { matches } from "../../../../shared/core/contract/channels.ts";
 import { subscribedChannelParser, feedEntry, feedRow } from "../../../../shared/messaging/contract/membership-feed.ts";
-import { OWNER } from "../../../support/authority-dependencies.ts";
+import { OWNER } from "../../../support/identity/authority-dependencies.ts";
 
 type Client = { readonly cid: number; readonly name?: string; readonly subjects: readonly string[] };
 type Server = { readonly id: string; clients: readonly Client[]; isSilent?: boolean };

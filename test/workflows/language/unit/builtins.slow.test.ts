@@ -13,7 +13,7 @@ import {
 import { Halt } from "../../../../shared/workflows/language/runtime/meter.ts";
 import { invoke } from "../../../../shared/workflows/language/runtime/operators.ts";
 import { Fn, Instance, ProgramError } from "../../../../shared/workflows/language/runtime/values.ts";
-import { TEST_SEED, runs, seeded } from "../../../support/seeded.ts";
+import { TEST_SEED, runs, seeded } from "../../../support/random/seeded.ts";
 import {
   BUILTIN_TABLE,
   newBranch,

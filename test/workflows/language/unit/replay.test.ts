@@ -11,7 +11,7 @@ import {
 } from "../../../../shared/workflows/language/index.ts";
 import { STEP_SIGNATURES } from "../../../../shared/workflows/language/library/signatures.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
-import { type SeededRandom, TEST_SEED, runs, seeded } from "../../../support/seeded.ts";
+import { type SeededRandom, TEST_SEED, runs, seeded } from "../../../support/random/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
 import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { compile } from "../../../../shared/workflows/language/index.ts";
 import { nextMacrotask } from "../../../../shared/workflows/language/runtime/eventual.ts";
 import { assertPatternsMatchNode } from "../../support/regexp-differential.ts";
-import { TEST_SEED, runs } from "../../../support/seeded.ts";
+import { TEST_SEED, runs } from "../../../support/random/seeded.ts";
 import { assertSameAsNode } from "../../support/workflow-differential.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 

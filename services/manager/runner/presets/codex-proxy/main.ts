@@ -1,4 +1,4 @@
-/** Runs Codex for its ACP adapter, and changes the adapter's requests as `../../../../../shared/agents/programs/presets/codex.ts` explains. */
+/** Runs Codex for its ACP adapter, and changes the adapter's requests as `shared/agents/programs/presets/codex.ts` explains. */
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";

@@ -1,0 +1,42 @@
+/** Builds the environment of child processes. Secrets are passed as file paths, never as values. */
+import { timingsEnv } from "../../shared/core/async/timings.ts";
+import { LIFETIME_LIMIT } from "../../shared/core/keys/lifetimes.ts";
+import { assetPath } from "../program-path.ts";
+
+const CACHE = assetPath("node_modules/.cache/cotal");
+
+/**
+ * Returns the directory for Node's compile cache, which halves a child's start-up time. It is beside the code so that
+ * only the code's owner can write to it. If it is not writable, Node runs without a cache.
+ */
+export function compileCache(): string {
+  return process.env["NODE_COMPILE_CACHE"] ?? CACHE;
+}
+
+/** With the value `off`, desktop notifications are shown only for spaces that have turned them on. */
+export const DESKTOP_VARIABLE = "COTAL_NOTIFY_DESKTOP";
+
+const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
+
+/**
+ * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, the
+ * choice of desktop notifications, and the settings for clients that send too many requests.
+ */
+const isInherited = (name: string): boolean =>
+  name === LIFETIME_LIMIT.variable ||
+  name === DESKTOP_VARIABLE ||
+  FLOOD_SETTING.test(name) ||
+  (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
+
+/** Returns the inherited part of this process's environment, plus `overrides`. */
+export function childEnv(overrides: Readonly<Record<string, string>> = {}): Record<string, string> {
+  const inherited = Object.entries(process.env).filter(
+    (entry): entry is [string, string] => entry[1] !== undefined && isInherited(entry[0]),
+  );
+  return {
+    ...Object.fromEntries(inherited),
+    NODE_COMPILE_CACHE: compileCache(),
+    ...timingsEnv(process.env),
+    ...overrides,
+  };
+}

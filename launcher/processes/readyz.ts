@@ -1,0 +1,47 @@
+/** Queries a local daemon's `/readyz` route. */
+import { get } from "node:http";
+import { z } from "zod";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { isUnregistered } from "../../shared/daemon/registration-check.ts";
+import { LOOPBACK } from "../state/state-folder.ts";
+
+const Readyz = z.looseObject({
+  checks: z.array(z.looseObject({ name: z.string(), ok: z.boolean(), detail: z.string(), next: z.string() })),
+});
+export type HealthCheck = z.infer<typeof Readyz>["checks"][number];
+
+const TIMEOUT_MS = 2000;
+const MAX_BODY = 1024 * 1024;
+
+/** Returns `undefined` if the daemon gives no valid response. */
+export async function healthChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
+  const text = await fetchReadyz(port);
+  const parsed = Readyz.safeParse(text === undefined ? undefined : parseJson(text));
+  return parsed.data?.checks;
+}
+
+export async function failingChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
+  return (await healthChecks(port))?.filter(({ ok }) => !ok);
+}
+
+/** Whether the daemon has opened the space and registered there. It has no checks for a space that it has not found. */
+export async function servesSpace(port: number, space: string): Promise<boolean> {
+  const checks = (await healthChecks(port)) ?? [];
+  return checks.some(({ name, ok }) => ok && name === `loop:space:${space}`) && !isUnregistered(checks, space);
+}
+
+function fetchReadyz(port: number): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const request = get({ host: LOOPBACK, port, path: "/readyz", timeout: TIMEOUT_MS }, (response) => {
+      let text = "";
+      response.setEncoding("utf8");
+      response.on("data", (chunk: string) => {
+        text = (text + chunk).slice(0, MAX_BODY);
+      });
+      response.once("end", () => resolve(text));
+      response.once("error", () => resolve(undefined));
+    });
+    request.once("timeout", () => request.destroy());
+    request.once("error", () => resolve(undefined));
+  });
+}

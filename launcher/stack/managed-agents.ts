@@ -1,0 +1,72 @@
+/** What the launcher does for managed agents: configures the manager, and stops agents that the manager could not. */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { readIfThere } from "../../shared/core/files.ts";
+import { killLeftovers } from "../../services/manager/runner/descendants.ts";
+import { ProcessIdentity, terminateProcess } from "../../shared/daemon/process/process-identity.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { knownSpaces, launcherPaths } from "../state/state-folder.ts";
+
+/** The launcher drops all other `COTAL_MANAGER_*` variables. */
+const USER_SETTINGS = [
+  "COTAL_MANAGER_CAPACITY",
+  "COTAL_MANAGER_EXECUTION",
+  "COTAL_MANAGER_WORKSPACE",
+  "COTAL_MANAGER_WORKTREES",
+  "COTAL_MANAGER_PERSONAS",
+  "COTAL_MANAGER_REPOSITORY",
+  "COTAL_MANAGER_BRANCH",
+  "COTAL_MANAGER_FORGE",
+  "COTAL_MANAGER_FORGE_URL",
+  "COTAL_MANAGER_FORGE_TOKEN_FILE",
+  "COTAL_MANAGER_FORGE_CA_FILE",
+  "COTAL_MANAGER_FORGE_POLL_MS",
+];
+const GRACE_MS = 3000;
+
+export function userManagerSettings(): Record<string, string> {
+  return Object.fromEntries(USER_SETTINGS.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])));
+}
+
+/** `state` is the state directory. The manager replaces `{space}` in these paths with each space's name. */
+export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
+  return {
+    COTAL_MANAGER_DATA: launcherPaths(state).managed("{space}"),
+    COTAL_MANAGER_EXCHANGE: launcherPaths(state).exchangeFile("{space}"),
+    COTAL_MANAGER_WORKSPACE: process.cwd(),
+    ...(process.env["COTAL_MANAGER_WORKSPACE"]
+      ? {}
+      : { COTAL_MANAGER_PROJECT: launcherPaths(state).project("{space}") }),
+    ...userManagerSettings(),
+    ...(personas === undefined ? {} : { COTAL_MANAGER_PERSONAS: personas }),
+  };
+}
+
+const StoredAgent = z.object({ name: z.string(), cwd: z.string(), spawnedAt: z.number() });
+
+/** Lists the agents that this state directory's manager runs, or will run at its next start, newest first. */
+export function storedAgents(state: string, space: string): z.infer<typeof StoredAgent>[] {
+  return agentDirectories(state, space)
+    .flatMap(
+      (directory) => StoredAgent.safeParse(parseJson(readIfThere(join(directory, "agent.json")) ?? "")).data ?? [],
+    )
+    .toSorted((a, b) => b.spawnedAt - a.spawnedAt);
+}
+
+function agentDirectories(state: string, space: string): string[] {
+  const agents = join(launcherPaths(state).managed(space), "agents");
+  return existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : [];
+}
+
+/** Stops the agents' processes, which outlive a killed manager. The manager restarts the agents at its next start. */
+export async function stopRemainingAgents(state: string): Promise<void> {
+  const directories = knownSpaces(state).flatMap((space) => agentDirectories(state, space));
+  await Promise.all(
+    directories.map(async (directory) => {
+      const runner = ProcessIdentity.safeParse(parseJson(readIfThere(join(directory, "runner.json")) ?? "")).data;
+      if (runner !== undefined) await terminateProcess(runner, GRACE_MS);
+      await killLeftovers(directory);
+    }),
+  );
+}

@@ -1,0 +1,75 @@
+/**
+ * `run/plane.json` in the state directory: the address and processes of the running broker and daemons (the stack).
+ *
+ * Only the launcher writes it, atomically, after each change. It can outlive a crash, so readers must check that the
+ * processes are alive.
+ */
+import { rmSync } from "node:fs";
+import { z } from "zod";
+import { readIfThere } from "../../shared/core/files.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { writePrivate } from "../../shared/identity/keys/folder.ts";
+import { ProcessIdentity, isAlive } from "../../shared/daemon/process/process-identity.ts";
+import { ManagerStart } from "./manager-start.ts";
+import { launcherPaths } from "../state/state-folder.ts";
+
+export const ChildRecord = z.looseObject({
+  name: z.string(),
+  process: ProcessIdentity,
+  /** The port that serves `/readyz`, once the child is listening. */
+  health: z.number().int().optional(),
+  restarts: z.number().int(),
+});
+export type ChildRecord = z.infer<typeof ChildRecord>;
+
+export const StackRecord = z.looseObject({
+  v: z.literal(1),
+  phase: z.enum(["starting", "ready", "stopping"]),
+  launcher: ProcessIdentity,
+  /** The broker's URL. */
+  server: z.string(),
+  port: z.number().int(),
+  auth: AuthMode,
+  space: z.string(),
+  brokerVersion: z.string(),
+  startedAt: z.string(),
+  /** The daemons that should be running. Missing if written by a version that had no optional daemons. */
+  daemons: z.array(z.string()).optional(),
+  /** The daemons that start when a command needs them (`standby.ts`). They then move to `daemons`. */
+  standby: z.array(z.string()).optional(),
+  /** Missing if no manager runs, or if written by a version that had no projects. */
+  manager: ManagerStart.optional(),
+  children: z.array(ChildRecord),
+});
+export type StackRecord = z.infer<typeof StackRecord>;
+
+/** Returns `undefined` if the record is missing or corrupt. */
+export function readStackRecord(state: string): StackRecord | undefined {
+  const text = readIfThere(launcherPaths(state).record);
+  const parsed = text === undefined ? undefined : StackRecord.safeParse(parseJson(text));
+  return parsed?.success === true ? parsed.data : undefined;
+}
+
+export function writeStackRecord(state: string, record: StackRecord): void {
+  writePrivate(launcherPaths(state).record, JSON.stringify(record));
+}
+
+export function removeStackRecord(state: string): void {
+  rmSync(launcherPaths(state).record, { force: true });
+}
+
+/** Returns the record only if its launcher is running. */
+export function runningStack(state: string): StackRecord | undefined {
+  const record = readStackRecord(state);
+  return record !== undefined && isAlive(record.launcher) ? record : undefined;
+}
+
+/** Whether an earlier version started the manager, which then has one workspace for all spaces. */
+export function predatesProjects({ manager, daemons }: StackRecord): boolean {
+  return manager === undefined && daemons?.includes("manager") === true;
+}
+
+export function liveChildren(record: StackRecord): ChildRecord[] {
+  return record.children.filter((child) => isAlive(child.process));
+}

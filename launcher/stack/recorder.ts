@@ -1,0 +1,75 @@
+/**
+ * Keeps the launcher's record of its processes (`record.ts`) up to date as children start and exit.
+ *
+ * A child is recorded as soon as it has a PID, so it can be found if the launcher is killed. `end` stops all writes.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { type StackRecord, removeStackRecord, writeStackRecord } from "./record.ts";
+import type { Supervised } from "../processes/supervisor.ts";
+
+export type Recorder = {
+  readonly begin: (record: StackRecord) => void;
+  readonly phase: (phase: StackRecord["phase"]) => void;
+  /** Moves the daemons on standby to those that should be running. */
+  readonly endStandby: () => void;
+  /** Sets a child's health port, or clears it while the child restarts. */
+  readonly health: (child: string, port: number | undefined) => void;
+  readonly healthPort: (child: string) => number | undefined;
+  readonly write: () => void;
+  /** Removes the record. */
+  readonly end: () => void;
+};
+
+export function createRecorder(state: string, supervised: readonly Supervised[]): Recorder {
+  let record: StackRecord | undefined;
+  let written: StackRecord | undefined;
+  const ports = new Map<string, number>();
+  const children = (): StackRecord["children"] =>
+    supervised.flatMap(({ name, child, restarts }) => {
+      const running = child();
+      const health = ports.get(name);
+      if (running === undefined) return [];
+      return [
+        {
+          name,
+          process: running.identity,
+          restarts: restarts(),
+          ...(health === undefined ? {} : { health }),
+        },
+      ];
+    });
+  const write = (): void => {
+    if (record === undefined) return;
+    const next = { ...record, children: children() };
+    // Each write waits for the disk.
+    if (!isDeepStrictEqual(next, written)) writeStackRecord(state, next);
+    written = next;
+  };
+  return {
+    begin: (initial) => {
+      record = initial;
+      write();
+    },
+    phase: (phase) => {
+      if (record !== undefined) record = { ...record, phase };
+      write();
+    },
+    endStandby: () => {
+      if (record === undefined) return;
+      const { standby = [], daemons = [], ...rest } = record;
+      record = { ...rest, daemons: [...daemons, ...standby] };
+      write();
+    },
+    health: (child, port) => {
+      if (port === undefined) ports.delete(child);
+      else ports.set(child, port);
+      write();
+    },
+    healthPort: (child) => ports.get(child),
+    write,
+    end: () => {
+      record = undefined;
+      removeStackRecord(state);
+    },
+  };
+}

@@ -1,0 +1,161 @@
+/**
+ * Gives each project its own space, and records that in the state directory.
+ *
+ * Invariants
+ * 1. A record is written before its space's keys, so the manager never opens the space in another directory.
+ * 2. While the services run, records are only created, and the first writer wins. Only the launcher changes a record's
+ *    directory, before it starts the manager.
+ * 3. Every process tries a project's possible names in the same order, so concurrent commands choose the same space.
+ */
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { basename } from "node:path";
+import { type ProjectRecord, readProjectRecord } from "../../shared/agents/files/project-record.ts";
+import { SPACE_TOKEN } from "../../shared/core/contract/grammar.ts";
+import { createPrivate, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { caseVariant } from "../../shared/identity/keys/space-case.ts";
+import { storedAgents } from "../stack/managed-agents.ts";
+import { findProject, realPath, searchPath } from "./project.ts";
+import { DEFAULT_SPACE, knownSpaces, launcherPaths } from "./state-folder.ts";
+
+export type ProjectSpace = { readonly space: string; readonly record: ProjectRecord };
+
+/** Leaves room for a number within a space name's 32 characters. */
+const MAX_NAME_LENGTH = 24;
+
+export function projectOf(state: string, space: string): ProjectRecord | undefined {
+  return readProjectRecord(launcherPaths(state).project(space));
+}
+
+export function projectSpaces(state: string): ProjectSpace[] {
+  return entriesOf(trustPaths(state).spaces).flatMap((space) => {
+    const record = SPACE_TOKEN.test(space) ? projectOf(state, space) : undefined;
+    return record === undefined ? [] : [{ space, record }];
+  });
+}
+
+/** Returns the default space of the project that contains `directory`, if it has one. The project may have moved. */
+export function spaceOfDirectory(state: string, directory: string): ProjectSpace | undefined {
+  const defaults = projectSpaces(state).filter(({ record }) => record.isDefault);
+  if (defaults.length === 0) return undefined;
+  const project = findProject(directory);
+  // A recorded directory needs no marker, but does not include the projects below it.
+  for (const folder of searchPath(directory)) {
+    const found =
+      defaults.find(({ record }) => record.directory === folder) ??
+      defaults.find(({ record }) => hasMovedTo(record, folder));
+    if (found !== undefined || folder === project) return found;
+  }
+  return undefined;
+}
+
+/** Records a default space for a project that has none, and returns it. The space may not exist yet. */
+export function claimSpace(state: string, project: string, fields: Partial<ProjectRecord> = {}): string {
+  const name = spaceNameFor(project);
+  const existing = projectSpaces(state).find(
+    ({ space, record }) => record.directory === project && isNamedAfter(space, project),
+  );
+  for (let attempt = 0; ; attempt++) {
+    const space = existing?.space ?? [DEFAULT_SPACE, name][attempt] ?? `${name}-${attempt}`;
+    if (caseVariant(state, space) !== undefined) continue;
+    // Check this before reading the record, which another command may be about to write.
+    const isInUse = space === DEFAULT_SPACE ? knownSpaces(state).includes(space) : hasOtherFiles(state, space);
+    if (!isInUse) recordProject(state, space, project, { isDefault: true, ...fields });
+    const record = projectOf(state, space);
+    if (record?.directory !== project) continue;
+    if (!record.isDefault) updateProject(state, space, { ...record, isDefault: true });
+    return space;
+  }
+}
+
+/** Does nothing if the space already has a project. */
+export function recordProject(state: string, space: string, project: string, fields: Partial<ProjectRecord>): void {
+  createPrivate(launcherPaths(state).project(space), () => JSON.stringify({ ...newRecord(project), ...fields }));
+}
+
+export function updateProject(state: string, space: string, record: ProjectRecord): void {
+  writePrivate(launcherPaths(state).project(space), JSON.stringify(record));
+}
+
+/**
+ * Chooses the space for a launcher that was started in `directory`, and gives every space a project. Call it while
+ * holding the launcher lock and before starting the manager.
+ */
+export function assignProjects(state: string, directory: string, requested: string | undefined): string {
+  const project = findProject(directory);
+  const own = spaceOfDirectory(state, directory);
+  const here =
+    project ?? (own !== undefined && existsSync(own.record.directory) ? own.record.directory : realPath(directory));
+  if (own !== undefined && !existsSync(own.record.directory)) {
+    const moved = searchPath(directory).find((folder) => hasMovedTo(own.record, folder)) ?? here;
+    updateProject(state, own.space, { ...own.record, directory: moved });
+  }
+  const assign = (space: string, target: string, mayBeDefault: boolean): void => {
+    const isDefault = (mayBeDefault || isNamedAfter(space, target)) && !hasDefaultSpace(state, target);
+    updateProject(state, space, { ...newRecord(target), isDefault });
+  };
+  if (requested !== undefined && project !== undefined) {
+    const record = projectOf(state, requested);
+    if (record !== undefined && (!record.isDefault || !existsSync(record.directory))) {
+      assign(requested, project, record.isDefault);
+    }
+  }
+  const started = requested ?? (project === undefined ? (own?.space ?? DEFAULT_SPACE) : undefined);
+  const spaces = [...knownSpaces(state), ...(started === undefined ? [] : [started])];
+  for (const space of new Set([...spaces.filter((name) => name === DEFAULT_SPACE), ...spaces])) {
+    if (projectOf(state, space) === undefined)
+      assign(space, earlierProject(state, space, here), space === DEFAULT_SPACE);
+  }
+  return started ?? spaceOfDirectory(state, here)?.space ?? claimSpace(state, here);
+}
+
+/** Gives a space that is about to be restored back to the project that contains `directory`, if it is named after it. */
+export function recordRestoredSpace(state: string, space: string, directory: string): void {
+  const project = findProject(directory);
+  if (project === undefined || !isNamedAfter(space, project) || knownSpaces(state).includes(space)) return;
+  recordProject(state, space, project, { isDefault: !hasDefaultSpace(state, project) });
+}
+
+function hasDefaultSpace(state: string, project: string): boolean {
+  return projectSpaces(state).some(({ record }) => record.isDefault && record.directory === project);
+}
+
+function isNamedAfter(space: string, project: string): boolean {
+  return [space, space.replace(/-\d+$/, "")].includes(spaceNameFor(project));
+}
+
+/** A space from an earlier version, or from a backup, has no record. It stays with the project of its agents, if any. */
+function earlierProject(state: string, space: string, here: string): string {
+  const projects = storedAgents(state, space).flatMap(({ cwd }) => (existsSync(cwd) && findProject(cwd)) || []);
+  return projects.includes(here) ? here : (projects[0] ?? here);
+}
+
+function newRecord(directory: string): ProjectRecord {
+  return { v: 1, directory, isDefault: false, id: directoryId(directory) };
+}
+
+function hasMovedTo({ directory, id }: ProjectRecord, folder: string): boolean {
+  return id !== undefined && id === directoryId(folder) && !existsSync(directory);
+}
+
+/** An inode number alone is not enough, because a new directory can get that of a deleted one. */
+function directoryId(directory: string): string | undefined {
+  const stats = existsSync(directory) ? statSync(directory, { bigint: true }) : undefined;
+  return stats === undefined || stats.birthtimeNs === 0n ? undefined : `${stats.ino}-${stats.birthtimeNs}`;
+}
+
+/** In lower case, because the name is also a directory's name, and some file systems ignore case. */
+function spaceNameFor(project: string): string {
+  const letters = basename(project).normalize("NFKD").replaceAll(/\p{M}/gu, "").toLowerCase();
+  const words = letters.match(/[a-z0-9]+/g) ?? ["project"];
+  return words.join("-").slice(0, MAX_NAME_LENGTH).replace(/-$/, "");
+}
+
+/** Whether the name belongs to a space, which may also be a remote one that the user has signed in to. */
+function hasOtherFiles(state: string, space: string): boolean {
+  const record = basename(launcherPaths(state).project(space));
+  return entriesOf(trustPaths(state).space(space)).some((entry) => !entry.startsWith(record));
+}
+
+function entriesOf(folder: string): string[] {
+  return existsSync(folder) ? readdirSync(folder).toSorted() : [];
+}

@@ -1,0 +1,19 @@
+/** Runs before every test file. */
+import "./resolve-source.ts";
+import { flushCompileCache } from "node:module";
+import fc from "fast-check";
+import { beforeAll } from "vitest";
+import { TEST_SEED } from "../random/seeded.ts";
+
+fc.configureGlobal({ seed: TEST_SEED });
+
+// Node would write the cache only at exit, so on a fresh clone every worker would strip the types of every file.
+beforeAll(() => flushCompileCache());
+
+// Without a display, no space that a test starts shows desktop notifications.
+for (const name of ["DISPLAY", "WAYLAND_DISPLAY"]) Reflect.deleteProperty(process.env, name);
+
+// The developer's own settings must not redirect a test to another broker or change its output.
+for (const name of Object.keys(process.env)) {
+  if (/^(?:COTAL_(?!TEST_|UNSAFE_TEST_|\w+_IMAGE$)|FORCE_COLOR$)/.test(name)) Reflect.deleteProperty(process.env, name);
+}

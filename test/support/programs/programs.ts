@@ -1,0 +1,22 @@
+/** Locates and runs Cotal's programs. */
+import { join } from "node:path";
+import { execa } from "execa";
+
+const ROOT = join(import.meta.dirname, "..", "..", "..");
+
+/** Names the directory that global-setup.ts built the programs into. */
+export const BUILD_DIRECTORY = "COTAL_TEST_BUILD";
+
+export const sourceFile = (name: string): string => join(ROOT, `${name}.ts`);
+
+/** Returns the file of a program such as `cli/main`: the bundle under Vitest, and the source in benchmarks. */
+export function programFile(name: string): string {
+  const build = process.env[BUILD_DIRECTORY];
+  return build === undefined ? sourceFile(name) : join(build, `${name}.js`);
+}
+
+/** Runs a command of the trust program and returns its output. Throws, with the output, if it fails. */
+export async function runTrust(state: string, command: string, args: readonly string[]): Promise<string> {
+  const argv = [programFile("services/trust/main"), command, "--state", state, ...args];
+  return (await execa(process.execPath, argv, { stdin: "ignore" })).stdout;
+}

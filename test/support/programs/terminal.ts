@@ -1,0 +1,46 @@
+/** Runs a program in a real pseudo-terminal. */
+import { stripVTControlCharacters } from "node:util";
+import { type IPtyForkOptions, spawn } from "@lydell/node-pty";
+import { printed } from "../harness/printed.ts";
+import { until } from "../until.ts";
+
+export type Terminal = ReturnType<typeof startTerminal>;
+
+export function startTerminal([file = "", ...args]: readonly string[], options: IPtyForkOptions, timeoutMs = 60_000) {
+  const pty = spawn(file, args, { name: "xterm-256color", cols: 120, ...options });
+  let raw = "";
+  let position = 0;
+  let exit: { exitCode: number; signal?: number } | undefined;
+  pty.onData((data) => {
+    raw += data;
+    printed("cli", data);
+  });
+  pty.onExit((result) => (exit = result));
+  const screen = (): string => stripVTControlCharacters(raw).replaceAll("\r", "");
+  /** Waits for text after what the last call found, and returns the output up to its end. */
+  const next = async (text: string): Promise<string> => {
+    await until(`the terminal shows ${text}`, () => screen().includes(text, position) || screen(), timeoutMs);
+    const from = position;
+    position = screen().indexOf(text, position) + text.length;
+    return screen().slice(from, position);
+  };
+  return {
+    screen,
+    /** The output with its colour codes. */
+    raw: () => raw,
+    next,
+    type: (keys: string) => pty.write(keys),
+    /** Waits for the next question of a run, presses the key, and returns what was shown. */
+    answer: async (key: string): Promise<string> => {
+      const shown = await next("[l] later: ");
+      pty.write(key);
+      return shown;
+    },
+    /** As in a shell, a signal gives 128 plus its number. */
+    exitCode: async (): Promise<number | undefined> => {
+      await until("the program exits", () => exit !== undefined || screen(), timeoutMs);
+      return exit?.signal ? 128 + exit.signal : exit?.exitCode;
+    },
+    kill: () => void (exit ?? pty.kill("SIGKILL")),
+  };
+}

@@ -1,0 +1,64 @@
+/** Runs a daemon as a child process and records its log. */
+import { execa } from "execa";
+import { printed } from "../harness/printed.ts";
+import { programFile, sourceFile } from "../programs/programs.ts";
+
+const MAX_LOG_CHUNKS = 5000;
+
+export type DaemonProcess = {
+  /** Resolves when the daemon is serving. Rejects with its log if it exits first. */
+  readonly ready: Promise<void>;
+  readonly pid: number;
+  readonly log: () => string;
+  readonly isRunning: () => boolean;
+  /** Sends the signal (SIGKILL by default) and waits for the process to exit. */
+  readonly kill: (signal?: NodeJS.Signals) => Promise<void>;
+  /** Stops it cleanly, even if it is frozen. */
+  readonly stop: () => Promise<void>;
+};
+
+/** Starts `services/<name>`. Pass the same `chunks` again to continue one log across restarts. */
+export function spawnDaemon(name: string, env: Readonly<Record<string, string>>, chunks: string[] = []): DaemonProcess {
+  // A preloaded module cannot patch a library that has been bundled.
+  const locate = env["NODE_OPTIONS"] ? sourceFile : programFile;
+  const child = execa(process.execPath, [locate(`services/${name}/main`)], {
+    env: { COTAL_PARENT_IPC: "true", ...env },
+    stdin: "ignore",
+    ipc: true,
+    serialization: "json",
+    buffer: false,
+    reject: false,
+    forceKillAfterDelay: false,
+  });
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on("data", (chunk: Buffer) => {
+      printed(name, chunk.toString());
+      if (chunks.push(chunk.toString()) > MAX_LOG_CHUNKS) chunks.shift();
+    });
+  }
+  const log = (): string => chunks.join("");
+  const ready = new Promise<void>((resolve, reject) => {
+    child.on("message", (message: { kind?: string }) => {
+      if (message.kind === "ready") resolve();
+    });
+    void child.then(({ exitCode, signal }) =>
+      reject(new Error(`${name} exited with ${exitCode ?? signal}:\n${log()}`)),
+    );
+  });
+  ready.catch(() => undefined);
+  return {
+    ready,
+    pid: child.pid ?? 0,
+    log,
+    isRunning: () => child.exitCode === null && child.signalCode === null,
+    kill: async (signal = "SIGKILL") => {
+      child.kill(signal);
+      await child;
+    },
+    stop: async () => {
+      child.kill("SIGCONT");
+      child.kill("SIGTERM");
+      await child;
+    },
+  };
+}
