@@ -21,6 +21,7 @@ const FEATURES = [
   "spaces",
   "user-services",
   "delegation",
+  "changes",
   "agents",
   "workflows",
   "serving",

@@ -17,7 +17,8 @@ import { withoutSwitches } from "./fallback.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
 import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
-import { isWithin, realPath } from "../../../shared/agents/sandbox/mounts.ts";
+import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../shared/core/paths.ts";
 
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;

@@ -18,12 +18,12 @@ import { ISOLATION, requireBubblewrap, sandboxError } from "../../../shared/agen
 import {
   type Mount,
   isDirectory,
-  isWithin,
   mountArguments,
   mountAt,
   mountsOf,
   realPath,
 } from "../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../shared/core/paths.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { programDirectories } from "./program-state.ts";
 import { branchDirectory, ensureFile, gitSettingPaths, linkedEntries, worktreeMounts } from "./repository.ts";

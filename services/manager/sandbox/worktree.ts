@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
 import { confine } from "./confine.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
-import { isWithin } from "../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../shared/core/paths.ts";
 import { openProxy } from "./proxy.ts";
 import type { RunProcess } from "../changes/processes/processes.ts";
 import { withVariables, worktreeEnvironment } from "../changes/worktrees/environment.ts";

@@ -3,6 +3,7 @@
  * to the program that signs in with it, or if the persona lists it.
  */
 import { join } from "node:path";
+import { TOOLCHAIN_VARIABLES } from "../../changes/setup/toolchain-variables.ts";
 import { tryReadFile } from "../../core/files.ts";
 import type { Persona, PresetName } from "../files/persona.ts";
 import { isObject, parseJson } from "../../core/contract/json.ts";
@@ -27,19 +28,6 @@ const OPT_OUTS = names(
   String.raw`\w+_TELEMETRY_(?:DISABLED?|OPT_?OUT) (?:\w+_)?(?:DISABLE|NO)_(?:TELEMETRY|ANALYTICS|AUTO_?UPDATE)`,
 );
 
-/** Locations and versions. Options and registry addresses, such as `MAVEN_OPTS` or `GOPROXY`, often hold passwords. */
-const TOOLCHAINS = names(
-  "(?:JAVA|JDK|JRE|GRAALVM|MAVEN|M2|GRADLE|GRADLE_USER|KOTLIN|SCALA|ANDROID|ANDROID_NDK)_HOME ANDROID_SDK_ROOT SDKMAN_DIR",
-  "VIRTUAL_ENV PYTHONPATH PYTHONHOME PYENV_(?:ROOT|VERSION) CONDA_(?:PREFIX|DEFAULT_ENV|EXE) MAMBA_ROOT_PREFIX",
-  "(?:POETRY|PIPX)_HOME UV_(?:PYTHON|CACHE_DIR|PROJECT_ENVIRONMENT)",
-  "NVM_(?:DIR|BIN|INC) FNM_(?:DIR|MULTISHELL_PATH) (?:VOLTA|PNPM|COREPACK)_HOME NODE_PATH BUN_INSTALL DENO_DIR",
-  "GO(?:PATH|ROOT|BIN|CACHE|MODCACHE|TOOLCHAIN|PRIVATE) CARGO_(?:HOME|TARGET_DIR) RUSTUP_(?:HOME|TOOLCHAIN)",
-  "GEM_(?:HOME|PATH) RBENV_(?:ROOT|VERSION) BUNDLE_(?:PATH|GEMFILE) DOTNET_ROOT NUGET_PACKAGES COMPOSER_HOME",
-  "ASDF_(?:DIR|DATA_DIR) MISE_(?:DATA|CONFIG)_DIR HOMEBREW_(?:PREFIX|CELLAR|REPOSITORY) NIX_(?:PROFILES|SSL_CERT_FILE)",
-  "CC CXX CPATH (?:LD_)?LIBRARY_PATH PKG_CONFIG_PATH CMAKE_PREFIX_PATH SDKROOT DEVELOPER_DIR CUDA_(?:HOME|PATH)",
-  "(?:REQUESTS|CURL)_CA_BUNDLE GIT_SSL_CAINFO",
-);
-
 /** The cloud providers through which Claude Code can reach its model, and the variables that each one reads. */
 const CLAUDE_CLOUDS = [
   { selectedBy: ["BEDROCK", "MANTLE", "ANTHROPIC_AWS"], variables: /^AWS_/ },
@@ -52,8 +40,6 @@ const CLAUDE_CLOUDS = [
   },
   { selectedBy: ["FOUNDRY"], variables: names(String.raw`AZURE_\w+ IDENTITY_(?:ENDPOINT|HEADER)`) },
 ];
-
-export const isToolchainVariable = (name: string): boolean => TOOLCHAINS.test(name);
 
 export function basicEnvironment(env: NodeJS.ProcessEnv, also?: (name: string) => boolean): Environment {
   const isPassed = (name: string): boolean =>
@@ -71,7 +57,7 @@ export function agentEnvironment(
   hasOwnHome: boolean,
 ): Environment {
   const clouds = preset === "claude" ? claudeClouds(hasOwnHome ? managerEnv : withClaudeSettings(managerEnv)) : [];
-  const patterns = [OPT_OUTS, TOOLCHAINS, PROGRAMS[preset]?.variables, ...clouds];
+  const patterns = [OPT_OUTS, TOOLCHAIN_VARIABLES, PROGRAMS[preset]?.variables, ...clouds];
   return basicEnvironment(
     managerEnv,
     (name) => persona.env?.includes(name) === true || patterns.some((pattern) => pattern?.test(name)),

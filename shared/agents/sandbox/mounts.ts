@@ -2,6 +2,7 @@
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { unlessFailing } from "../../core/files.ts";
+import { isWithin } from "../../core/paths.ts";
 
 export type Mount = {
   readonly path: string;
@@ -10,8 +11,6 @@ export type Mount = {
   /** What appears at `path`, if that is not the same path of the host. */
   readonly source?: string;
 };
-
-export const isWithin = (parent: string, path: string): boolean => join(path, "/").startsWith(join(parent, "/"));
 
 /** Follows the links in the part of the path that exists. Another program may delete it at any moment. */
 export function realPath(path: string): string {

@@ -10,7 +10,6 @@ import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
 import * as forge from "./forge.ts";
-import { NoArgs } from "../../agents/contract/manager-shapes.ts";
 
 const count = z.number().int().min(0);
 const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
@@ -234,8 +233,8 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "issues", ...action, input: forge.IssuesArgs, output: forge.IssuesAnswer, callers: ["cap:spawn"] },
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
     read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn", "cap:review"] }),
-    read("worktrees", NoArgs, WorktreesAnswer, { callers: ["cap:spawn"] }),
+    read("worktrees", z.strictObject({}), WorktreesAnswer, { callers: ["cap:spawn"] }),
     write("worktree-remove", WorktreeRef, RemovedWorktree, { callers: ["cap:spawn"] }),
-    write("worktree-adopt", AdoptArgs, NoArgs, { callers: ["cap:spawn"] }),
+    write("worktree-adopt", AdoptArgs, z.strictObject({}), { callers: ["cap:spawn"] }),
   ],
 });

@@ -4,7 +4,7 @@ import { closeSync, constants, existsSync, fstatSync, openSync, readSync, realpa
 import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative } from "node:path";
 import { isExecutable } from "../../core/files.ts";
-import { isWithin } from "../../agents/sandbox/mounts.ts";
+import { isWithin } from "../../core/paths.ts";
 import type { Site, Variables } from "./site.ts";
 
 export const MAX_LOCKFILE_BYTES = 32 * 1024 * 1024;

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { parseJson } from "../../core/contract/json.ts";
 import { tryReadFile } from "../../core/files.ts";
-import { isToolchainVariable } from "../../agents/programs/environment.ts";
+import { isToolchainVariable } from "./toolchain-variables.ts";
 
 const Variables = z.record(z.string(), z.string());
 

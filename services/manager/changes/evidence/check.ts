@@ -12,7 +12,7 @@ import { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import { missingProgram, plainText, ranNoTests, readResults } from "./check-output.ts";
 import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
 import { digestInstalled } from "../setup/installed.ts";

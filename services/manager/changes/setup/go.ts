@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import { enclosing, findProgram, nearestOf, projectDirectories } from "../../../../shared/changes/setup/files.ts";
 import { copyIgnored } from "./run.ts";
 import type { Ecosystem, Site, Variables } from "../../../../shared/changes/setup/site.ts";

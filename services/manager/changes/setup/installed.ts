@@ -3,7 +3,7 @@ import { type Hash, createHash, randomUUID } from "node:crypto";
 import { lstatSync, readdirSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 
 /** Tools write these whenever they run. */

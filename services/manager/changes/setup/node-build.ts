@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import { isInCheckout, readText, tryRealPath, upwards } from "../../../../shared/changes/setup/files.ts";
 import {
   type NodeProject,

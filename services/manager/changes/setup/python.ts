@@ -5,7 +5,7 @@ import { z } from "zod";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import {
   digestFiles,
   enclosing,

@@ -1,7 +1,7 @@
 /** Finds the places where a command, a project's settings or a tracked link names the user's checkout. */
 import { lstatSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
-import { isWithin } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import { isInCheckout, projectDirectories, readText, tryRealPath } from "../../../../shared/changes/setup/files.ts";
 import type { Site } from "../../../../shared/changes/setup/site.ts";
 

@@ -2,7 +2,8 @@
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { CHECKOUT_FILE, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
-import { isWithin, realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import { commonDirectory, ownGitDirectory } from "../../sandbox/repository.ts";
 import type { Commands } from "../processes/commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";

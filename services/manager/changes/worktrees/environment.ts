@@ -1,7 +1,8 @@
 /** The environment of the agents, commands and hooks in a worktree. None of its search paths leads to the checkout. */
 import { delimiter, isAbsolute, join, relative } from "node:path";
-import { isToolchainVariable } from "../../../../shared/agents/programs/environment.ts";
-import { isWithin, realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isToolchainVariable } from "../../../../shared/changes/setup/toolchain-variables.ts";
+import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import type { Variables } from "../../../../shared/changes/setup/site.ts";
 import type { WorktreeRecord } from "./records.ts";
 

@@ -1,7 +1,8 @@
 /** Copies files from one tree to the same paths in another. It reads a `CopyRequest` from standard input. */
 import * as fs from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
-import { isWithin, realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 
 export type CopyRequest = {
   readonly from: string;
