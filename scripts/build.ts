@@ -11,12 +11,14 @@ import { BUILTIN_CLUSTERS } from "../shared/profiles/builtin-contracts.ts";
 import { bundleBroker } from "./build/broker.ts";
 import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
 import { licenseNotices } from "./build/notices.ts";
+import { copyScripts } from "./build/scripts.ts";
 
 const { values } = parseArgs({ options: { "js-only": { type: "boolean" }, out: { type: "string" } } });
 const dir = resolve(values.out ?? join(ROOT, "dist"));
 
 if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
+copyScripts(dir);
 cpSync(join(ROOT, "examples", "workflows"), join(dir, "examples", "workflows"), { recursive: true });
 for (const endpoint of new Set(BUILTIN_CLUSTERS.map((cluster) => cluster.endpoint))) {
   const file = join(dir, publicationFile(endpoint));

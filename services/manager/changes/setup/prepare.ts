@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, normalize } from "node:path";
 import { cacheOf, OLD_WORKTREE_FOLDER, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
 import { decodeText } from "../../../../shared/core/text-file.ts";
 import { type Tools, addSubmodules, commandDirectory, discardChanges } from "../worktrees/checkouts.ts";
 import { describeFailure } from "../processes/commands.ts";
@@ -166,8 +167,8 @@ async function includedFiles({ git }: Tools, { repository, path }: Copy): Promis
   const hex = (await git.program(repository, ["od", "-An", "-v", "-tx1", INCLUDE_FILE])) ?? "";
   const patterns = decodeText(Buffer.from(hex.replaceAll(/\s/g, ""), "hex"), file).replaceAll(/\r\n?/g, "\n");
   const listing = gitCommand(["ls-files", "-z", "--others", "--ignored", `:!${OLD_WORKTREE_FOLDER}`], {});
-  const script = `f=$(mktemp "$0/include.XXXXXX") || exit; trap 'rm -f "$f"' EXIT; cat > "$f" && "$@" --exclude-from="$f"`;
-  const command = ["sh", "-c", script, dirname(scratchOf(path)), ...listing];
+  const script = "services/manager/changes/setup/scripts/list-matching.sh";
+  const command = shellScript(script, dirname(scratchOf(path)), ...listing);
   const input = (await git.program(repository, command, { input: patterns }, "git ls-files")) ?? "";
   return git.list(path, ["check-ignore", "-z", "--stdin"], { input, isQuery: true });
 }
