@@ -11,9 +11,8 @@ import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
 import { tryReadFile } from "../../../../shared/core/files.ts";
 import { type Git, GitError } from "../processes/git.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
+import { isTestFile } from "./test-files.ts";
 
-const TEST_FILE =
-  /(?:^|\/)(?:tests?|specs?|__tests__|__snapshots__|testdata|e2e)\/|(?:^|[/._-])(?:tests?|spec)\.\w+$|(?:^|\/)test[_-][^/]*$|(?:Tests?|Spec)\.\w+$/;
 const TEST_DECLARATIONS = [
   /^\s*(?:await )?[xf]?(?:t\.)?(?:it|test)(?:\.\w+)*\(\s*["'`](.{1,200}?)["'`]/,
   /^\s*(?:async )?def (test\w*)/,
@@ -50,8 +49,6 @@ const CHECK_PARTS: Readonly<Record<string, (text: string) => unknown>> = {
 };
 const MAX_MANIFESTS = 50;
 const MAX_COPIED_BYTES = 64 * 1024;
-
-export const isTestFile = (path: string): boolean => TEST_FILE.test(path);
 
 function manifestOf(text: string): Record<string, unknown> {
   const value = parseJson(text.replace(/^\uFEFF/, ""));

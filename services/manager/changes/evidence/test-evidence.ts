@@ -10,7 +10,7 @@ import { type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { restoreCheckout } from "../worktrees/checkouts.ts";
 import { compareFailures, doubtLostTests, failsAsBefore } from "./compare-runs.ts";
 import { listUnlanded, moveFiles } from "../worktrees/extra-files.ts";
-import { isTestFile } from "./findings.ts";
+import { isTestFile } from "./test-files.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 

@@ -1,0 +1,15 @@
+/** Recognises test files by their paths. Fixtures and snapshots count too, because they decide what a test expects. */
+
+/** Such as `test/helper.js` or `src/__snapshots__/app.snap`. */
+const IN_TEST_DIRECTORY = /(?:^|\/)(?:tests?|specs?|__tests__|__snapshots__|testdata|e2e)\//;
+/** Such as `app.test.ts`, `server_test.go` or `tests.py`. */
+const HAS_TEST_SUFFIX = /(?:^|[/._-])(?:tests?|spec)\.\w+$/;
+/** Such as `test_app.py` or `test-app.js`. */
+const HAS_TEST_PREFIX = /(?:^|\/)test[_-][^/]*$/;
+/** Such as `AppTest.java` or `AppSpec.scala`. */
+const IS_TEST_CLASS = /(?:Tests?|Spec)\.\w+$/;
+
+const TEST_PATHS = [IN_TEST_DIRECTORY, HAS_TEST_SUFFIX, HAS_TEST_PREFIX, IS_TEST_CLASS];
+
+/** `path` is relative to the repository's root. */
+export const isTestFile = (path: string): boolean => TEST_PATHS.some((pattern) => pattern.test(path));
