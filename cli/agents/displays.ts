@@ -4,6 +4,7 @@ import { clearScreenDown, createInterface, cursorTo, moveCursor } from "node:rea
 import { setImmediate as yieldToInput } from "node:timers/promises";
 import type { AttachEvent, Attachment, DetachReason } from "../../shared/agents/client/attachment.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
+import { keepStart } from "../../shared/core/contract/shorten.ts";
 import type { Output } from "../core/output/output.ts";
 import { oneLine } from "../core/output/text.ts";
 import { logLine } from "./log-line.ts";
@@ -58,7 +59,7 @@ export function screenDisplay(attachment: Attachment, out: Output, readOnly: boo
     else if (event.type === "output") await new Promise((resolve) => stdout.write(event.data, resolve));
     else if (notice !== undefined && isScreen)
       // Save the cursor, write the notice on the last row in reverse video, and restore the cursor.
-      stdout.write(`\x1b7${LAST_ROW}\x1b[0;7m\x1b[2K${notice.slice(0, stdout.columns - 1)}\x1b8`);
+      stdout.write(`\x1b7${LAST_ROW}\x1b[0;7m\x1b[2K${keepStart(notice, stdout.columns - 1)}\x1b8`);
     else if (notice !== undefined) out.note(notice);
     // A `screen` event announces a full redraw.
     else if (isScreen) stdout.write(RESET_MODES + CLEAR_SCREEN);

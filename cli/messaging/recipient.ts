@@ -7,6 +7,7 @@
 import { existsSync } from "node:fs";
 import { eachPage } from "../../shared/core/async/each-page.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
+import { keepStart } from "../../shared/core/contract/shorten.ts";
 import { personAddress, parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
@@ -51,7 +52,7 @@ async function findByName(target: Target, session: Session, name: string): Promi
   const own = known.filter((actor) => actor.owner === owner);
   const match = own.find(({ actor }) => actor === name) ?? single(own);
   if (match !== undefined) return match;
-  const quoted = JSON.stringify(name.slice(0, 128));
+  const quoted = JSON.stringify(keepStart(name, 128));
   if (own.length > 0) throw notExecuted(ErrorCode.Conflict, `several of your actors are named ${quoted}`, suggest(own));
 
   // Fall back to another owner's actor only if it is a person, is online or has its credentials stored here.

@@ -8,6 +8,7 @@ import { createInterface } from "node:readline";
 import { z } from "zod";
 import { CotalError, ErrorCode, isErrorCode } from "../../shared/core/contract/errors.ts";
 import { isObject, parseJson } from "../../shared/core/contract/json.ts";
+import { keepEnd } from "../../shared/core/contract/shorten.ts";
 import { childEnv } from "./child-env.ts";
 import { programPath } from "../program-path.ts";
 import { watchStart } from "./start-limit.ts";
@@ -73,7 +74,7 @@ export function startTrust(signal?: AbortSignal, onSlow?: (why: string) => void)
   });
   let stderr = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => {
-    stderr = (stderr + text).slice(-500);
+    stderr = keepEnd(stderr + text, 500);
   });
   // If writing fails, the program has exited, which is reported below.
   child.stdin.on("error", () => undefined);

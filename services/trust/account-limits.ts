@@ -6,6 +6,7 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { badRequest } from "../../shared/core/contract/errors.ts";
+import { keepStart } from "../../shared/core/contract/shorten.ts";
 import { readTrustJson, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 
 export const AccountLimits = z.strictObject({
@@ -44,7 +45,7 @@ function parseLimit(field: string, text: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value) && (value === -1 || value > 0)) return value;
   throw badRequest(
-    `${field} ${JSON.stringify(text.slice(0, 40))} is not a valid limit`,
+    `${field} ${JSON.stringify(keepStart(text, 40))} is not a valid limit`,
     "use a positive integer, or -1 for no limit",
   );
 }

@@ -33,6 +33,7 @@ import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
 import { z } from "zod";
 import { parseJson } from "../../shared/core/contract/json.ts";
+import { keepStart } from "../../shared/core/contract/shorten.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { publishKeyFolders } from "./daemon-trust.ts";
@@ -278,7 +279,7 @@ function assertTrust(stateDir: string, name: string): void {
 function userKey(text: string): string {
   if (USER_NKEY.test(text)) return text;
   throw badRequest(
-    `${JSON.stringify(text.slice(0, 80))} is not a user key`,
+    `${JSON.stringify(keepStart(text, 80))} is not a user key`,
     "pass the public keys of the credentials to revoke",
   );
 }

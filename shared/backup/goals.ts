@@ -36,6 +36,7 @@ import {
   resultSubject,
   type SubmissionRef,
 } from "../actions/contract/subjects.ts";
+import { keepStart } from "../core/contract/shorten.ts";
 import { type Manifest, damagedBackup } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { retryWhileLeaderless, storedMessages } from "./messages.ts";
@@ -108,7 +109,7 @@ async function restoreGoal(
 ): Promise<unknown> {
   const { space } = facts;
   const saved = parseDecisionSubject(subject);
-  if (saved === undefined) throw damagedBackup(`a decision has the unexpected subject ${subject.slice(0, 80)}`);
+  if (saved === undefined) throw damagedBackup(`a decision has the unexpected subject ${keepStart(subject, 80)}`);
   const ref = { ...saved, uid: successor(plan, `${dotForm(saved)}.${saved.uid}`)?.uid ?? saved.uid };
   const caller = factCaller(ref);
   if (decision.decision === "rejected") {

@@ -16,6 +16,7 @@ import { ensureConsumer, ensureStreams } from "../core/broker/streams/ensure.ts"
 import { deleteStream, type RestoredMessage, recreateStream } from "../core/broker/streams/recreate.ts";
 import { spaceStreams } from "../core/broker/streams/resources.ts";
 import { type Writer, createWriter } from "../core/broker/storage/write.ts";
+import { keepStart } from "../core/contract/shorten.ts";
 import { brokerLedgerStore } from "../identity/server/broker-store.ts";
 import { Header } from "../core/contract/headers.ts";
 import { encodeJson } from "../core/contract/json.ts";
@@ -188,7 +189,7 @@ function readdressCopy(
   { seq, subject }: Line,
 ): string | undefined {
   const prefix = spaceSubjects(space).dlvAll.slice(0, -1);
-  if (!subject.startsWith(prefix)) throw damagedBackup(`a copy has the unexpected subject ${subject.slice(0, 80)}`);
+  if (!subject.startsWith(prefix)) throw damagedBackup(`a copy has the unexpected subject ${keepStart(subject, 80)}`);
   const oldLifecycle = subject.slice(prefix.length);
   const enrolment = successor(plan, oldLifecycle);
   const marker = markers.get(groupOf(oldLifecycle, groups));

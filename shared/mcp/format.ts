@@ -4,6 +4,7 @@
  * Text that a peer controls appears only inside JSON strings, so it cannot end its line or forge a field.
  */
 import { wellFormedJson } from "../core/contract/json.ts";
+import { keepStart } from "../core/contract/shorten.ts";
 import type { InboxItem } from "../messaging/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
 import type { CotalError } from "../core/contract/errors.ts";
@@ -23,7 +24,7 @@ export function jsonLine(value: object): string {
 const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
 
 export function clip(text: string | undefined, length = MAX_FIELD_LENGTH): string | undefined {
-  return text === undefined || text.length <= length ? text : `${text.slice(0, length)}…`;
+  return text && keepStart(text, length, "…");
 }
 
 /** Returns how many leading lines fit in one result. */
@@ -36,10 +37,9 @@ export function countFitting(lines: readonly string[]): number {
 /** Shortens `text` by a tenth at a time until its line fits in one result. `length` is how much of `text` it holds. */
 function fitPrefix(text: string, build: (prefix: string) => object): { line: string; length: number } {
   for (let length = Math.min(text.length, MAX_RESULT_BYTES); ; length = Math.floor(length * 0.9)) {
-    // Keep surrogate pairs together.
-    if ((text.codePointAt(length - 1) ?? 0) > 0xffff) length -= 1;
-    const line = jsonLine(build(text.slice(0, length)));
-    if (countFitting([line]) === 1) return { line, length };
+    const prefix = keepStart(text, length);
+    const line = jsonLine(build(prefix));
+    if (countFitting([line]) === 1) return { line, length: prefix.length };
   }
 }
 
@@ -66,7 +66,7 @@ export function* messageLines(item: InboxItem, viewerOwner: string): Generator<s
   const header = {
     kind: kindOf(item),
     from: item.from.id,
-    name: peerLabel({ id: item.from.id, name: item.from.name.slice(0, MAX_FIELD_LENGTH) }, viewerOwner),
+    name: peerLabel({ id: item.from.id, name: keepStart(item.from.name, MAX_FIELD_LENGTH) }, viewerOwner),
     channel: item.kind === "chat" ? clip(item.channel) : undefined,
     role: item.kind === "ask" ? clip(item.role) : undefined,
     id: clip(item.id),

@@ -3,6 +3,7 @@
  * because the broker silently drops a connection that exceeds its control line limit.
  */
 import { type CotalError, ErrorCode, notExecuted } from "../core/contract/errors.ts";
+import { keepStart } from "../core/contract/shorten.ts";
 import type { AgentScope } from "./client-profiles.ts";
 import { type Permissions, permissionsOf } from "./permissions.ts";
 import { Account, type Row } from "../core/contract/permission-row.ts";
@@ -81,7 +82,7 @@ function subjectBytes(scope: AgentScope): number {
 
 function tooLarge(what: string, size: number, limit: number, entries: readonly string[]): CotalError {
   const longest = entries.reduce((a, b) => (b.length > a.length ? b : a), "");
-  const excerpt = longest.length > 120 ? `${longest.slice(0, 120)}…` : longest;
+  const excerpt = keepStart(longest, 120, "…");
   return notExecuted(
     ErrorCode.ResourceExhausted,
     `the ${what} would take ${size} bytes, over the limit of ${limit}; ` +

@@ -7,6 +7,7 @@
  */
 import { execFile } from "node:child_process";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { EnvironmentInfo, EnvironmentProvider, EnvironmentRequest } from "./provider.ts";
 
@@ -112,7 +113,7 @@ function docker(args: readonly string[], input = ""): Promise<{ readonly stdout:
   return new Promise((resolve, reject) => {
     const child = execFile("docker", args, { timeout: TIMEOUT_MS }, (error, stdout, stderr) => {
       if (error === null) return resolve({ stdout, stderr });
-      const why = error.code === "ENOENT" ? "the command is not installed" : oneLine(stderr.trim()).slice(0, 500);
+      const why = error.code === "ENOENT" ? "the command is not installed" : keepStart(oneLine(stderr.trim()), 500);
       const next = "check that Docker is running and has the image; see docs/operations/environments.md";
       reject(new CotalError(ErrorCode.FailedPrecondition, `docker ${args[0]} failed: ${why}`, { next }));
     });

@@ -1,5 +1,6 @@
 /** Retells an earlier task to the coder of its follow-up. */
 import { isObject } from "../../../shared/core/contract/json.ts";
+import { keepEnd } from "../../../shared/core/contract/shorten.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 
 type History = {
@@ -16,7 +17,7 @@ const MAX_LOG_LENGTH = 6000;
 const CUT_NOTICE = "[Earlier text is left out.]\n";
 
 const endOf = (text: string, length: number): string =>
-  text.length <= length ? text : CUT_NOTICE + text.slice(CUT_NOTICE.length - length);
+  text.length <= length ? text : keepEnd(text, length - CUT_NOTICE.length, CUT_NOTICE);
 
 function said(who: string, record: unknown, field: string): string[] {
   const text = isObject(record) ? record[field] : undefined;

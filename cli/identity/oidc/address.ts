@@ -3,6 +3,7 @@
  *
  * Only https URLs, or http on the loopback interface, are fetched or opened in a browser.
  */
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { isLoopback } from "../../../shared/identity/client/exchange.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 
@@ -19,7 +20,7 @@ export function issuerAddress(text: string): URL {
   const url = safeAddress(text);
   if (url !== undefined && url.search === "" && url.hash === "") return url;
   throw badRequest(
-    `${JSON.stringify(text.slice(0, 200))} is not a valid issuer URL`,
+    `${JSON.stringify(keepStart(text, 200))} is not a valid issuer URL`,
     "use the iss value from the provider's tokens, such as https://login.example.com",
   );
 }

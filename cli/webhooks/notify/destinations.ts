@@ -10,6 +10,7 @@ import { z } from "zod";
 import { DESKTOP_PROGRAM, type SpaceLocation, usesDesktop, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { DEFAULT_SPACE } from "../../../launcher/state/state-folder.ts";
 import { systemCode } from "../../../shared/core/contract/errors.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { fetchBounded } from "../../../shared/core/fetch.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
@@ -85,7 +86,7 @@ function webhookDestination(location: SpaceLocation, settings: WebhookSettings):
       mrkdwn: false,
       unfurl_links: false,
       ...(isDiscord && {
-        content: shorten(text, DISCORD_MAX_LENGTH),
+        content: keepStart(text, DISCORD_MAX_LENGTH - 1, "…"),
         allowed_mentions: { parse: [] },
         flags: DISCORD_SUPPRESS_EMBEDS,
       }),
@@ -97,9 +98,6 @@ function webhookDestination(location: SpaceLocation, settings: WebhookSettings):
   return { name: "webhook", label: `the webhook at ${new URL(settings.url).host}`, since, events, send };
 }
 
-const shorten = (text: string, length: number): string =>
-  text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;
-
 /** A receiver's error may repeat the request, in any encoding, so every word of `secrets` is hidden. */
 function quoteRefusal(body: string, secrets: string): string {
   const words = /[\p{L}\p{N}]+/gu;
@@ -110,7 +108,7 @@ function quoteRefusal(body: string, secrets: string): string {
     .replaceAll(words, (word) => (isSecret(word.toLowerCase()) ? "***" : word))
     .replaceAll(/(?:<[^<>]*>|[\p{C}\s])+/gu, " ")
     .trim();
-  return text === "" ? "" : `: ${shorten(text, MAX_REFUSAL_LENGTH)}`;
+  return text === "" ? "" : `: ${keepStart(text, MAX_REFUSAL_LENGTH - 1, "…")}`;
 }
 
 async function post(url: URL, signed: object, body: string, signal?: AbortSignal): Promise<Failure | undefined> {

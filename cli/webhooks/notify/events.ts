@@ -8,6 +8,7 @@ import { z } from "zod";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { type Approval, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
@@ -31,8 +32,7 @@ export type Event = z.infer<typeof Event>;
 const MAX_NAME_LENGTH = 80;
 
 export function plain(text: string): string {
-  const characters = Array.from(redactText(text).replaceAll(/[^\p{L}\p{M}\p{N} .,_()-]+/gu, "-"));
-  return characters.slice(0, MAX_NAME_LENGTH).join("") + (characters.length > MAX_NAME_LENGTH ? "…" : "");
+  return keepStart(redactText(text).replaceAll(/[^\p{L}\p{M}\p{N} .,_()-]+/gu, "-"), MAX_NAME_LENGTH, "…");
 }
 
 export function approvalEvent(item: Approval): Event {

@@ -1,6 +1,7 @@
 /** Reads a delivery whose signature is valid, and turns it into the input of a run. */
 import { digestHex, digestOf, isBounded, MAX_DEPTH } from "../../../shared/core/contract/canonical.ts";
 import { isObject, parseJson, wellFormedJson } from "../../../shared/core/contract/json.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Headers, headerOf } from "../signatures.ts";
 import { ForgeEvent, addedLabels, hasLabel, isOwnComment, taskFields } from "./issue.ts";
 import type { Trigger } from "./store.ts";
@@ -99,7 +100,7 @@ export function readDelivery(
 function quote(text: string): string {
   const escape = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
   const quoteStart = (length: number): string =>
-    JSON.stringify(text.slice(0, length).toWellFormed()).replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
+    JSON.stringify(keepStart(text, length)).replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
       character.split("").map(escape).join(""),
     );
   // Escapes can make a text six times as long, and the input of a run is limited.

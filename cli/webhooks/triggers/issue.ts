@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { Author, IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { MARKER } from "../../../shared/changes/forge/forge.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 
 const MAX_TITLE_LENGTH = 256;
 
@@ -67,7 +68,7 @@ export function issueKey(event: ForgeEvent): string | undefined {
 /** The fields `issue` and `author` of a task's input, as far as the event has them. */
 export function taskFields(event: ForgeEvent): Record<string, unknown> {
   const { number, title = "", html_url: url, pull_request: pull } = event.issue ?? {};
-  const issue = { number, title: oneLine(title).slice(0, MAX_TITLE_LENGTH).toWellFormed(), ...(url && { url }) };
+  const issue = { number, title: keepStart(oneLine(title), MAX_TITLE_LENGTH), ...(url && { url }) };
   const author = authorOf(event);
   return { ...(number !== undefined && pull === undefined && { issue }), ...(author && { author }) };
 }

@@ -1,6 +1,7 @@
 /** Finds a project's workflow files. Nothing marks a file as a workflow, so this judges by its text. */
 import { statSync } from "node:fs";
 import { join, posix } from "node:path";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { listIfThere, tryReadFile } from "../../../shared/core/files.ts";
 import { LIMITS } from "../../../shared/workflows/language/index.ts";
 
@@ -28,5 +29,5 @@ export function findWorkflows(project: string): WorkflowFile[] {
 function summaryOf(text: string): string {
   const comment = /^(?:\/\/ .*\r?\n)+/.exec(text)?.[0].replaceAll(/^\/\/|\s*\n/gm, "") ?? "";
   const [sentence = ""] = comment.trim().split(/(?<=\.) /);
-  return sentence.length > MAX_SUMMARY_LENGTH ? `${sentence.slice(0, MAX_SUMMARY_LENGTH).toWellFormed()}…` : sentence;
+  return keepStart(sentence, MAX_SUMMARY_LENGTH, "…");
 }

@@ -1,6 +1,7 @@
 /** The console's procedures that span all channels. The delivery service decides which of them the user may read. */
 import { z } from "zod";
 import { isMentioned } from "../../../shared/core/contract/agent-names.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { readActiveChannels, readPosts } from "../../../shared/messaging/client/channels/posts.ts";
 import { peerLabel } from "../../../shared/sdk/index.ts";
 import { MAX_QUERY_LENGTH, type Snippet, createMatcher, termsOf } from "../search-terms.ts";
@@ -47,7 +48,7 @@ export const POSTS = {
       const isMention = !isOwn && [name, principal.actor].some((own) => isMentioned(mentions, own));
       const mention = {
         sender: peerLabel(from, principal.owner, knownNames(session)),
-        text: text.slice(0, EXCERPT_LENGTH),
+        text: keepStart(text, EXCERPT_LENGTH),
       };
       return { channel, seq, at: ts, isOwn, mention: isMention ? mention : undefined };
     });

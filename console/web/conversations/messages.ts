@@ -1,5 +1,6 @@
 /** Loads messages by stream sequence. Each request continues from the last message that the page has. */
 import { decodeHTMLStrict } from "entities/decode";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Message } from "../../server/api/conversations.ts";
 import type { NewDirectMessages } from "../../server/stream/direct.ts";
 import type { NewMessages } from "../../server/stream/posts.ts";
@@ -25,12 +26,7 @@ export const titleOf = ({ kind, to }: Target, me: Me): string => (kind === "dm" 
 
 /** The start of a message's first line, without bold and code marks, to quote above a reply. */
 export const excerpt = ({ text }: Pick<Message, "text">): string =>
-  decodeHTMLStrict(
-    text
-      .trim()
-      .slice(0, 200)
-      .replace(/\n.*|\*\*|`/gs, ""),
-  );
+  decodeHTMLStrict(keepStart(text.trim(), 200).replace(/\n.*|\*\*|`/gs, ""));
 
 /** Loads the page that ends before the sequence `before`. `Infinity` selects the live page: the newest messages. */
 export function useChannel(channel: string, before: number): Live<Page> {

@@ -2,6 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { ConcernRow } from "./group.ts";
 import { ChangeLine, isChange, runOf, sourceOf } from "../approvals/approvals.tsx";
@@ -119,7 +120,7 @@ function ApprovalItem({ item }: { item: Approval }): VNode {
       }
       time={hasDeadline(deadline) ? due : "no deadline"}
     >
-      {isChange(item) ? <ChangeLine item={item} /> : approval.prompt.slice(0, 300)}
+      {isChange(item) ? <ChangeLine item={item} /> : keepStart(approval.prompt, 300)}
     </Item>
   );
 }

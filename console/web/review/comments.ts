@@ -1,4 +1,5 @@
 /** Comments on the lines of a change, and the note that carries them to the coder. */
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { reveal } from "./hidden.ts";
 import type { Line } from "./patch.ts";
 
@@ -19,7 +20,7 @@ export const placeOf = (path: string, { before, after }: Line): string =>
 
 export function quoteOf({ text }: Line): string {
   const quote = reveal(text.replace(/\r$/, ""));
-  return quote.length > MAX_QUOTE_LENGTH ? `${quote.slice(0, MAX_QUOTE_LENGTH).toWellFormed()}…` : quote;
+  return keepStart(quote, MAX_QUOTE_LENGTH, "…");
 }
 
 /** The comments that have text, in the order of the diff. */

@@ -1,6 +1,7 @@
 /** The forms that start a run: of a project's workflow, of a pasted program, or like an earlier run. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Failure, type Result, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
 import { navigate, pathOf } from "../data/router.ts";
@@ -171,7 +172,7 @@ function InputFields({ source, initial }: { source: string; initial?: unknown })
 function preview(text: string, format: InputFormat, source: string): VNode | string {
   try {
     const json = JSON.stringify(parseInput(text, format, source) ?? null);
-    const shown = json.length > PREVIEW_CHARACTERS ? `${json.slice(0, PREVIEW_CHARACTERS)}…` : json;
+    const shown = keepStart(json, PREVIEW_CHARACTERS, "…");
     return <span class="mono">cotal.input = {shown}</span>;
   } catch (thrown) {
     return capitalise((thrown as Failure).message);

@@ -5,6 +5,7 @@
  */
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { isConcrete } from "../../../shared/core/contract/channels.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Membership } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Member } from "./membership-index.ts";
 import type { RowWriter } from "./member-store.ts";
@@ -87,13 +88,13 @@ export function joinDeniedError(memberCache: MemberCache, { lifecycle, pattern }
   }
   return notExecuted(
     ErrorCode.PermissionDenied,
-    `#${pattern.slice(0, 200)} is outside this credential's read list`,
+    `#${keepStart(pattern, 200)} is outside this credential's read list`,
     "ask the operator for read access; a family must fit within one entry of the read list",
   );
 }
 
 function liveChannelError(pattern: string): CotalError {
-  return new CotalError(ErrorCode.FailedPrecondition, `#${pattern.slice(0, 200)} is a live channel`, {
+  return new CotalError(ErrorCode.FailedPrecondition, `#${keepStart(pattern, 200)} is a live channel`, {
     outcome: Outcome.NotExecuted,
     next: "join it live, or ask the operator to make it durable with cotal channel set",
   });

@@ -17,6 +17,7 @@ import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { Identity } from "../../../shared/daemon/identity.ts";
 import type { Disconnect } from "../../../shared/daemon/request-limits.ts";
@@ -137,7 +138,7 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
 };
 
 function refusal(verb: ApiVerb, { code, message, next }: CotalError): Reply[] {
-  const description = (next === undefined ? message : `${message}; ${next}`).slice(0, 1000);
+  const description = keepStart(next === undefined ? message : `${message}; ${next}`, 1000);
   const status = STATUS[code] ?? 500;
   // Libraries silently repeat a pull after most other statuses.
   if (verb === "history-pull") return [statusReply(400, description)];

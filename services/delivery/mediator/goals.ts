@@ -18,6 +18,7 @@ import type {
   GoalsAnswer,
   GoalsArgs,
 } from "../../../shared/actions/contract/goal-shapes.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { readEvent } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import { DecisionFact, QuarantineFact } from "../../../shared/actions/contract/facts.ts";
 import { MAX_PROGRESS_BYTES } from "../../../shared/actions/contract/goal.ts";
@@ -92,7 +93,7 @@ export async function goals(mediator: Mediator, caller: Caller, args: GoalsArgs)
     const ref = parseDecisionSubject(entry.subject);
     if (ref === undefined || isPruned(entry.headers)) return [];
     const { data: _, error, ...status } = await readGoalStatus(mediator, ref, parseEntry(DecisionFact, entry));
-    const summary = error && { code: error.code, message: error.message.slice(0, MAX_LISTED_MESSAGE_LENGTH) };
+    const summary = error && { code: error.code, message: keepStart(error.message, MAX_LISTED_MESSAGE_LENGTH) };
     return [{ ...status, error: summary, receipt: undefined }];
   });
   return { goals: listed.flat(), cursor: page.nextSeq };

@@ -15,6 +15,7 @@ import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
 import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { MONITOR_QUEUE, roleOf, rolePullSubjects } from "../../../shared/messaging/contract/senders.ts";
 import { MAX_ROLE_BATCH } from "../../../shared/core/broker/consumers/durables.ts";
@@ -60,7 +61,7 @@ export function watchEndlessPulls({ space, store, log, signal, onViolation }: Se
     onViolation({
       reason: "endless-pull",
       principal: requestInfoOf(message)?.principal,
-      subject: subject.slice(0, 200),
+      subject: keepStart(subject, 200),
     });
     const role = roleOf(space, subject);
     if (role !== undefined) roles.set(role, Math.max(roles.get(role) ?? 1, largestBatch(pull)));

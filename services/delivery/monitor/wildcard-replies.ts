@@ -11,6 +11,7 @@ import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { alignedDelay, pause } from "../../../shared/core/async/wait.ts";
 import { storeExports } from "../../../shared/core/contract/exports.ts";
 import { dotForm, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { MONITOR_QUEUE, routeProbeSubject, senderOf } from "../../../shared/messaging/contract/senders.ts";
 import type { ServerWatch } from "./types.ts";
 
@@ -77,7 +78,7 @@ function inspect({ space, front, log, onViolation }: ServerWatch): Subscription[
     onViolation({
       reason: "wildcard-reply",
       principal: sender && dotForm(sender),
-      subject: message.subject.slice(0, 200),
+      subject: keepStart(message.subject, 200),
     });
   };
   return storeExports(space).map(({ subject }) => front.nc.subscribe(subject, { queue: MONITOR_QUEUE, callback }));

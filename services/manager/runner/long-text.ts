@@ -1,4 +1,5 @@
 /** Shortens an agent's text so that it fits in a message or a step's result. */
+import { keepEnd, keepStart } from "../../../shared/core/contract/shorten.ts";
 
 /** Leaves room for the fields around the text in a result of 240 KiB. */
 const MAX_ANSWER_BYTES = 230 * 1024;
@@ -12,7 +13,7 @@ export function fitAnswer(answer: string, lost = 0): string {
   while (jsonBytes(text) > MAX_ANSWER_BYTES) {
     half = Math.floor(half * 0.95);
     const mark = `\n[truncated: ${answer.length - 2 * half + lost} characters are missing here]\n`;
-    text = (answer.slice(0, half) + mark + answer.slice(-half)).toWellFormed();
+    text = keepStart(answer, half) + mark + keepEnd(answer, half);
   }
   return text;
 }

@@ -2,6 +2,7 @@
 import { appendFileSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { TranscriptEntry } from "./control/protocol.ts";
 import { AgentFile, parseOwn, readOptional } from "./files.ts";
 import { type Redactor, createRedactor } from "./secrets/redact.ts";
@@ -63,8 +64,7 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
 }
 
 export function shorten(text: string, maxLength: number): string {
-  if (text.length <= maxLength) return text;
-  return `${text.slice(0, maxLength).toWellFormed()}… (cut from ${text.length} characters)`;
+  return keepStart(text, maxLength, `… (cut from ${text.length} characters)`);
 }
 
 export type TranscriptRange = { readonly after?: number | undefined; readonly limit: number };

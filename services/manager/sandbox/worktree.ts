@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { confine } from "./confine.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
@@ -65,6 +66,6 @@ async function runConfined(
     // It cannot hide another program's socket that has just been deleted. The command has not started then.
     confined = confine(sandbox, { ...request, proxy });
     if (attempt === MAX_STARTS || isDeepStrictEqual(confined.args, args))
-      throw sandboxError(failure.slice(0, 500), "repeat the step");
+      throw sandboxError(keepStart(failure, 500), "repeat the step");
   }
 }

@@ -5,6 +5,7 @@ import { createConnectionCheck } from "../../../shared/core/broker/cluster/princ
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import { daemonPrincipal } from "../../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
 import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
@@ -62,7 +63,7 @@ export function accessThroughAuth(scope: SpaceScope, identity: Identity): Ledger
     ownerOf: (text) => {
       if (DERIVED_OWNER_TOKEN.test(text)) return text;
       throw badRequest(
-        `${JSON.stringify(text.slice(0, 80))} is not an owner token`,
+        `${JSON.stringify(keepStart(text, 80))} is not an owner token`,
         "use the one that cotal whoami shows",
       );
     },

@@ -11,6 +11,7 @@ import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../sh
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
+import { keepEnd } from "../../../shared/core/contract/shorten.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { BUDGET_STEP, type BudgetStatus } from "../../../shared/workflows/contract/budget.ts";
 import type { BudgetRef, BudgetRow } from "../../../shared/workflows/rows/budget.ts";
@@ -71,7 +72,7 @@ async function askIfNeeded(host: HostContext, ref: BudgetRef): Promise<StoredBud
     const { prompt, ...reasons } = question;
     row.asked += 1;
     // With very many personas, the end of the prompt matters most, because it says what the answers do.
-    row.question = { approval: { ...about, prompt: prompt.slice(-MAX_PROMPT_LENGTH) }, ...reasons };
+    row.question = { approval: { ...about, prompt: keepEnd(prompt, MAX_PROMPT_LENGTH) }, ...reasons };
   });
   const { hasChanged, value } = asked;
   if (hasChanged) host.telemetry.budgetAsked(ref.id, value.question?.reached[0] ?? "uncounted");

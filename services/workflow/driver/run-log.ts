@@ -1,4 +1,5 @@
 /** Keeps the latest lines that a program writes with `log`. They are not journaled, so a crash can lose a few. */
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Host } from "../../../shared/workflows/language/index.ts";
 import { LogRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { RunLogLine } from "../../../shared/workflows/contract/shapes.ts";
@@ -7,12 +8,6 @@ import type { HostContext } from "../context.ts";
 const MAX_LINES = 100;
 const MAX_LINE_CHARACTERS = 500;
 const FLUSH_MS = 100;
-
-function shorten(text: string): string {
-  if (text.length <= MAX_LINE_CHARACTERS) return text;
-  const kept = text.slice(0, MAX_LINE_CHARACTERS).replace(/\p{Cs}$/u, "");
-  return `${kept}… [shortened from ${text.length} characters]`;
-}
 
 export function createRunLog({ store: { workflow }, telemetry }: HostContext, runId: string) {
   const key = workflowKey.log(runId);
@@ -44,7 +39,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
     unsaved.push({
       id: `${at}.${line}.${previous.count}`,
       at,
-      text: shorten(text).toWellFormed(),
+      text: keepStart(text, MAX_LINE_CHARACTERS, `… [shortened from ${text.length} characters]`),
     });
     if (unsaved.length > MAX_LINES) unsaved.shift();
     timer ??= setTimeout(() => void flush(), FLUSH_MS);

@@ -1,5 +1,6 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
 import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { chosen } from "../../../shared/checkpoints/contract/choices.ts";
@@ -44,7 +45,9 @@ const CUT_NOTICE = "\n[Shortened. Read the full question with cotal run show.]";
 /** A long question is shortened, so that the `summary` of a change always fits. */
 function fitPrompt(prompt: string, summary: string): string {
   const maxLength = MAX_PROMPT_LENGTH - summary.length;
-  return (prompt.length <= maxLength ? prompt : prompt.slice(0, maxLength - CUT_NOTICE.length) + CUT_NOTICE) + summary;
+  return (
+    (prompt.length <= maxLength ? prompt : keepStart(prompt, maxLength - CUT_NOTICE.length) + CUT_NOTICE) + summary
+  );
 }
 
 export function approvalOf(

@@ -1,4 +1,5 @@
 /** Separates errors that fail a step from faults that the host retries, and converts both for storage. */
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { EffectOutcome } from "../../../shared/workflows/language/types.ts";
 import { GOAL_DETAIL } from "../../../shared/actions/contract/goal-shapes.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -33,7 +34,7 @@ type Failure = Pick<RunError, "code" | "message" | "next"> & { readonly outcome?
 
 export const runErrorOf = ({ code, message, next }: Failure): RunError => ({
   code,
-  message: message.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed(),
+  message: keepStart(message, MAX_MESSAGE_CHARACTERS),
   next,
 });
 

@@ -3,6 +3,7 @@
  * wins. Only a goal's status row changes, until retention prunes the submission. Times are in epoch milliseconds.
  */
 import { z } from "zod";
+import { keepStart } from "../../core/contract/shorten.ts";
 import type { GoalStatus } from "./goal-shapes.ts";
 import { canonicalDigest } from "../../core/contract/canonical.ts";
 import { type CotalError, ErrorCode } from "../../core/contract/errors.ts";
@@ -130,7 +131,7 @@ const MAX_DETAIL_BYTES = 256;
 /** Truncates the message, so that a rejection always fits in the stream. */
 export function factError({ code, message }: CotalError): z.infer<typeof FactError> {
   const { read } = new TextEncoder().encodeInto(message, new Uint8Array(MAX_DETAIL_BYTES));
-  return { code, detail: message.slice(0, read).toWellFormed() };
+  return { code, detail: keepStart(message, read) };
 }
 
 export function rejectionFact(

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { CotalError, type CotalErrorOptions, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { ERROR_CODE } from "../../core/contract/grammar.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import { errorReply } from "../../endpoints/contract/wire/envelope.ts";
 
 /** Maximum JSON size of a result, or of a submission that the SDK sends. It fits a client's payload limit. */
@@ -52,7 +53,7 @@ export type GoalOutcome = z.infer<typeof GoalOutcome>;
 
 export function goalErrorOf(thrown: CotalError): GoalError {
   const { outcome: _, message, ...error } = errorReply("", thrown).error;
-  return { ...error, message: message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() };
+  return { ...error, message: keepStart(message, MAX_MESSAGE_LENGTH) };
 }
 
 /** Thrown by an action that cannot tell whether its work succeeded. The goal ends as `uncertain`. */

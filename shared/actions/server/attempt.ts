@@ -11,6 +11,7 @@ import { AckBody, nakBody } from "../../core/contract/broker-subjects.ts";
 import { isBounded } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import {
   type BodyTarget,
   ENVELOPE_VERSION,
@@ -97,7 +98,7 @@ export class Attempt {
       if (this.#phase !== "running") return;
       const waits = [...this.#waits];
       const { checkpoint, prompt: text } = waits.find((wait) => wait.checkpoint !== undefined) ?? waits[0] ?? {};
-      const prompt = text?.slice(0, MAX_PROMPT_LENGTH).toWellFormed();
+      const prompt = text && keepStart(text, MAX_PROMPT_LENGTH);
       const state = this.#waits.size > 0 ? "waiting" : "running";
       this.#follow(await this.#deps.link.ask({ op: "check", work: this.delivery.work, state, checkpoint, prompt }));
     });

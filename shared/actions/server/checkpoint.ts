@@ -4,6 +4,7 @@ import { type Checkpoint, type CheckpointTerms, MAX_PROMPT_LENGTH } from "../../
 import { CotalError, ErrorCode, badRequest, isUnreachable } from "../../core/contract/errors.ts";
 import { formatPath } from "../../core/contract/exact-json.ts";
 import { derivedId } from "../../checkpoints/rows.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import { permissiveSchema } from "../../endpoints/server/user-schema/publish.ts";
 import { parseIncoming } from "../../endpoints/server/user-schema/values.ts";
 import type { ActionContext, CheckpointOptions } from "../../endpoints/server/handlers.ts";
@@ -43,7 +44,7 @@ export async function awaitCheckpoint<T>(
     // The provisioner checks answers only against the JSON Schema, which lacks Zod's refinements, so this invalid
     // answer has settled the checkpoint. Ask again at a new one, with the same deadline.
     const reason = `The last answer was refused (${formatPath("value", issue.path)}: ${issue.message}).`;
-    question = `${prompt}\n${reason}`.slice(0, MAX_PROMPT_LENGTH).toWellFormed();
+    question = keepStart(`${prompt}\n${reason}`, MAX_PROMPT_LENGTH);
     token = derivedId([token]);
     ({ deadline } = checkpoint);
   }

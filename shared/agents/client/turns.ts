@@ -1,6 +1,7 @@
 /** Lets an SDK program that a manager runs take workflow turns. */
 import { isCode } from "../../core/broker/errors.ts";
 import { ErrorCode } from "../../core/contract/errors.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import { callBuiltin } from "../../endpoints/client/caller.ts";
 import { LONG_POLL_DEADLINE_MS, retryTransient } from "../../endpoints/client/transient.ts";
 import type { Session } from "../../sdk/session/types.ts";
@@ -33,8 +34,8 @@ export async function takeTurns(
     try {
       await send({ ended: JSON.parse(JSON.stringify({ ...(await handle(turn)), id })) as YieldedTurn });
     } catch (thrown) {
-      const note = (thrown instanceof Error ? thrown.message : String(thrown)).slice(0, MAX_ERROR_LENGTH);
-      await send({ ended: { id, status: "failed", note: note.toWellFormed() } }).catch((error: unknown) => {
+      const note = keepStart(thrown instanceof Error ? thrown.message : String(thrown), MAX_ERROR_LENGTH);
+      await send({ ended: { id, status: "failed", note } }).catch((error: unknown) => {
         if (!isCode(error, ErrorCode.Cancelled)) throw error;
       });
     }

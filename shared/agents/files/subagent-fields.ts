@@ -1,5 +1,6 @@
 /** Converts the values in Claude Code's subagent files to a persona's. What cannot be used gets a warning. */
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import { MAX_TEXT_LENGTH } from "./persona.ts";
 import { serversWithCommand } from "./mcp-servers.ts";
 
@@ -40,7 +41,7 @@ export function convertSubagentFields(given: Readonly<Record<string, unknown>>, 
   if (typeof model === "string" && model.toLowerCase() === "inherit") fields["model"] = undefined;
   if (description === "") fields["description"] = undefined;
   if (typeof description === "string" && description.length > MAX_TEXT_LENGTH) {
-    fields["description"] = `${description.slice(0, MAX_TEXT_LENGTH - 1).replace(/[\uD800-\uDBFF]$/, "")}…`;
+    fields["description"] = keepStart(description, MAX_TEXT_LENGTH - 1, "…");
     warn("description", `only the first ${MAX_TEXT_LENGTH} characters are shown to other actors`);
   }
   for (const field of ["tools", "disallowedTools"]) {

@@ -1,4 +1,5 @@
 /** Describes the evidence about a change to people. The web console uses it too, so it imports only types. */
+import { keepEnd, keepStart } from "../../core/contract/shorten.ts";
 import type { ChangeFinding, CheckRun, Evidence, TestEvidence, Verdict } from "./evidence.ts";
 
 export type Tone = "good" | "warn" | "bad";
@@ -37,7 +38,7 @@ const FINDINGS: Readonly<Record<ChangeFinding["kind"], Fact>> = {
 /** Agents choose file names, so one that could pass for another line is quoted. */
 export function printable(name: string, maxLength = MAX_NAME_LENGTH): string {
   const text = /[\p{C}\p{Zl}\p{Zp}]/u.test(name) ? JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "?") : name;
-  return text.length <= maxLength ? text : `…${text.slice(-maxLength)}`;
+  return keepEnd(text, maxLength, "…");
 }
 
 function countsText(counts: CheckRun["counts"]): string {
@@ -80,7 +81,7 @@ export function findingFacts({ refusal, findings, moreFindings }: Evidence, limi
 /** Returns the lines that a question about a change states. What agents wrote is confined to one line each. */
 export function describeEvidence(evidence: Evidence | undefined, review: Verdict | undefined): string[] {
   const feedback = review?.feedback.replaceAll(/[\s\p{C}]+/gu, " ").trim() ?? "";
-  const remarks = feedback.length > MAX_FEEDBACK_LENGTH ? `${feedback.slice(0, MAX_FEEDBACK_LENGTH)}…` : feedback;
+  const remarks = keepStart(feedback, MAX_FEEDBACK_LENGTH, "…");
   const verdict = review ? [`Review: ${review.approved ? "approved" : "CHANGES REQUESTED"}. ${remarks}`.trim()] : [];
   if (evidence === undefined) return verdict;
   const { tests, message } = evidence;

@@ -1,5 +1,6 @@
 /** Names a run by its task. */
 import { isObject } from "../../core/contract/json.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 const MAX_TASK_LENGTH = 200;
 
@@ -9,5 +10,5 @@ export function taskOf(input: unknown): string | undefined {
   if (typeof task !== "string") return undefined;
   const title = isObject(input) && isObject(input["issue"]) ? input["issue"]["title"] : undefined;
   const [line = ""] = ((typeof title === "string" && title.trim()) || task.trim()).split("\n", 1);
-  return line.length > MAX_TASK_LENGTH ? `${line.slice(0, MAX_TASK_LENGTH).toWellFormed()}…` : line || undefined;
+  return keepStart(line, MAX_TASK_LENGTH, "…") || undefined;
 }

@@ -1,6 +1,7 @@
 /** Reads the failed checks and the comments of a pull request. */
 import { stripVTControlCharacters } from "node:util";
 import { z } from "zod";
+import { keepEnd } from "../../core/contract/shorten.ts";
 import { Comment, type Forge, MARKER, Text, listOf } from "./forge.ts";
 import { ForgeError, unlessStatus } from "./http.ts";
 
@@ -85,7 +86,7 @@ async function endOfLog(forge: Forge, job: number): Promise<string> {
     // The job's clean-up follows its last error.
     const end = log.includes("##[error]") ? log.indexOf("\n", log.lastIndexOf("##[error]")) : -1;
     const text = stripVTControlCharacters(log.slice(0, end < 0 ? undefined : end).slice(-10 * LOG_CHARACTERS));
-    return `The end of its log:\n${text.replaceAll(/^[\d-]+T[\d:.]+Z /gm, "").slice(-LOG_CHARACTERS)}`;
+    return `The end of its log:\n${keepEnd(text.replaceAll(/^[\d-]+T[\d:.]+Z /gm, ""), LOG_CHARACTERS)}`;
   } catch (thrown) {
     if (thrown instanceof ForgeError) return `Its log cannot be read: ${thrown.message}`;
     throw thrown;

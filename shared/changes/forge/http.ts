@@ -12,6 +12,7 @@ import { z } from "zod";
 import { pause } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import { parseJson } from "../../core/contract/json.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import { fetchBounded } from "../../core/fetch.ts";
 
 const TIMEOUT_MS = 30_000;
@@ -159,7 +160,7 @@ export class Api {
     if (parsed.success) return parsed.data;
     throw new ForgeError(
       400,
-      `unexpected answer from ${this.#settings.url}${path}: ${z.prettifyError(parsed.error).slice(0, 300)}`,
+      `unexpected answer from ${this.#settings.url}${path}: ${keepStart(z.prettifyError(parsed.error), 300)}`,
     );
   }
 
@@ -203,7 +204,7 @@ export class Api {
       .replaceAll(authorization().replace(/^\w+ /, ""), "[token]")
       .replace(/ \[sha: .*/, "");
     const what = `${request.method} ${request.path.split("?")[0]}`;
-    throw new ForgeError(status, `the forge answered ${what} with ${status}${why && `: ${why.slice(0, 500)}`}`);
+    throw new ForgeError(status, `the forge answered ${what} with ${status}${why && `: ${keepStart(why, 500)}`}`);
   }
 
   async #follow(signal: AbortSignal, { method, path, body }: Request): Promise<Reply> {

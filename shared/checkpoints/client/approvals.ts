@@ -1,5 +1,6 @@
 /** Lists and answers the checkpoints that wait for a person, across all endpoints. */
 import { eachPage } from "../../core/async/each-page.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import {
   ApprovalRequest,
   type ApprovalsAnswer,
@@ -71,7 +72,7 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
     if (match !== undefined) return match;
     throw notExecuted(
       ErrorCode.NotFound,
-      `no approval with the id ${JSON.stringify(id.slice(0, 64))} is waiting for you`,
+      `no approval with the id ${JSON.stringify(keepStart(id, 64))} is waiting for you`,
       "it may have been answered or have expired; list the waiting ones with cotal approvals",
     );
   };

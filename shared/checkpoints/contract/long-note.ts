@@ -3,6 +3,7 @@
  * text travels in `value`, which a denial does not otherwise use.
  */
 import { isObject } from "../../core/contract/json.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import type { Checkpoint, CheckpointResponse } from "./shapes.ts";
 
 /** At three bytes a character, this fits in a request together with the short note. */
@@ -14,7 +15,7 @@ const CUT_NOTICE = "\n[The rest of this note is missing.]";
 export function denialWith(text: string): CheckpointResponse {
   const note = text.toWellFormed();
   if (note.length <= MAX_NOTE_LENGTH) return { deny: true, note: note || undefined };
-  const start = note.slice(0, MAX_NOTE_LENGTH - CUT_NOTICE.length).toWellFormed();
+  const start = keepStart(note, MAX_NOTE_LENGTH - CUT_NOTICE.length);
   return { deny: true, note: start + CUT_NOTICE, value: { fullNote: note } };
 }
 

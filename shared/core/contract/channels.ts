@@ -9,6 +9,7 @@
  */
 import { CHANNEL_SEGMENT, MAX_CHANNEL_LENGTH, UNSAFE_CHARACTER } from "./grammar.ts";
 import { badRequest } from "./errors.ts";
+import { keepStart } from "./shorten.ts";
 
 /** Maps every character outside `[A-Za-z0-9_-]` to `_` (§3). Lossy; never decoded back. */
 export function sanitizeToken(token: string): string {
@@ -170,5 +171,5 @@ export function covers(acl: readonly string[], channel: string): boolean {
 }
 
 function quote(text: string): string {
-  return JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
+  return JSON.stringify(keepStart(text, 80, "…"));
 }

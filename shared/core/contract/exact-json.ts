@@ -1,6 +1,7 @@
 /** Finds the values that writing or reading JSON would silently change. */
 import { MAX_DEPTH } from "./canonical.ts";
 import { badRequest } from "./errors.ts";
+import { keepStart } from "./shorten.ts";
 
 type Loss = { readonly path: (string | number)[]; readonly problem: string };
 
@@ -8,7 +9,7 @@ const MAX_PATH_LENGTH = 200;
 
 /** Formats a location such as `args.rows.3.id`. */
 export function formatPath(root: string, path: readonly PropertyKey[]): string {
-  return [root, ...path.map(String)].join(".").slice(0, MAX_PATH_LENGTH).toWellFormed();
+  return keepStart([root, ...path.map(String)].join("."), MAX_PATH_LENGTH);
 }
 
 /**

@@ -6,6 +6,7 @@
 import { ENDPOINT_LABEL, LIFECYCLE_UID, ROLE_TOKEN, SPACE_TOKEN } from "./grammar.ts";
 import { badRequest } from "./errors.ts";
 import { type Principal, dashForm, principal } from "./principals.ts";
+import { keepStart } from "./shorten.ts";
 
 /**
  * The streams and buckets of one space. `task` stores role requests, `dlv` each member's copies of channel posts and
@@ -15,7 +16,7 @@ import { type Principal, dashForm, principal } from "./principals.ts";
 export function spaceNames(space: string) {
   if (!SPACE_TOKEN.test(space)) {
     throw badRequest(
-      `${JSON.stringify(space.slice(0, 60))} is not a space name`,
+      `${JSON.stringify(keepStart(space, 60))} is not a space name`,
       "use 1 to 32 letters, digits, _ or -",
     );
   }
@@ -102,7 +103,7 @@ export const watchPrefix = (uid: string): string => `watch_${uid}_`;
 /** `svc_<role>`: the consumer shared by all holders of a role (§8). */
 export function roleDurable(role: string): string {
   if (!ROLE_TOKEN.test(role)) {
-    throw badRequest(`${JSON.stringify(role.slice(0, 80))} is not a role`, "use 1 to 64 letters, digits, _ or -");
+    throw badRequest(`${JSON.stringify(keepStart(role, 80))} is not a role`, "use 1 to 64 letters, digits, _ or -");
   }
   return `svc_${role}`;
 }
@@ -138,7 +139,7 @@ export const FEED_DUTY = "membership";
 /** All lease rows of one service. */
 export function leaseGrant(service: string): string {
   if (!ENDPOINT_LABEL.test(service))
-    throw badRequest(`${JSON.stringify(service.slice(0, 80))} is not a valid lease token`);
+    throw badRequest(`${JSON.stringify(keepStart(service, 80))} is not a valid lease token`);
   return `lease.${service}.>`;
 }
 
@@ -146,7 +147,7 @@ export function leaseGrant(service: string): string {
 export function leaseKey(service: string, duty: string, n?: number): string {
   for (const token of [service, duty]) {
     if (!ENDPOINT_LABEL.test(token))
-      throw badRequest(`${JSON.stringify(token.slice(0, 80))} is not a valid lease token`);
+      throw badRequest(`${JSON.stringify(keepStart(token, 80))} is not a valid lease token`);
   }
   if (n !== undefined && (!Number.isSafeInteger(n) || n < 0))
     throw badRequest("a lease number must be a non-negative integer");

@@ -10,6 +10,7 @@
 import { INBOX_NONCE, LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN, MAX_NAME_LENGTH, NOT_ONE_LINE } from "./grammar.ts";
 import { badRequest } from "./errors.ts";
 import { z } from "zod";
+import { keepStart } from "./shorten.ts";
 
 export type Principal = { readonly owner: string; readonly actor: string };
 
@@ -24,7 +25,7 @@ export function principal(owner: string, actor: string): Principal {
   ] as const) {
     if (!PRINCIPAL_TOKEN.test(token)) {
       throw badRequest(
-        `${field} ${JSON.stringify(token.slice(0, 80))} is not a principal token`,
+        `${field} ${JSON.stringify(keepStart(token, 80))} is not a principal token`,
         "use 1 to 64 letters, digits or underscores",
       );
     }

@@ -18,6 +18,7 @@ import {
 import { badRequest } from "./errors.ts";
 import { isChannel, isChannelPattern, sanitizeToken } from "./channels.ts";
 import { type Principal, dotForm, isOwnerToken, parseDotForm, principal } from "./principals.ts";
+import { keepStart } from "./shorten.ts";
 
 export const ROOT = "cotal";
 
@@ -48,14 +49,14 @@ export function isReservedSubject(subject: string): boolean {
 export function spaceToken(space: string): string {
   const token = sanitizeToken(space);
   if (!SPACE_TOKEN.test(token)) {
-    throw badRequest(`${JSON.stringify(space.slice(0, 60))} is not a space name`, "use 1 to 32 characters");
+    throw badRequest(`${JSON.stringify(keepStart(space, 60))} is not a space name`, "use 1 to 32 characters");
   }
   return token;
 }
 
 function role(token: string): string {
   if (!ROLE_TOKEN.test(token)) {
-    throw badRequest(`${JSON.stringify(token.slice(0, 80))} is not a role`, "use 1 to 64 letters, digits, _ or -");
+    throw badRequest(`${JSON.stringify(keepStart(token, 80))} is not a role`, "use 1 to 64 letters, digits, _ or -");
   }
   return token;
 }

@@ -7,6 +7,7 @@
  * 2. Every rule runs in linear time.
  * 3. Text is redacted before it is truncated, because a partial token might no longer match.
  */
+import { keepStart } from "../../core/contract/shorten.ts";
 
 export const REDACTED = "[redacted]";
 
@@ -53,7 +54,7 @@ export function redactText(text: string): string {
 /** Redacts, then truncates (invariant 3). */
 export function safeText(text: string, max = MAX_TEXT): string {
   const safe = redactText(text);
-  return safe.length <= max ? safe : `${safe.slice(0, max)}… (${safe.length} characters)`;
+  return keepStart(safe, max, `… (${safe.length} characters)`);
 }
 
 /**

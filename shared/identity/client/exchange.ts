@@ -12,6 +12,7 @@ import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { CotalError, ErrorCode, Outcome, badRequest, isErrorCode } from "../../core/contract/errors.ts";
 import { NOT_ONE_LINE } from "../../core/contract/grammar.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import {
   ExchangeAnswer,
   ExchangeHeader,
@@ -243,7 +244,7 @@ export function retryAfterMs(error: CotalError): number | undefined {
 export function sanitiseRemoteText(text: string, secrets: readonly (string | undefined)[]): string {
   const known = secrets.filter((secret): secret is string => secret !== undefined && secret !== "");
   const redacted = known.reduce((result, secret) => result.replaceAll(secret, "..."), text);
-  return redacted.slice(0, MAX_TEXT).toWellFormed().replace(new RegExp(NOT_ONE_LINE, "gu"), " ").trim();
+  return keepStart(redacted, MAX_TEXT).replace(new RegExp(NOT_ONE_LINE, "gu"), " ").trim();
 }
 
 export function invalidResponseError(reason: string): CotalError {

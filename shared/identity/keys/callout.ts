@@ -18,6 +18,7 @@
 import { z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { CURVE_NKEY, SERVER_NKEY, USER_NKEY } from "../../core/contract/grammar.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 import { type SigningKey, isPublicKey } from "../../core/keys/keys.ts";
 import { JWT_PREFIX, JwtFault, signedJwt, verifiedClaims } from "../../core/keys/nats-jwt.ts";
 import type { CurveKey } from "../../core/keys/xkey.ts";
@@ -227,6 +228,6 @@ const CONTROL = /[\p{Cc}\u2028\u2029]+/gu;
 
 /** Sanitises a reason. The broker cannot parse a denial with an empty one. */
 function oneLine(reason: string): string {
-  const line = reason.slice(0, MAX_REASON_LENGTH).toWellFormed().replace(CONTROL, " ").trim();
+  const line = keepStart(reason, MAX_REASON_LENGTH).replace(CONTROL, " ").trim();
   return line === "" ? "denied" : line;
 }

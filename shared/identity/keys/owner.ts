@@ -6,6 +6,7 @@ import { createHmac } from "node:crypto";
 import { DERIVED_OWNER_TOKEN, OWNER_LABEL } from "../../core/contract/grammar.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import { encodeToken } from "../../core/contract/principals.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 /** Derives the owner token for an issuer's subject. */
 export function ownerToken(secret: Uint8Array, issuer: string, subject: string): string {
@@ -19,7 +20,7 @@ export function staticOwner(secret: Uint8Array, text: string): string {
   // `local` is reserved: it is the owner of every principal in an open space.
   if (text.startsWith("u_") || text === "local" || !OWNER_LABEL.test(text)) {
     throw badRequest(
-      `${JSON.stringify(text.slice(0, 80))} is neither an owner token nor a label`,
+      `${JSON.stringify(keepStart(text, 80))} is neither an owner token nor a label`,
       "use a short label such as acme, or a token that cotal printed before (u_ and 26 characters)",
     );
   }

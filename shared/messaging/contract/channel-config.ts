@@ -9,6 +9,7 @@ import { durationMs } from "../../core/contract/duration.ts";
 import { REPLAY_WINDOW } from "../../core/contract/grammar.ts";
 import { isChannel } from "../../core/contract/channels.ts";
 import { badRequest } from "../../core/contract/errors.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 /** Keys of the channel defaults (§7) and the space settings in the registry, the KV bucket of channel settings. */
 export const DEFAULTS_KEY = "=defaults";
@@ -64,7 +65,7 @@ export function replayWindowMs(text: string): number {
   const ms = durationMs(text, { pattern: REPLAY_WINDOW });
   if (Number.isNaN(ms)) {
     throw badRequest(
-      `${JSON.stringify(text.slice(0, 40))} is not a valid replay window`,
+      `${JSON.stringify(keepStart(text, 40))} is not a valid replay window`,
       "write it like 90s, 30m, 24h or 7d",
     );
   }

@@ -7,6 +7,7 @@ import { z } from "zod";
 import { DIGEST, REVERSE_DNS } from "../../core/contract/grammar.ts";
 import { type Json, nonJsonPath, digestOf } from "../../core/contract/canonical.ts";
 import { badRequest, CotalError, ErrorCode } from "../../core/contract/errors.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 export const TextPart = z.looseObject({ kind: z.literal("text"), text: z.string() });
 export const DataPart = z.looseObject({ kind: z.literal("data"), data: z.json() });
@@ -101,7 +102,7 @@ function checkPart(part: unknown, path: string): void {
   const fields = CORE_KINDS.get(kind);
   if (fields === undefined && !REVERSE_DNS.test(kind)) {
     throw badRequest(
-      `${path}.kind ${JSON.stringify(kind.slice(0, 80))} is neither a core kind nor reverse-DNS`,
+      `${path}.kind ${JSON.stringify(keepStart(kind, 80))} is neither a core kind nor reverse-DNS`,
       "use text, data or artifact, or a name under a domain you control, such as com.acme.snapshot",
     );
   }

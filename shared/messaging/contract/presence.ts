@@ -9,6 +9,7 @@
 import { z } from "zod";
 import { MAX_NAME_LENGTH, REVERSE_DNS } from "../../core/contract/grammar.ts";
 import { badRequest } from "../../core/contract/errors.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 /** Default heartbeat interval and liveness window, in milliseconds (§6). */
 export const HEARTBEAT_MS = 2000;
@@ -242,7 +243,7 @@ export function checkMeta(meta: Record<string, unknown>): void {
       if (typeof value !== "string") throw badRequest(`meta.${key} must be a string`);
     } else if (!REVERSE_DNS.test(key)) {
       throw badRequest(
-        `meta key ${JSON.stringify(key.slice(0, 80))} is neither reserved nor reverse-DNS`,
+        `meta key ${JSON.stringify(keepStart(key, 80))} is neither reserved nor reverse-DNS`,
         "name it under a domain you control, such as com.acme.region",
       );
     }

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { durationMs } from "../../core/contract/duration.ts";
 import { badRequest } from "../../core/contract/errors.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 const MAX_AMOUNT = 1e12;
 const amount = z.number().positive().max(MAX_AMOUNT);
@@ -73,7 +74,7 @@ export function parseBudget(text: string): Budget {
   const budget: Budget = {};
   for (const part of text.split(",").map((each) => each.trim())) {
     const limit = Budget.safeParse(parseLimit(part)).data;
-    const quoted = JSON.stringify(part.slice(0, 40));
+    const quoted = JSON.stringify(keepStart(part, 40));
     if (limit === undefined) throw badRequest(`${quoted} is not a positive amount of money, tokens or time`, EXAMPLES);
     if (Object.keys(limit).some((measure) => measure in budget))
       throw badRequest(

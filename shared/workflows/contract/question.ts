@@ -5,6 +5,7 @@ import { Verdict } from "../../changes/contract/evidence.ts";
 import { Change } from "../../changes/contract/workspace.ts";
 import { MAX_PROMPT_LENGTH } from "../../checkpoints/contract/shapes.ts";
 import { isObject } from "../../core/contract/json.ts";
+import { keepStart } from "../../core/contract/shorten.ts";
 
 export type Question = { readonly prompt: string; readonly change?: Change; readonly review?: Verdict };
 
@@ -29,8 +30,7 @@ export function questionSummary({ prompt, change, review }: Question): string {
   if (lines.length === 0) return ending;
   // The longest lines are shortened, so that none is dropped.
   const room = MAX_PROMPT_LENGTH - MIN_PROMPT_LENGTH - ending.length;
-  const cutTo = (width: number): string =>
-    lines.map((line) => (line.length > width ? `${line.slice(0, width)}…` : line)).join("\n");
+  const cutTo = (width: number): string => lines.map((line) => keepStart(line, width, "…")).join("\n");
   let width = Math.max(...lines.map((line) => line.length));
   while (width > 0 && cutTo(width).length > room) width -= 1;
   return `${prompt.includes("\n") ? "\n\n" : "\n"}${cutTo(width)}${ending}`;

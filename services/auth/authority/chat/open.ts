@@ -12,6 +12,7 @@
  *    and a retired hash can never be reused.
  * 3. A request rejected before the holder row is created writes nothing.
  */
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { type Row, createOrRead } from "../../../../shared/identity/server/store.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
@@ -221,5 +222,5 @@ function sessionOf(request: OpenChatInput, holder: ChatHolderRow, { grant, pin }
 function defaultName(name: string): string {
   const suffix = " (chat)";
   const maxLength = MAX_NAME_LENGTH - suffix.length;
-  return `${name.slice(0, maxLength).toWellFormed()}${suffix}`;
+  return `${keepStart(name, maxLength)}${suffix}`;
 }

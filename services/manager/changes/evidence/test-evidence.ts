@@ -5,6 +5,7 @@
  */
 import type { CheckRun, TestEvidence } from "../../../../shared/changes/contract/evidence.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { type BaseResult, readBaseResult, saveBaseResult } from "./base-results.ts";
 import { type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { restoreCheckout } from "../worktrees/checkouts.ts";
@@ -53,7 +54,7 @@ export async function testChange(
 function shortened({ isPartial: _isPartial, failures, ...run }: FullRun): CheckRun {
   if (failures === undefined) return run;
   const names = [...new Set(failures)].slice(0, MAX_FAILURES);
-  return { ...run, failures: names.map((name) => name.slice(0, MAX_NAME_CHARACTERS).toWellFormed()) };
+  return { ...run, failures: names.map((name) => keepStart(name, MAX_NAME_CHARACTERS)) };
 }
 
 async function testBase(context: Context, mayReuse: boolean): Promise<FullRun> {

@@ -1,4 +1,5 @@
 /** Writes the description of a pull request into the repository's template. */
+import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { createRedactor } from "../../runner/secrets/redact.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
 
@@ -18,7 +19,7 @@ export type BodyParts = { readonly [N in (typeof PARTS)[number]["name"]]?: strin
 
 export function shorten(text: string, max: number): string {
   if (text.length <= max) return text;
-  return `${text.slice(0, max / 2)}\n[${text.length - max} characters omitted]\n${text.slice(-max / 2)}`.toWellFormed();
+  return `${keepStart(text, max / 2)}\n[${text.length - max} characters omitted]\n${keepEnd(text, max / 2)}`;
 }
 
 /** Prepares an agent's text for publishing. It can then neither hide what follows it, nor pass for a marker. */

@@ -10,6 +10,7 @@ import { z } from "zod";
 import type { ChangeRef, LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
 import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import type { Forge, Pull } from "../../../../shared/changes/forge/forge.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { moveOnto } from "../worktrees/commit.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
@@ -195,7 +196,7 @@ async function describe(
       `The reviewing agent ${review.approved ? "approved" : "ASKED FOR CHANGES"}.\n\n${quoted(review.feedback)}`.trim(),
     issue: issue && (forge?.has(issue) === false ? `See ${issue.url}` : `Closes #${issue.number}`),
   };
-  return { title: subject.length > MAX_TITLE ? `${subject.slice(0, MAX_TITLE).toWellFormed()}…` : subject, parts };
+  return { title: keepStart(subject, MAX_TITLE, "…"), parts };
 }
 
 /** `gh` also knows remotes whose URL does not name the forge, such as an alias in SSH's settings. */

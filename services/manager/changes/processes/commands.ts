@@ -8,6 +8,7 @@ import type { ManagerInfo } from "../../../../shared/agents/contract/manager-sha
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { isOnPath } from "../../../../shared/agents/programs/find.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { type OutputTail, endOf } from "./output.ts";
 import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
@@ -70,7 +71,7 @@ export function createCommands(
   };
 }
 
-const problem = (message: string, next: string): Problem => ({ message: message.slice(0, 1000).toWellFormed(), next });
+const problem = (message: string, next: string): Problem => ({ message: keepStart(message, 1000), next });
 
 function problemsOf(name: string, { command: [file = ""], env: names = [] }: TeamCommand): Problem[] {
   const env = workspaceEnvironment(names);

@@ -1,4 +1,5 @@
 /** Collects the end of a process's output in bounded memory. */
+import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
 
 export class OutputTail {
   /** All bytes so far, including those that were dropped. */
@@ -40,6 +41,5 @@ export class OutputTail {
 
 /** Returns the end of a text, marked if it is incomplete. */
 export function endOf(text: string, maxCharacters: number): string {
-  const trimmed = text.trim();
-  return trimmed.length <= maxCharacters ? trimmed : `…${trimmed.slice(-maxCharacters).toWellFormed()}`;
+  return keepEnd(text.trim(), maxCharacters, "…");
 }

@@ -4,6 +4,7 @@ import { basename, dirname, join, relative } from "node:path";
 import { z } from "zod";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import {
@@ -102,7 +103,7 @@ async function installMissing(site: Site, python: string, project: string): Prom
       ? [python, "-m", "pip", "install", "--quiet", "--no-input", "--retries=1"]
       : ["uv", "pip", "install", "--python", python];
   const { ok } = await site.run([...installer, "--", ...missing], options);
-  return [`${ok ? "Installed" : "Could not install"} ${missing.join(", ").slice(0, 200)}`];
+  return [`${ok ? "Installed" : "Could not install"} ${keepStart(missing.join(", "), 200)}`];
 }
 
 /** Lists what installing a project writes beside its source. */

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
 import type { CopyRequest } from "../../runner/copy/main.ts";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import { readText } from "../../../../shared/changes/setup/files.ts";
@@ -15,7 +16,7 @@ export const DECLARE_SETUP = "declare the command setup in cotal.yaml";
 
 export function requireSuccess(result: ExecResult, what: string, next: string): ExecResult {
   if (result.ok) return result;
-  const output = `${result.stdout}\n${result.stderr}`.trim().slice(-QUOTED_CHARACTERS);
+  const output = keepEnd(`${result.stdout}\n${result.stderr}`.trim(), QUOTED_CHARACTERS);
   const reason = result.stopped ?? `exit code ${result.exitCode}`;
   const message = `cannot prepare the worktree: ${what} failed (${reason})\n${output}`;
   throw new CotalError(ErrorCode.FailedPrecondition, message, { next });
@@ -80,7 +81,7 @@ export async function copyIgnored(site: Site, name: string, paths: readonly stri
   return once(site, name, "copied", async () => {
     const ignored = await ignoredAmong(site, present);
     await copyFromCheckout(site, ignored);
-    return ignored.length === 0 ? [] : [`Copied ${ignored.join(", ").slice(0, 200)} from your checkout`];
+    return ignored.length === 0 ? [] : [`Copied ${keepStart(ignored.join(", "), 200)} from your checkout`];
   });
 }
 

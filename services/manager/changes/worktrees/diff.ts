@@ -8,6 +8,7 @@ import {
   type PatchPart,
 } from "../../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import type { Git } from "../processes/git.ts";
 import type { WorktreeRecord } from "./records.ts";
 import type { Worktrees } from "./worktrees.ts";
@@ -191,8 +192,8 @@ async function evidenceOf(
   );
   return {
     tree,
-    message: message?.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed(),
-    recentSubjects: subjects.map((subject) => subject.slice(0, 200).toWellFormed()),
+    message: message && keepStart(message, MAX_MESSAGE_CHARACTERS),
+    recentSubjects: subjects.map((subject) => keepStart(subject, 200)),
     setup,
     tests,
     refusal: refused?.commit === commit ? refused.refusal : undefined,

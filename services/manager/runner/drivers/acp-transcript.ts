@@ -1,5 +1,6 @@
 /** Writes an agent's text, plans and the results of its tool calls to its transcript. */
 import type { PlanEntry, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
 import type { Transcript } from "../transcript.ts";
 import { describeChange } from "../turns/tool-call-text.ts";
 import { diffsOf, textsOf } from "../turns/tool-call.ts";
@@ -64,8 +65,8 @@ export function recordResult(transcript: Transcript, call: ToolCallUpdate, outpu
   // The end of a command's output usually says how it went.
   const text = transcript.clean(output, Infinity);
   const half = MAX_OUTPUT_LENGTH / 2;
-  const cut = `${text.slice(0, half)}\n… (cut from ${text.length} characters)\n${text.slice(-half)}`;
-  transcript.add("result", text.length > MAX_OUTPUT_LENGTH ? cut.toWellFormed() : text);
+  const cut = `${keepStart(text, half)}\n… (cut from ${text.length} characters)\n${keepEnd(text, half)}`;
+  transcript.add("result", text.length > MAX_OUTPUT_LENGTH ? cut : text);
 }
 
 /** The output in the update that ends a call. The text of earlier updates describes the call instead. */

@@ -2,6 +2,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
+import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
 import {
   type ProcessIdentity,
   identify,
@@ -109,5 +110,5 @@ export function lastOutput({ dir, transcript }: RunnerContext): string {
   const entries = readTranscript(dir, { limit: 5 });
   const output = entries.slice(entries.findLastIndex(({ kind }) => kind !== "output") + 1);
   const lines = output.flatMap(({ text }) => text.split("\n")).filter((line) => !/^\s+at /.test(line));
-  return lines.length === 0 ? "" : `: ${lines.join(" ").replace(/\s+/g, " ").slice(-QUOTED_OUTPUT_LENGTH)}`;
+  return lines.length === 0 ? "" : `: ${keepEnd(lines.join(" ").replace(/\s+/g, " "), QUOTED_OUTPUT_LENGTH)}`;
 }

@@ -2,6 +2,7 @@
  * Recognises a question on a terminal's screen, which typed text or Enter would answer. It knows common English forms,
  * and prefers a false alarm, which only delays a message, to a wrong answer.
  */
+import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
 
 /** Marks the cursor's position in the text of a screen. */
 export const CURSOR = "\0";
@@ -44,7 +45,7 @@ export function findQuestion(screen: string): Question | undefined {
   const marked = screen.split("\n").map((line) => line.replace(MESSAGE, "…").replace(BORDERS, " "));
   const row = marked.findIndex((line) => line.includes(CURSOR));
   const lines = marked.map((line) => line.replace(CURSOR, "").trimEnd());
-  const shorten = (line = ""): string => line.trim().slice(-MAX_LINE_LENGTH);
+  const shorten = (line = ""): string => keepEnd(line.trim(), MAX_LINE_LENGTH);
   const isExplicit = (line: string): boolean => EXPLICIT.some((form) => form.test(line));
   const before = shorten(marked[row]?.split(CURSOR)[0]);
   const isAtPrompt = PROMPT.test(before);

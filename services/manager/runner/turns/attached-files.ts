@@ -1,6 +1,7 @@
 /** Shows the files of a workflow turn to the agent. They are copied outside its worktree, so they are never committed. */
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
 import { decodeText } from "../../../../shared/core/text-file.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile, WorkflowTurn } from "../control/protocol.ts";
@@ -46,7 +47,7 @@ function textOf(bytes: Buffer): string | undefined {
   if (text.includes("\0")) return undefined;
   const omitted = text.length - MAX_TEXT_LENGTH;
   if (omitted <= 0) return text;
-  return `[The first ${omitted} characters are only in the file.]\n${text.slice(omitted).toWellFormed()}`;
+  return `[The first ${omitted} characters are only in the file.]\n${keepEnd(text, MAX_TEXT_LENGTH)}`;
 }
 
 export function readsAttachedFiles({ dir, launch }: Place, { kind, paths, hidesPaths }: CallFacts): boolean {

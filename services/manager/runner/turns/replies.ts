@@ -2,6 +2,7 @@
  * Decides which messages expect an answer, and sends a turn's final text as that answer. An agent's reply is never
  * answered automatically, so two agents cannot keep replying to each other.
  */
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -32,7 +33,7 @@ export function requestOf(item: InboxItem, me: Session["me"]): Request | undefin
   return {
     id: item.id.slice(0, MAX_ID_LENGTH),
     from: item.from.id,
-    name: item.from.name.slice(0, MAX_NAME_LENGTH),
+    name: keepStart(item.from.name, MAX_NAME_LENGTH),
     channel: item.kind === "chat" ? item.channel : undefined,
   };
 }

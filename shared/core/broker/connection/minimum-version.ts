@@ -1,5 +1,6 @@
 /** Checks and compares nats-server versions. */
 import { ErrorCode, notExecuted } from "../../contract/errors.ts";
+import { keepStart } from "../../contract/shorten.ts";
 
 export type Version = readonly [major: number, minor: number];
 
@@ -13,7 +14,7 @@ export function assertBrokerVersion(version: string, minimum: Version = MIN_BROK
   if (major > minimum[0] || (major === minimum[0] && minor >= minimum[1])) return;
   throw notExecuted(
     ErrorCode.FailedPrecondition,
-    `the broker is nats-server ${JSON.stringify(version.slice(0, 40))}, but ${minimum.join(".")} or newer is required`,
+    `the broker is nats-server ${JSON.stringify(keepStart(version, 40))}, but ${minimum.join(".")} or newer is required`,
     `upgrade the broker to nats-server ${minimum.join(".")} or newer`,
   );
 }

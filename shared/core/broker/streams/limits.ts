@@ -12,6 +12,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamConfig } from "@nats-io/jetstream";
+import { keepStart } from "../../contract/shorten.ts";
 import { administer } from "../admin.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
 import { hasHistoryLimit } from "../../contract/names.ts";
@@ -44,7 +45,8 @@ export async function validateHistoryLimits(
   stream: string,
   limits: HistoryLimits,
 ): Promise<StreamState> {
-  if (!hasHistoryLimit(stream)) throw badRequest(`stream ${JSON.stringify(stream.slice(0, 80))} has no history limit`);
+  if (!hasHistoryLimit(stream))
+    throw badRequest(`stream ${JSON.stringify(keepStart(stream, 80))} has no history limit`);
   const state = await streamState(nc, stream);
   assertValidLimits(limits, state.config.duplicate_window / SECOND_NS);
   return state;

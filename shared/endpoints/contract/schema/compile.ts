@@ -12,6 +12,7 @@
 import { Ajv2020, type ErrorObject, type KeywordCxt, _ } from "ajv/dist/2020.js";
 import { type Json, MAX_DEPTH, isBounded } from "../../../core/contract/canonical.ts";
 import { CotalError } from "../../../core/contract/errors.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { type SchemaClosure } from "./closure.ts";
 import { SchemaLimit, atLocation, contractInvalid } from "./limits.ts";
 import { COST_KEYWORD, MERGE_KEYWORD, meteredSchema } from "./metered-schema.ts";
@@ -168,7 +169,7 @@ function buildMeteredValidator(closure: SchemaClosure, meter: Meter) {
 
 function patternLocation({ facts }: SchemaClosure, source: string): string {
   const pointer = [...facts.values()].find(({ patterns }) => patterns.has(source))?.patterns.get(source);
-  return `the schema at ${JSON.stringify(`#${pointer ?? ""}`.slice(0, MAX_PATH))}`;
+  return `the schema at ${JSON.stringify(keepStart(`#${pointer ?? ""}`, MAX_PATH))}`;
 }
 
 /** The cost of visiting a value, excluding its children. */
@@ -201,9 +202,9 @@ function withinBudget<T>(action: string, budget: number, run: () => T): T {
 
 function problemOf({ instancePath, keyword, message, params }: ErrorObject): Problem {
   const name: unknown = (params as Record<string, unknown>)["additionalProperty"];
-  const suffix = keyword === "additionalProperties" && typeof name === "string" ? `: ${name.slice(0, 64)}` : "";
+  const suffix = keyword === "additionalProperties" && typeof name === "string" ? `: ${keepStart(name, 64)}` : "";
   return {
-    path: instancePath.slice(0, MAX_PATH),
-    message: `${(message ?? "is not valid").slice(0, MAX_PATH)}${suffix}`,
+    path: keepStart(instancePath, MAX_PATH),
+    message: `${keepStart(message ?? "is not valid", MAX_PATH)}${suffix}`,
   };
 }

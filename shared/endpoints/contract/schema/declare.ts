@@ -5,6 +5,7 @@
  * `defineCluster` validates immediately, so errors point at the declaration.
  */
 import { type z } from "zod";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { AuthzMode } from "../wire/modes.ts";
 import { RESERVED_COMMANDS, isDeclarableCommand } from "../wire/names.ts";
 import { COMMAND_TOKEN } from "../../../core/contract/grammar.ts";
@@ -172,7 +173,7 @@ function checkCommand(urn: string, command: CommandFields): void {
   if (rule !== undefined) throw invalidCluster(urn, `declares ${quote(command.name)}, which ${rule[1]}`);
 }
 
-const quote = (name: string) => JSON.stringify(name.slice(0, 64));
+const quote = (name: string) => JSON.stringify(keepStart(name, 64));
 
 function invalidCluster(urn: string, problem: string) {
   return contractInvalid(`the cluster ${quote(urn)} ${problem}`, "fix the declaration");

@@ -12,6 +12,7 @@
  * 2. A pattern's state cache is limited to `SchemaLimit.patternStates` bytes. Beyond that, matching continues uncached.
  */
 import { RE2Set } from "re2js";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { SchemaLimit, contractInvalid } from "./limits.ts";
 import { readPattern } from "./pattern-dialects.ts";
 import { compileWork, repeatedInstructions } from "./pattern-cost.ts";
@@ -87,7 +88,7 @@ function isValidSyntax(source: string): boolean {
 
 function invalidPattern(source: string, problem: string, cause?: unknown) {
   return contractInvalid(
-    `the pattern ${JSON.stringify(source.slice(0, 80))} ${problem}`,
+    `the pattern ${JSON.stringify(keepStart(source, 80))} ${problem}`,
     "write it without lookaround, backreferences and repetitions of more than 1000",
     cause,
   );

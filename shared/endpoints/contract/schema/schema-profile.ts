@@ -7,6 +7,7 @@
  */
 import { type Json } from "../../../core/contract/canonical.ts";
 import { DIGEST } from "../../../core/contract/grammar.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { isMap, keyword, schemasUnder } from "./keywords.ts";
 import { contractInvalid } from "./limits.ts";
 
@@ -107,5 +108,5 @@ function decodeLocalRef(ref: string): string | undefined {
 }
 
 function invalidSchema(pointer: string, problem: string) {
-  return contractInvalid(`the schema at ${JSON.stringify(`#${pointer}`.slice(0, 200))} ${problem}`);
+  return contractInvalid(`the schema at ${JSON.stringify(keepStart(`#${pointer}`, 200))} ${problem}`);
 }

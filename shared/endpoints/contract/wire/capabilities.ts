@@ -14,6 +14,7 @@
 import { z } from "zod";
 import { COMMAND_TOKEN } from "../../../core/contract/grammar.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { isEndpointName } from "./names.ts";
 import { Scope } from "./views.ts";
 
@@ -90,7 +91,7 @@ export function grantedCapabilities(list: readonly string[]): string[] {
     const parsed = parseCapability(text);
     if (parsed === undefined) {
       throw badRequest(
-        `${JSON.stringify(text.slice(0, 120))} is not a valid capability`,
+        `${JSON.stringify(keepStart(text, 120))} is not a valid capability`,
         "use an endpoint name such as com.example.echo, optionally with a named capability (com.example.echo:audit) " +
           `and @all to call all instances; or use one of ${CAPABILITY_WORDS.join(", ")}`,
       );

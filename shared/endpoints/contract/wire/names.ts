@@ -9,6 +9,7 @@
  */
 import { COMMAND_TOKEN, ENDPOINT_LABEL } from "../../../core/contract/grammar.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 
 /** Endpoint names reserved for Cotal's daemons. */
 export const EndpointName = {
@@ -51,7 +52,7 @@ export function endpointToken(name: string): string {
   if (lastEndpoint !== undefined && lastEndpoint.name === name) return lastEndpoint.token;
   if (typeof name !== "string" || !isEndpointName(name)) {
     throw badRequest(
-      `${JSON.stringify(String(name).slice(0, 80))} is not an endpoint name`,
+      `${JSON.stringify(keepStart(String(name), 80))} is not an endpoint name`,
       "use DNS labels of a-z, 0-9 and inner dashes, at most 64 characters: com.acme.deploy",
     );
   }

@@ -19,6 +19,7 @@ import { withTimeout } from "../../../core/async/wait.ts";
 import { fromNats } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../../core/contract/errors.ts";
 import { channelPattern, isConcrete, matches } from "../../../core/contract/channels.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { DeliveryKind, spaceSubjects } from "../../../core/contract/subjects.ts";
 import { type Delivery, RejectReason } from "../../contract/message.ts";
 import { createDurableJoiner } from "./durable-join.ts";
@@ -188,7 +189,7 @@ export function createChannels(options: ChannelsOptions): Channels {
       subscription: nc.subscribe(subjects.chatRead(channel), {
         callback: (error, message) => {
           if (error === null) receive(state, message);
-          else onSubscriptionRejected(state, fromNats(error, `join ${channel.slice(0, 80)}`));
+          else onSubscriptionRejected(state, fromNats(error, `join ${keepStart(channel, 80)}`));
         },
       }),
     };
@@ -403,7 +404,7 @@ function unconfirmedError(): CotalError {
 }
 
 function closedError(channel: string): CotalError {
-  return new CotalError(ErrorCode.Unavailable, `cannot join ${channel.slice(0, 200)}: the connection is closed`, {
+  return new CotalError(ErrorCode.Unavailable, `cannot join ${keepStart(channel, 200)}: the connection is closed`, {
     outcome: Outcome.NotExecuted,
     next: "open a new session",
   });
@@ -411,7 +412,7 @@ function closedError(channel: string): CotalError {
 
 function joinError(channel: string, cause: CotalError, next?: string): CotalError {
   if (cause.code !== ErrorCode.PermissionDenied) return cause;
-  return new CotalError(ErrorCode.PermissionDenied, `this credential may not read #${channel.slice(0, 200)}`, {
+  return new CotalError(ErrorCode.PermissionDenied, `this credential may not read #${keepStart(channel, 200)}`, {
     outcome: Outcome.NotExecuted,
     next:
       next ??

@@ -4,6 +4,7 @@
  * Stored messages are validated like live ones and must belong to the requested channel. Invalid ones are counted and
  * skipped.
  */
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { DeliveryKind } from "../../../core/contract/subjects.ts";
 import { type Delivery, RejectReason, readDelivery } from "../../contract/message.ts";
 import { type CotalError, malformedReply } from "../../../core/contract/errors.ts";
@@ -108,4 +109,4 @@ function validate(
 }
 
 const stuckCursorError = (channel: string): CotalError =>
-  malformedReply(`the history cursor of ${channel.slice(0, 80)} did not advance`);
+  malformedReply(`the history cursor of ${keepStart(channel, 80)} did not advance`);

@@ -3,6 +3,7 @@ import type { z } from "zod";
 import { type RetryPolicy, retry } from "../../../core/async/retry.ts";
 import { isConcrete, isFamily } from "../../../core/contract/channels.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../core/contract/errors.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import type { DeliveryClass } from "../../contract/channel-config.ts";
 import { DurableLeaveAnswer, Membership, WRITER_DETAIL } from "../../contract/delivery-shapes.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
@@ -62,7 +63,7 @@ export function shortfallOf(error: CotalError): string {
 export function leaveFailedError(channel: string, cause: CotalError): CotalError {
   return new CotalError(
     cause.code === ErrorCode.PermissionDenied ? cause.code : ErrorCode.Unavailable,
-    `unsubscribed from #${channel.slice(0, 200)}, but could not end its durable membership`,
+    `unsubscribed from #${keepStart(channel, 200)}, but could not end its durable membership`,
     { outcome: Outcome.Unknown, next: "leave the channel again when the delivery service is available", cause },
   );
 }

@@ -23,6 +23,7 @@ import { kvAll, kvKeyOf } from "../../../core/contract/broker-subjects.ts";
 import { Header, hasProvenance } from "../../../core/contract/headers.ts";
 import { spaceNames } from "../../../core/contract/names.ts";
 import { type Principal, isOwnerToken, parseDotForm } from "../../../core/contract/principals.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { HEARTBEAT_MS, LIVENESS_WINDOW_MS, type RosterEntry, readPresence } from "../../contract/presence.ts";
 import { type Events, Rail } from "../events.ts";
 import type { Reads } from "../reads.ts";
@@ -67,7 +68,7 @@ export async function resolveFromRoster(
   if (only === undefined) {
     throw notExecuted(
       ErrorCode.NotFound,
-      `no peer on the roster is named ${JSON.stringify(who.slice(0, 128))}`,
+      `no peer on the roster is named ${JSON.stringify(keepStart(who, 128))}`,
       direct === undefined
         ? "list peers with cotal who, or use owner.actor, which also reaches an offline peer"
         : `${direct.owner} is not an owner token; cotal who --json shows each peer's owner.actor, such as u_….${direct.actor}`,

@@ -17,6 +17,7 @@ import { fromApi } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../core/contract/errors.ts";
 import { Header } from "../../../core/contract/headers.ts";
 import { type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
 import { DeliveryKind, parseSubject } from "../../../core/contract/subjects.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
 import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
@@ -279,7 +280,7 @@ function permissionError({ subject }: Publication): CotalError {
   const split = parseSubject(subject);
   return notExecuted(
     ErrorCode.PermissionDenied,
-    `this credential may not ${describeAction(subject).slice(0, 200)}`,
+    `this credential may not ${keepStart(describeAction(subject), 200)}`,
     split?.kind === DeliveryKind.Chat
       ? grantAdvice(split, "publish", split.rest)
       : "ask the operator for access (cotal actor grant, or cotal mint in a static space)",
