@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { findProgram, readText, upwards } from "../../../shared/changes/setup/files.ts";
 import { choosePackageManager, readManifest, workspaceRoot } from "../../../shared/changes/setup/node-project.ts";
+import { lockedPackages, readPyproject } from "../../../shared/changes/setup/python-manifests.ts";
 import {
   TEST_FILE,
   activeEnvironment,
@@ -10,13 +11,16 @@ import {
   virtualEnvironmentIn,
 } from "../../../shared/changes/setup/python-project.ts";
 import { tryListFolder, tryReadFile } from "../../../shared/core/files.ts";
+import { keysAndStrings } from "../../../shared/core/toml.ts";
 import { shellQuote } from "../../core/own-command.ts";
 
 /** `around` has the project's directory and those above it, up to the root of the repository. */
 type Project = { readonly directory: string; readonly around: readonly string[]; readonly shell: NodeJS.ProcessEnv };
 type Detector = (project: Project) => string | undefined;
 
-const PYTEST_SETTINGS = ["pyproject.toml", "setup.cfg", "tox.ini", "requirements.txt", "requirements-dev.txt"];
+const PYTEST_SETTINGS = ["setup.cfg", "tox.ini", "requirements.txt", "requirements-dev.txt"];
+/** Matches `pytest>=8` and `[tool:pytest]`. */
+const NAMES_PYTEST = /\bpytest\b/;
 
 const byFile =
   (file: string, command: string, pattern = /^/): Detector =>
@@ -41,7 +45,8 @@ function pythonTests({ directory, around, shell }: Project): string | undefined 
     .find(({ files }) => files.length > 0);
   const wantsPytest =
     ["pytest.ini", "conftest.py", "tests/conftest.py"].some((name) => existsSync(join(directory, name))) ||
-    PYTEST_SETTINGS.some((name) => /\bpytest\b/.test(readText(directory, name)));
+    keysAndStrings(readPyproject(directory, ".")).some((text) => NAMES_PYTEST.test(text)) ||
+    PYTEST_SETTINGS.some((name) => NAMES_PYTEST.test(readText(directory, name)));
   if (!wantsPytest && tests === undefined) return undefined;
 
   const uv = around.find((each) => usesUv(each, shell));
@@ -51,7 +56,7 @@ function pythonTests({ directory, around, shell }: Project): string | undefined 
     return name === undefined || active !== undefined ? [] : join(each, name);
   });
   const environment = active ?? inactive;
-  const isLocked = uv !== undefined && (tryReadFile(join(uv, "uv.lock")) ?? "").includes('name = "pytest"');
+  const isLocked = uv !== undefined && lockedPackages(uv, "uv.lock").some(({ name }) => name === "pytest");
   const hasPytest =
     environment === undefined
       ? findProgram(shell, "pytest") !== undefined

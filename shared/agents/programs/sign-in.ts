@@ -2,6 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { tryReadFile } from "../../core/files.ts";
+import { parseToml } from "../../core/toml.ts";
+import { isObject } from "../../core/contract/json.ts";
 import type { PresetName } from "../files/persona.ts";
 import { claudeClouds, configPath, readSettings, withClaudeSettings } from "./environment.ts";
 
@@ -18,10 +20,17 @@ export type SignInContext = {
 const hasAny = (env: NodeJS.ProcessEnv, ...names: string[]): boolean => names.some((name) => env[name]);
 const hasJson = (path: string): boolean => Object.keys(readSettings(path)).length > 0;
 
-/** Reports the first of the files that matches `pattern`, and so may configure a sign-in. */
-function configuredIn(files: readonly string[], pattern: RegExp): SignIn | undefined {
-  const file = files.find((path) => tryReadFile(path)?.match(pattern));
+/** Reports the first of the files whose text matches, and so may configure a sign-in. */
+function configuredIn(files: readonly string[], matcher: Pick<RegExp, "test">): SignIn | undefined {
+  const file = files.find((path) => matcher.test(tryReadFile(path) ?? ""));
   return file === undefined ? undefined : { unknown: `it may be configured in ${file}` };
+}
+
+/** Whether Codex's settings, or one of their profiles, choose another provider or another place for the login. */
+function choosesCodexSignIn(toml: string): boolean {
+  const settings = parseToml(toml);
+  const profiles = isObject(settings["profiles"]) ? Object.values(settings["profiles"]).filter(isObject) : [];
+  return [settings, ...profiles].some((table) => "model_provider" in table || "cli_auth_credentials_store" in table);
 }
 
 function claude({ env: own, cwd, platform }: SignInContext): SignIn {
@@ -45,7 +54,7 @@ function codex({ env }: SignInContext): SignIn {
   const file = (name: string): string => configPath(env, "CODEX_HOME", ".codex", name);
   if (hasAny(env, "OPENAI_API_KEY", "CODEX_API_KEY") || hasJson(file("auth.json"))) return "found";
   const settings = [file("config.toml"), "/etc/codex/config.toml"];
-  return configuredIn(settings, /^[ \t]*(?:model_provider|cli_auth_credentials_store)\s*=/m) ?? "missing";
+  return configuredIn(settings, { test: choosesCodexSignIn }) ?? "missing";
 }
 
 function gemini({ env, cwd }: SignInContext): SignIn {

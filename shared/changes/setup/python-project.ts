@@ -2,15 +2,26 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { tryListFolder } from "../../core/files.ts";
-import { enclosing, findProgram, projectDirectories, readText, upwards } from "./files.ts";
+import { enclosing, findProgram, projectDirectories, upwards } from "./files.ts";
+import { declaredSourceDirectories, projectName } from "./python-manifests.ts";
 import type { Site } from "./site.ts";
 
+/** Manifests, lockfiles and test settings, such as `pyproject.toml`, `uv.lock` and `requirements-dev.txt`. */
 export const PYTHON_FILES =
   /^(?:pyproject\.toml|setup\.(?:py|cfg)|tox\.ini|pytest\.ini|(?:uv|poetry)\.lock|[\w.-]{0,40}requirements[\w.-]{0,40}\.txt)$/;
+/** The files that make a directory installable, such as `setup.py`. */
 const PACKAGE_FILES = /^(?:pyproject\.toml|setup\.(?:py|cfg))$/;
+/** Matches `test_add.py` and `add_test.py`. */
 export const TEST_FILE = /^(?:test_\w*|\w*_test)\.py$/;
+/** Modules that an installation leaves out, such as `tests`, `conftest` and `__main__`. */
 const NOT_SHIPPED =
   /^(?:tests?|testing|docs?|examples?|scripts|tools|benchmarks?|setup|conftest|noxfile|test_\w*|__\w+)$/;
+/** A part of a name that Python can import: `my_app`, but not `my-app`. */
+const MODULE_NAME = /^\w+$/;
+/** A path below a test directory, such as `tests/sample`. */
+const BELOW_TESTS = /(?:^|\/)tests?\//;
+/** The project `My-App.core` has the module `my_app_core`. */
+const NAME_SEPARATORS = /[-.]/g;
 
 /** `root` is the directory that must be on the search path, and `file` is the module's own. Both are relative. */
 export type Module = { readonly name: string; readonly root: string; readonly file: string };
@@ -29,19 +40,15 @@ export function pythonProjects(site: Site): string[] {
   return [...new Set([...around, ...projectDirectories(site, PACKAGE_FILES), ...nested])];
 }
 
-const settingsOf = (site: Site, project: string): string =>
-  ["pyproject.toml", "setup.cfg", "setup.py"].map((name) => readText(site.path, join(project, name))).join("\n");
-
 /** Lists the projects' top-level modules and packages, and the packages in their namespace packages. */
 export function modulesOf(site: Site, projects: readonly string[]): Module[] {
   const sources = new Set(site.tracked.filter((path) => path.endsWith(".py")));
   const isPackage = (directory: string): boolean => sources.has(join(directory, "__init__.py"));
   const roots = projects.flatMap((project) => {
-    const declared = /(?:\bwhere|\bfrom|""|''|^ {1,8})\s{0,4}[=:] {0,4}\[?["']?([\w/-]{1,80})/gm;
-    const names = [...settingsOf(site, project).matchAll(declared)].slice(0, 20).map((match) => match[1] ?? "");
+    const names = declaredSourceDirectories(site.path, project);
     return [...new Set(["src", "lib", "python", ...names, "."].map((name) => join(project, name)))];
   });
-  const candidates = new Set(roots.filter((root) => !isPackage(root) && !/^tests?$/.test(basename(root))));
+  const candidates = new Set(roots.filter((root) => !isPackage(root) && !["test", "tests"].includes(basename(root))));
   const modules = new Map<string, Module>();
   for (const file of sources) {
     const path = basename(file) === "__init__.py" ? dirname(file) : file.slice(0, -".py".length);
@@ -50,7 +57,7 @@ export function modulesOf(site: Site, projects: readonly string[]): Module[] {
     const isInNamespace = isImportable && !candidates.has(parent) && !isPackage(parent);
     const root = isInNamespace ? dirname(parent) : parent;
     const parts = relative(root, path).split("/");
-    if (!candidates.has(root) || parts.some((part) => NOT_SHIPPED.test(part) || !/^\w+$/.test(part))) continue;
+    if (!candidates.has(root) || parts.some((part) => NOT_SHIPPED.test(part) || !MODULE_NAME.test(part))) continue;
     modules.set(file, { name: parts.join("."), root, file });
   }
   return [...modules.values()];
@@ -62,11 +69,9 @@ export function modulesOf(site: Site, projects: readonly string[]): Module[] {
  */
 export function ownModules(site: Site, projects: readonly string[], directory: string): Module[] {
   const around = upwards(directory).filter((each) => projects.includes(each));
-  const others = projects.filter((each) => !around.includes(each) && !/(?:^|\/)tests?\//.test(each));
-  const normal = (name: string): string => name.toLowerCase().replaceAll(/[-.]/g, "_");
-  const names = new Set(
-    others.map((each) => normal(/\bname ?= ?["']?([\w.-]+)/.exec(settingsOf(site, each))?.[1] ?? "")),
-  );
+  const others = projects.filter((each) => !around.includes(each) && !BELOW_TESTS.test(each));
+  const normal = (name: string): string => name.toLowerCase().replaceAll(NAME_SEPARATORS, "_");
+  const names = new Set(others.map((each) => normal(projectName(site.path, each) ?? "")));
   const own = around.flatMap((project) => modulesOf(site, [project]));
   const isNamed = ({ name }: Module): boolean => names.has(normal(name)) && !own.some((each) => each.name === name);
   return [...own, ...modulesOf(site, others).filter(isNamed)];

@@ -1,7 +1,10 @@
 /** Cargo packages and workspaces. */
 import { join } from "node:path";
+import { z } from "zod";
 import { tryListFolder } from "../../../../shared/core/files.ts";
+import { parseToml } from "../../../../shared/core/toml.ts";
 import {
+  MAX_LOCKFILE_BYTES,
   enclosing,
   findProgram,
   projectDirectories,
@@ -11,14 +14,25 @@ import {
 import { copyIgnored, ignoredAmong, once, tryCopy } from "./run.ts";
 import type { Ecosystem, Site } from "../../../../shared/changes/setup/site.ts";
 
-const packages = (site: Site): string[] => projectDirectories(site, /^Cargo\.toml$/);
+const MANIFEST = /^Cargo\.toml$/;
+const MANIFEST_OR_LOCKFILE = /^Cargo\.(?:toml|lock)$/;
+
+/** A crate of the repository itself has no `source`. */
+const Lockfile = z.object({ package: z.array(z.object({ source: z.string().optional() })).catch([]) });
+
+const packages = (site: Site): string[] => projectDirectories(site, MANIFEST);
+
+function hasExternalCrates(site: Site, root: string): boolean {
+  const lockfile = Lockfile.parse(parseToml(readText(site.path, join(root, "Cargo.lock"), MAX_LOCKFILE_BYTES)));
+  return lockfile.package.some(({ source }) => source !== undefined);
+}
 
 /** Returns the directory that has the lockfile and `target` of the package where commands run. */
 function rootOf(site: Site): string | undefined {
   const all = packages(site);
   const around = enclosing(site).filter((directory) => all.includes(directory));
   const isWorkspace = (directory: string): boolean =>
-    /^\[workspace[\].]/m.test(readText(site.path, join(directory, "Cargo.toml")));
+    "workspace" in parseToml(readText(site.path, join(directory, "Cargo.toml")));
   return around.find(isWorkspace) ?? around[0];
 }
 
@@ -33,7 +47,7 @@ async function seedHome(site: Site, to: string): Promise<string[]> {
 }
 
 export const cargo: Ecosystem = {
-  files: /^Cargo\.(?:toml|lock)$/,
+  files: MANIFEST_OR_LOCKFILE,
 
   async variables(site) {
     if (packages(site).length === 0) return {};
@@ -53,8 +67,7 @@ export const cargo: Ecosystem = {
     const steps = await copyIgnored(site, "cargo", lockfiles);
     const root = rootOf(site);
     if (root === undefined || findProgram(site.shell, "cargo") === undefined) return { steps };
-    const lockfile = join(root, "Cargo.lock");
-    if (!readText(site.path, lockfile).includes("\nsource = ")) return { steps };
+    if (!hasExternalCrates(site, root)) return { steps };
     const { ok } = await site.run(["cargo", "fetch", "--locked"], { variables: { CARGO_NET_RETRY: "0" } });
     return { steps: [...steps, ok ? "Ran cargo fetch" : "Could not fetch all crates"] };
   },

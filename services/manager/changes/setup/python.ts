@@ -17,6 +17,7 @@ import {
   trackedFiles,
   tryRealPath,
 } from "../../../../shared/changes/setup/files.ts";
+import { hasExtensionModules } from "../../../../shared/changes/setup/python-manifests.ts";
 import {
   type Module,
   PYTHON_FILES,
@@ -183,11 +184,6 @@ async function install(site: Site): Promise<Partial<Setup>> {
   return { steps, variables: { ...variables, VIRTUAL_ENV: main, PATH: join(main, "bin") } };
 }
 
-const hasExtensions = (site: Site, project: string): boolean =>
-  /ext[_-]modules|rust_extensions|maturin|mesonpy|scikit[_-]build/.test(
-    ["setup.py", "pyproject.toml"].map((name) => readText(site.path, join(project, name))).join("\n"),
-  );
-
 /** Lists the untracked extension modules that are beside a project's source in `root`. */
 function builtExtensions(site: Site, root: string, project: string): string[] {
   const packages = site.tracked.filter(
@@ -201,7 +197,7 @@ function builtExtensions(site: Site, root: string, project: string): string[] {
 /** Builds extension modules in place. The old ones go first, because some projects ignore a failed compilation. */
 async function build(site: Site): Promise<ExecResult | undefined> {
   for (const project of pythonProjects(site)) {
-    if (!hasExtensions(site, project) || !site.tracked.includes(join(project, "setup.py"))) continue;
+    if (!hasExtensionModules(site.path, project) || !site.tracked.includes(join(project, "setup.py"))) continue;
     const old = builtExtensions(site, site.path, project);
     await runScript(site, 'cd "$1"; shift; rm -rf -- "$@"', [
       site.path,
@@ -257,7 +253,9 @@ async function leaks(site: Site, commandLine: readonly string[]): Promise<string
   const mayRunPython = named.length > 0 || nearestOf(site, projects) !== undefined;
   const project = nearestOf(site, projects);
   const isUnbuilt =
-    project !== undefined && hasExtensions(site, project) && builtExtensions(site, site.path, project).length === 0;
+    project !== undefined &&
+    hasExtensionModules(site.path, project) &&
+    builtExtensions(site, site.path, project).length === 0;
   const found = isUnbuilt ? ["The project's extension modules were not built in the worktree."] : [];
   for (const program of new Set([...programs, ...fixedInterpreters(site, words)])) {
     const { ok, stdout } = await site.run(["sh", "-c", INTERPRETER_OF, "sh", program]);

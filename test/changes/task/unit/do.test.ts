@@ -38,7 +38,7 @@ test.each<[Files, string[], string | undefined]>([
   [{ "pyproject.toml": "[project]" }, [], undefined],
   [{ "setup.cfg": "[tool:pytest]" }, ["pytest"], "pytest"],
   [{ "tox.ini": "commands = pytest" }, ["python3"], "python3 -m pytest"],
-  [{ "pytest.ini": "", "uv.lock": 'name = "pytest"' }, ["uv", "pytest"], "uv run pytest"],
+  [{ "pytest.ini": "", "uv.lock": '[[package]]\nname = "pytest"' }, ["uv", "pytest"], "uv run pytest"],
   [{ "pytest.ini": "", ...venv }, ["pytest"], ".venv/bin/python -m pytest"],
   [{ "tests/test_a.py": "def test_a(): pass" }, ["python3"], "python3 -m pytest"],
   [{ "tests/test_a.py": "import unittest" }, ["python3"], "python3 -m unittest discover -s tests"],

@@ -1,0 +1,65 @@
+/** Reads a Python project's `pyproject.toml`, `setup.cfg`, `setup.py` and lockfile. */
+import { join } from "node:path";
+import { z } from "zod";
+import { keysAndStrings, parseToml } from "../../core/toml.ts";
+import { MAX_LOCKFILE_BYTES, readText } from "./files.ts";
+
+/** A value of the wrong type counts as absent. The project's own tools report it. */
+const lenient = <T extends z.ZodType>(schema: T) => schema.optional().catch(undefined);
+const table = <T extends z.ZodRawShape>(shape: T) => lenient(z.looseObject(shape));
+const Text = lenient(z.string());
+const Texts = lenient(z.array(z.string()));
+
+const Pyproject = z.looseObject({
+  project: table({ name: Text }),
+  tool: table({
+    poetry: table({ name: Text, packages: lenient(z.array(z.object({ from: Text }))) }),
+    setuptools: table({ "package-dir": table({ "": Text }), packages: table({ find: table({ where: Texts }) }) }),
+  }),
+});
+export type Pyproject = z.infer<typeof Pyproject>;
+
+const TomlLockfile = z.object({ package: z.array(z.object({ name: z.string(), version: Text })).catch([]) });
+
+/** The source directory in `where = src`, `package_dir={"": "src"}`, or the indented `=src` of a `package_dir`. */
+const SOURCE_DIRECTORY = /(?:\bwhere|\bfrom|""|''|^ {1,8})\s{0,4}[=:] {0,4}\[?["']?([\w/-]{1,80})/gm;
+/** The project's name in `name = sample` or `name="sample"`. */
+const PROJECT_NAME = /\bname ?= ?["']?([\w.-]+)/;
+/** A setting or build backend that compiles code, as in `ext_modules=[...]` or `requires = ["maturin"]`. */
+const COMPILES = /ext[_-]modules|rust_extensions|maturin|mesonpy|scikit[_-]build/;
+const MAX_SOURCE_DIRECTORIES = 20;
+
+/** In each function, `project` is a directory relative to `root`. */
+export const readPyproject = (root: string, project: string): Pyproject =>
+  Pyproject.parse(parseToml(readText(root, join(project, "pyproject.toml"))));
+
+const setuptoolsText = (root: string, project: string): string =>
+  ["setup.cfg", "setup.py"].map((name) => readText(root, join(project, name))).join("\n");
+
+/** Lists the directories in which the project says that its packages are. */
+export function declaredSourceDirectories(root: string, project: string): string[] {
+  const { setuptools, poetry } = readPyproject(root, project).tool ?? {};
+  const directories = [
+    setuptools?.["package-dir"]?.[""],
+    ...(setuptools?.packages?.find?.where ?? []),
+    ...(poetry?.packages ?? []).map(({ from }) => from),
+    ...[...setuptoolsText(root, project).matchAll(SOURCE_DIRECTORY)].map((match) => match[1]),
+  ];
+  return directories.filter((directory) => directory !== undefined).slice(0, MAX_SOURCE_DIRECTORIES);
+}
+
+export function projectName(root: string, project: string): string | undefined {
+  const pyproject = readPyproject(root, project);
+  return (
+    pyproject.project?.name ?? pyproject.tool?.poetry?.name ?? PROJECT_NAME.exec(setuptoolsText(root, project))?.[1]
+  );
+}
+
+export function hasExtensionModules(root: string, project: string): boolean {
+  const settings = [readText(root, join(project, "setup.py")), ...keysAndStrings(readPyproject(root, project))];
+  return settings.some((text) => COMPILES.test(text));
+}
+
+/** Lists the packages of a lockfile of uv, Poetry or PDM. One name may have a version for each platform. */
+export const lockedPackages = (root: string, lockfile: string): z.infer<typeof TomlLockfile>["package"] =>
+  TomlLockfile.parse(parseToml(readText(root, lockfile, MAX_LOCKFILE_BYTES))).package;
