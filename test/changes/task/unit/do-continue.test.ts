@@ -20,7 +20,8 @@ test("the conversation has every speaker in order, and is marked if it is cut", 
       ?.join(),
   ).toBe("Before,Second,Done,Fine,Shorter,Again,Edit a.js,End");
   const long = conversationOf({ ...history, earlier: { conversation: "😀".repeat(20_000) } });
-  expect([long.length, long.isWellFormed()]).toEqual([30_000, true]);
+  // The limit of 30,000 falls inside an emoji, which is left out.
+  expect([long.length, long.isWellFormed()]).toEqual([29_999, true]);
   expect(long).toMatch(/^\[Earlier text is left out[^]*End$/);
 });
 
