@@ -8,7 +8,7 @@ import { createValidators } from "../../../shared/endpoints/contract/schema/vali
 import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { named } from "../../support/named.ts";
 import { refusal } from "../../support/refusal.ts";
-import { runs } from "../../support/random/seeded.ts";
+import { runs, seeded } from "../../support/random/seeded.ts";
 
 const parsed = (text: string): unknown => JSON.parse(text);
 
@@ -292,10 +292,10 @@ describe("the validation budget", () => {
   const large = "x".repeat(600_000);
   const many = Array.from({ length: 60_000 }, (_, index) => index);
   /** Non-repeating text, so that no automaton state repeats. */
-  const scrambled = (seed: number) =>
-    Array.from({ length: 800 }, (_, index) =>
-      (Math.imul(index + seed * 977, 0x9e3779b1) >>> 15) & 1 ? "a" : "b",
-    ).join("");
+  const scrambled = (seed: number) => {
+    const random = seeded(seed);
+    return Array.from({ length: 800 }, () => random.pick(["a", "b"])).join("");
+  };
   const hostile: readonly (readonly [string, unknown, unknown])[] = [
     ["references that double at each level of the data", fan, nest(31)],
     [

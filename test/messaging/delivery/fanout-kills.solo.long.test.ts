@@ -13,6 +13,7 @@ import type { Membership } from "../../../shared/messaging/contract/delivery-sha
 import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { type TestFanout, joining, leaving, startFanout } from "../../support/messaging/fanout.ts";
 import { copiesOf } from "../../support/messaging/stored-copies.ts";
+import { randomFor } from "../../support/random/seeded.ts";
 import type { Change } from "../../../services/delivery/fanout/requests.ts";
 
 const CHILD = join(import.meta.dirname, "../../support/messaging/fanout-child.ts");
@@ -50,11 +51,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
   const members = await Promise.all(Array.from({ length: MEMBERS }, (_, n) => fanout.member(`k${n}`)));
   const intervals = new Map<string, Interval[]>();
   const place = (who: Lifecycle, channel: string): string => `${who.key} ${channel}`;
-  let seed = 7;
-  const random = (below: number): number => {
-    seed = (seed * 1_103_515_245 + 12_345) % 2_147_483_648;
-    return seed % below;
-  };
+  const random = randomFor("fan-out kills");
 
   /** Retries until answered, because a superseded writer does not reply. */
   const change = async (wanted: () => Promise<Change>): Promise<Membership | undefined> => {
@@ -83,15 +80,15 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
     const last = intervals.get(place(who, channel))?.at(-1);
     if (last !== undefined) last.leave = row?.leave ?? Number.NaN;
   };
-  for (const [n, who] of members.entries()) {
-    for (const channel of CHANNELS) if ((n + channel.length + random(3)) % 3 !== 0) await joinOne(who, channel);
+  for (const who of members) {
+    for (const channel of CHANNELS) if (random.chance(2 / 3)) await joinOne(who, channel);
   }
 
   let kills = 0;
   let posted = 0;
   const posting = async (): Promise<void> => {
     while (posted < POSTS || kills < LEAST_KILLS) {
-      const burst = Array.from({ length: 20 }, () => fanout.post(CHANNELS[random(5)] ?? "kill.a", `p${(posted += 1)}`));
+      const burst = Array.from({ length: 20 }, () => fanout.post(random.pick(CHANNELS), `p${(posted += 1)}`));
       await Promise.all(burst);
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
@@ -99,7 +96,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
   let isOver = false;
   const killing = async (): Promise<void> => {
     while (!isOver) {
-      const { child, ended } = writer(2 + random(25), random(2) === 0 ? "before" : "after");
+      const { child, ended } = writer(random.int(2, 26), random.pick(["before", "after"]));
       const timer = setTimeout(() => child.kill("SIGTERM"), 15_000);
       if ((await ended) === "SIGKILL") kills += 1;
       clearTimeout(timer);
@@ -107,8 +104,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
   };
   const changing = async (): Promise<void> => {
     while (!isOver) {
-      const [who, channel] = [members[random(MEMBERS)], CHANNELS[random(5)] ?? ""];
-      if (who === undefined) continue;
+      const [who, channel] = [random.pick(members), random.pick(CHANNELS)];
       const last = intervals.get(place(who, channel))?.at(-1);
       if (last === undefined || last.leave !== Infinity) await joinOne(who, channel);
       else await leaveOne(who, channel);

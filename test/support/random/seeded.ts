@@ -12,6 +12,7 @@ export type SeededRandom = {
   readonly int: (low: number, high: number) => number;
   readonly chance: (share: number) => boolean;
   readonly pick: <T>(list: readonly T[]) => T;
+  readonly bytes: (count: number) => Uint8Array;
 };
 
 /** The seed of this run, printed under `what`. */
@@ -34,6 +35,7 @@ export function seeded(seed: number): SeededRandom {
     seed,
     int,
     chance: (share) => next() < share,
+    bytes: (count) => Uint8Array.from({ length: count }, () => int(0, 255)),
     pick: <T>(list: readonly T[]): T => {
       const found = list[int(0, list.length - 1)];
       if (found === undefined) throw new Error("nothing to pick from");

@@ -1,5 +1,5 @@
 /** Activation and credential recording (§13.1): crashes at every write, races and rejections. */
-import { createHash } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type ActivationRequest, activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
@@ -14,15 +14,6 @@ const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
 const HEAD = "lifecycle.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.alice";
 const USER = `U${"A".repeat(55)}`;
 
-/** Random bytes that differ from call to call and from seed to seed. */
-function seeded(seed: string): (count: number) => Uint8Array {
-  let call = 0;
-  return (count) => {
-    call += 1;
-    return createHash("sha512").update(`${seed}/${call}`).digest().subarray(0, count);
-  };
-}
-
 function request(opId: string, change: Partial<ActivationRequest> = {}): ActivationRequest {
   return {
     opId,
@@ -31,7 +22,7 @@ function request(opId: string, change: Partial<ActivationRequest> = {}): Activat
     managerInstance: "instance",
     now: 1,
     // A retry in a new process generates new bytes, so only the stage row preserves the lifecycle.
-    random: seeded(`${opId}${Math.random()}`),
+    random: randomBytes,
     ...change,
   };
 }

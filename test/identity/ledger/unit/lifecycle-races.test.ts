@@ -2,7 +2,7 @@
  * Concurrent operations on one lifecycle, scheduled by fast-check (§13.1). One wins, the others are rejected, and
  * invariants hold after every write.
  */
-import { createHash } from "node:crypto";
+import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
@@ -15,7 +15,7 @@ import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.t
 import { CredentialRow, GateRow, HeadRow } from "../../../../shared/identity/rows/ledger.ts";
 import { type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";
 import { stepped, observeWrites } from "../../support/stepped-ledger.ts";
-import { runs } from "../../../support/random/seeded.ts";
+import { runs, seeded } from "../../../support/random/seeded.ts";
 
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
 const HEAD = `lifecycle.${alice.owner}.alice`;
@@ -36,12 +36,7 @@ async function ended(run: Promise<unknown>): Promise<Outcome> {
 }
 
 function birth(store: LedgerStore, opId: string, uid?: string) {
-  let call = 0;
-  const random = (count: number): Uint8Array =>
-    createHash("sha512")
-      .update(`${opId}/${(call += 1)}`)
-      .digest()
-      .subarray(0, count);
+  const random = seeded(crc32(opId)).bytes;
   const given = uid === undefined ? {} : { uid };
   return activate(
     store,
