@@ -1,6 +1,6 @@
 /** Prints a plan as a table, once or live. */
 import { titleOf } from "../../../shared/changes/contract/plan.ts";
-import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { formatCost } from "../../agents/format.ts";
 import type { Item, Output } from "../../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
@@ -30,9 +30,9 @@ const taskItem = ({ approvals, ...task }: BoardTask): Item => ({
 const cellsOf = (out: Output, task: BoardTask): string[] => [
   oneLine(task.id),
   out.style(STYLES[task.state], task.state.replace("-", " ")),
-  oneLine(truncate(titleOf(task), TEXT_WIDTH)),
+  oneLine(keepStart(titleOf(task), TEXT_WIDTH, "...")),
   task.usage === undefined ? "" : formatCost(task.usage.cost),
-  oneLine(truncate(task.detail.split("\n", 1)[0] ?? "", 2 * TEXT_WIDTH)),
+  oneLine(keepStart(task.detail.split("\n", 1)[0] ?? "", 2 * TEXT_WIDTH, "...")),
 ];
 
 const tableOf = (out: Output, tasks: readonly BoardTask[]): string[] =>

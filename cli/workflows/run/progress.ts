@@ -2,7 +2,7 @@
 import { agentLabel, personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
-import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
@@ -93,7 +93,11 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
   };
   const detail = error?.message ?? summaries[kind] ?? result ?? "";
   return oneLine(
-    truncate(typeof detail === "string" ? detail.replaceAll(/[\r\n]+/g, " ") : JSON.stringify(detail), DETAIL_WIDTH),
+    keepStart(
+      typeof detail === "string" ? detail.replaceAll(/[\r\n]+/g, " ") : JSON.stringify(detail),
+      DETAIL_WIDTH,
+      "...",
+    ),
   );
 }
 

@@ -4,7 +4,7 @@ import { readAllSteps, retryOutages } from "../../../shared/workflows/client/run
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
-import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { usageCells, usageTable } from "../../agents/format.ts";
 import { Exit, wholeNumber } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -90,10 +90,10 @@ function list(invocation: Invocation<ListOptions>): Promise<void> {
     const rows = found.map((run) =>
       [
         run.runId,
-        run.task === undefined ? run.name : truncate(run.task, TASK_WIDTH),
+        run.task === undefined ? run.name : keepStart(run.task, TASK_WIDTH, "..."),
         run.continuedAs === undefined ? run.state : "continued",
         ago(Date.now(), run.createdAt) + (hasOthers ? ` by ${label(run.startedBy)}` : ""),
-        truncate(run.error?.message.split("\n", 1)[0] ?? "", PROBLEM_WIDTH),
+        keepStart(run.error?.message.split("\n", 1)[0] ?? "", PROBLEM_WIDTH, "..."),
       ].map(oneLine),
     );
     out.lines(...tableWithHeader(["run", "task", "state", "started", "problem"], rows));

@@ -1,6 +1,6 @@
 /** `cotal run simulate`: runs a workflow against scripted answers, on a virtual clock. */
 import type { Command } from "commander";
-import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Simulation, dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { Exit, argument } from "../../core/exit.ts";
@@ -74,7 +74,7 @@ function printTimeline({ steps, logs }: Simulation, startedAt: number, out: Outp
     return {
       order: entry.seq,
       item: { kind: "step", key, line, offsetMs, input, status, result, error },
-      cells: [`+${formatAge(offsetMs)}`, String(line), key, status, truncate(detail ?? "", DETAIL_WIDTH)],
+      cells: [`+${formatAge(offsetMs)}`, String(line), key, status, keepStart(detail ?? "", DETAIL_WIDTH, "...")],
     };
   });
   // A log sorts before the next step that began: both have the same `order`, and the sort is stable.

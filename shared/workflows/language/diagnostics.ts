@@ -27,6 +27,7 @@ export type Problem = {
 
 const FRAME_WIDTH = 120;
 
+/** Programs can read these messages, so for replay a cut character must still become U+FFFD, unlike in `keepStart`. */
 export function truncate(text: string, length: number = LIMITS.messageLength): string {
   return (text.length > length ? `${text.slice(0, length)}...` : text).toWellFormed();
 }
