@@ -16,7 +16,14 @@ export const ROOT = join(import.meta.dirname, "..", "..");
 const COMMON = { cwd: ROOT, platform: "node", transform: { target: "node20" } } as const;
 
 /** Modules that are slow to load and that most commands import without using. */
-const RARELY_USED = ["ajv/dist/2020.js", "re2js", "node:child_process", "node:https", "node:readline"];
+const RARELY_USED = [
+  "ajv/dist/2020.js",
+  "mdast-util-from-markdown",
+  "re2js",
+  "node:child_process",
+  "node:https",
+  "node:readline",
+];
 
 /** CommonJS is the only format for which Node 20 offers V8's code cache. It rules out top-level `await`. */
 const CACHEABLE = {

@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { parseChecklist } from "../../cli/changes/plan/checklist.ts";
+import { parseChecklist } from "../../cli/changes/plan/checklist/parse.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";

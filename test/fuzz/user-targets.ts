@@ -23,7 +23,7 @@ import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nat
 import { fixedKey } from "../support/identity/fixed-keys.ts";
 import type { Targets } from "./target.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
-import { parseChecklist } from "../../cli/changes/plan/checklist.ts";
+import { parseChecklist } from "../../cli/changes/plan/checklist/parse.ts";
 
 const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
 
@@ -133,6 +133,8 @@ export const USER_TARGETS: Targets = {
   },
   checklist: {
     seeds: ["# Goal\n- [x] A\n- [ ] B (after: 1)\n  id: b\n  ```\n  c\n  ```\n<!-- d -->\n"],
+    // Nesting and unclosed inline markup take a Markdown parser quadratic time.
+    regressions: [">", "- ", "[", "*a", "a<!--", "`a`` ", "a\n"].map((part) => part.repeat(15_000)),
     parse: ({ text }) => parseChecklist(text, "tasks.md"),
   },
   team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },

@@ -10,7 +10,8 @@ import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { hasKeyboard, readKey } from "../../workflows/run/keyboard.ts";
 import type { PlanClient } from "./board.ts";
-import { editBetween, formatChecklist } from "./checklist.ts";
+import { editBetween } from "./checklist/edit.ts";
+import { formatChecklist } from "./checklist/format.ts";
 
 const HELP =
   "<!-- These tasks wait or have failed. Add, reword or delete tasks. Rewording a failed one retries it. -->";

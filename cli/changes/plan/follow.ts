@@ -13,7 +13,7 @@ import { hasKeyboard } from "../../workflows/run/keyboard.ts";
 import { noteOnInterrupt } from "../../workflows/run/progress.ts";
 import { type RunContext, askAbout } from "../../workflows/run/questions.ts";
 import { type Board, type BoardTask, PlanClient } from "./board.ts";
-import { formatChecklist } from "./checklist.ts";
+import { formatChecklist } from "./checklist/format.ts";
 import { editInEditor } from "./editor.ts";
 import { liveTable, printBoard } from "./table.ts";
 

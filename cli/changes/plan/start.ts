@@ -20,8 +20,10 @@ import { parseAttempts, parseTask } from "../task/task.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
 import { runItem } from "../../workflows/run/progress.ts";
 import { PlanClient } from "./board.ts";
-import { assertCount, openTasks, parseChecklist, taskOfIssue } from "./checklist.ts";
+import { assertCount, openTasks, parseChecklist } from "./checklist/parse.ts";
+import { HOW_TO_WRITE_A_TASK } from "./checklist/syntax.ts";
 import { followPlan } from "./follow.ts";
+import { taskOfIssue } from "./issue-task.ts";
 import { DEFAULT_JOBS, type PlanOptions, preparePlan } from "./prepare.ts";
 
 export type PlanFlags = PlanOptions & { plan?: boolean; file?: string; label?: string; detach?: boolean };
@@ -29,6 +31,10 @@ export type PlanFlags = PlanOptions & { plan?: boolean; file?: string; label?: s
 const MAX_JOBS = 16;
 const MAX_FILE_BYTES = 512 * 1024;
 const POLL_MS = 100;
+/** A line such as `- text` or `1. text`. */
+const LIST_ITEM = /^(?:[-*+]|\d+[.)])\s/m;
+/** The `# ` of a first line such as `# The goal`. */
+const HEADING_MARKS = /^#+\s*/;
 
 export const planOptions = (): Option[] => [
   new Option("--plan", "split a large goal into tasks, and land one commit for each").conflicts([
@@ -59,11 +65,10 @@ export function wantsPlan(options: PlanFlags): boolean {
 function readChecklist(file: string, out: Output): { tasks: PlanTask[]; goal: string } {
   const { entries, prose } = parseChecklist(readTextFile(file, MAX_FILE_BYTES), file);
   const tasks = openTasks(entries);
-  if (tasks.length === 0) throw badRequest(`${file} has no open tasks`, 'write each task as "- [ ] TEXT"');
+  if (tasks.length === 0) throw badRequest(`${file} has no open tasks`, HOW_TO_WRITE_A_TASK);
   if (tasks.length < entries.length) out.note(`Skipping ${plural(entries.length - tasks.length, "ticked task")}.`);
-  if (/^(?:[-*+]|\d+[.)])\s/m.test(prose))
-    out.note("List items without a checkbox are part of the goal, and are not tasks.");
-  return { tasks, goal: prose.replace(/^#+\s*/, "") || `The tasks in ${basename(file)}` };
+  if (LIST_ITEM.test(prose)) out.note("List items without a checkbox are part of the goal, and are not tasks.");
+  return { tasks, goal: prose.replace(HEADING_MARKS, "") || `The tasks in ${basename(file)}` };
 }
 
 async function readIssues(session: Session, label: string): Promise<PlanTask[]> {

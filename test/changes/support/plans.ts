@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { signedIn } from "../../../cli/signed-in.ts";
 import { type Board, PlanClient } from "../../../cli/changes/plan/board.ts";
-import { formatChecklist } from "../../../cli/changes/plan/checklist.ts";
+import { formatChecklist } from "../../../cli/changes/plan/checklist/format.ts";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import type { PlanTask } from "../../../shared/changes/contract/plan.ts";

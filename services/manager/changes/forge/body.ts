@@ -1,4 +1,5 @@
 /** Writes the description of a pull request into the repository's template. */
+import { findBlocks } from "../../../../shared/changes/markdown.ts";
 import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { createRedactor } from "../../runner/secrets/redact.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
@@ -7,6 +8,12 @@ import { type Git, unlessGitFails } from "../processes/git.ts";
 const MAX_PART = 12_000;
 const MAX_TEMPLATE = 16_000;
 const TEMPLATE_DIRECTORIES = [".gitea/", ".github/", "", "docs/"];
+/** A line ending other than `\n`. */
+const CARRIAGE_RETURN = /\r\n?/g;
+/** The settings at the start of a Gitea template, such as `name: Fix` between two lines of `---`. */
+const FRONT_MATTER = /^---\n\w+:[^]*?\n---(?:\n|$)/;
+/** `<!-- a hint -->` within one line. */
+const COMMENT = /<!--.*?-->/g;
 
 /** Each part goes under the template's first heading that matches, or else under its own at the end. */
 const PARTS = [
@@ -46,27 +53,26 @@ const marked = (name: string, text: string): string =>
   `<!-- cotal:${name} -->\n\n${shorten(publishable(text), MAX_PART)}\n\n<!-- /cotal:${name} -->`;
 
 export function writeBody(template: string, parts: BodyParts): string {
-  const text = template
-    .trimStart()
-    .replaceAll(/\r\n?/g, "\n")
-    .replace(/^---\n\w+:[^]*?\n---(?:\n|$)/, "");
+  const text = template.trimStart().replaceAll(CARRIAGE_RETURN, "\n").replace(FRONT_MATTER, "");
   const lines = shorten(text.trim(), MAX_TEMPLATE).split("\n");
-  // A heading in a comment or a code block is only an example.
-  const headings = lines
-    .join("\n")
-    .replaceAll(/<!--[^]*?-->|^(```|~~~)[^]*?^\1/gm, (hidden) => hidden.replaceAll(/./g, "\0"))
-    .split("\n");
-  const rest: string[] = [];
+  const headings = headingsOf(lines);
+  const addedSections: string[] = [];
   for (const { name, title, heading } of PARTS) {
     const part = parts[name];
     if (!part) continue;
-    const at = headings.findIndex(
-      (line, index) => /^#{1,6} /.test(line) && heading.test(line) && !/<!--(?!.*-->)/.test(lines[index] ?? ""),
-    );
-    if (at < 0) rest.push(`## ${title}\n\n${marked(name, part)}`);
-    else lines[at] += `\n\n${marked(name, part)}\n`;
+    const found = headings.find((each) => heading.test(each.text));
+    if (found === undefined) addedSections.push(`## ${title}\n\n${marked(name, part)}`);
+    else lines[found.line] += `\n\n${marked(name, part)}\n`;
   }
-  return [lines.join("\n"), ...rest].join("\n\n").trim();
+  return [lines.join("\n"), ...addedSections].join("\n\n").trim();
+}
+
+/** The headings that text can go below. One in a comment or a code block is only an example. */
+function headingsOf(lines: readonly string[]): { readonly line: number; readonly text: string }[] {
+  return findBlocks(lines)
+    .filter(({ kind }) => kind === "heading")
+    .map(({ firstLine }) => ({ line: firstLine, text: (lines[firstLine] ?? "").replaceAll(COMMENT, "") }))
+    .filter(({ text }) => text.startsWith("#") && !text.includes("<!--"));
 }
 
 /** Replaces what was true only of the previous commit, and keeps what people have edited around it. */

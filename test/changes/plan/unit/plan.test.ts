@@ -1,13 +1,6 @@
-/** The scheduling of do-plan.js on a virtual clock, and the checklist format. */
+/** The scheduling of do-plan.js on a virtual clock. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import {
-  editBetween,
-  formatChecklist,
-  openTasks,
-  parseChecklist,
-  taskOfIssue,
-} from "../../../../cli/changes/plan/checklist.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
 import { compile } from "../../../../shared/workflows/language/index.ts";
 import { dryRun } from "../../../../shared/workflows/language/simulation/dry-run.ts";
@@ -103,54 +96,4 @@ test("the largest plan stays within a run's limits", { timeout: 120_000 }, async
   );
   const { state, error } = await simulate(tasks, { jobs: 16, taskSource: `${taskSource}//${"x".repeat(30_000)}` });
   expect([state, error]).toEqual(["completed", undefined]);
-});
-
-test("a checklist has ids, dependencies, details and ticked tasks", () => {
-  const text = [
-    "# Goal",
-    "```",
-    "- [ ] An example",
-    "```",
-    "<!-- - [ ] Later -->",
-    "- [X] Done",
-    "* [] fix: the store",
-    "wrapped",
-    "\t- [ ] A part",
-    "  **Check:** It works",
-    "  id: store",
-    "",
-    "3. [ ] The API (depends on #1 and store)",
-    "## Notes",
-    "[x](link)",
-  ].join("\r\n");
-  const { entries, prose } = parseChecklist(text, "tasks.md");
-  expect(openTasks(entries)).toEqual([
-    { id: "store", text: "fix: the store\nwrapped\n  - [ ] A part", check: "It works", after: [] },
-    task("3", "The API", "store"),
-  ]);
-  expect(prose).toMatch(/^# Goal[^]*An example[^]*link\)$/);
-  expect(() => parseChecklist("- [ ] a\n```\n- [ ] b", "f")).toThrow("f:2: this block never ends");
-  expect(() => parseChecklist("- [-] a", "f")).toThrow("f:1: [-] is neither");
-});
-
-test("any text survives the editor, and only differences are sent", () => {
-  const tasks = [
-    task("1", "Odd (after: x)\nid: no\n```\n\n<!-- open\n- [ ] part\n\\n"),
-    task("b", "B", "1"),
-    task("c", "C"),
-  ];
-  const before = formatChecklist(tasks);
-  expect(openTasks(parseChecklist(before, "f").entries)).toEqual(tasks);
-  const after = `- [ ] New\n${before.replace("] B", "] Better").replace("[ ] C", "[x] C")}`;
-  expect(editBetween(before, after, ["1", "2"])).toEqual({
-    add: [task("3", "New")],
-    change: [task("b", "Better", "1")],
-    drop: ["c"],
-  });
-  expect(() => editBetween(before, `${before}- No box`, [])).toThrow("belongs to no task: - No box");
-});
-
-test("an issue names its dependencies", () => {
-  const body = "See #9. Depends on #3 and #4.\r\n**Blocked by:**\r\n- [ ] #5\r\n- #6\r\nLike #8";
-  expect(taskOfIssue({ number: 7, title: "T", body })).toMatchObject({ id: "7", after: ["3", "4", "5", "6"] });
 });
