@@ -125,7 +125,17 @@ declare namespace Cotal {
     /** The names of up to 30 tests that failed. */
     readonly failures?: readonly string[];
     readonly output: string;
-    /** True if an earlier step ran the tests on this commit. */
+    /** Which changed files the check did not use. Each list has the paths of its first 20 files. */
+    readonly reads?: {
+      readonly observedBy: readonly ("access-times" | "broken-files")[];
+      readonly unreadSource: { readonly count: number; readonly paths: readonly string[] };
+      readonly unreadTests: { readonly count: number; readonly paths: readonly string[] };
+      /** The check still succeeded with these files broken. */
+      readonly unnoticed: { readonly count: number; readonly paths: readonly string[] };
+    };
+    /** True for a base commit that has tests if the command succeeded without using any of them. */
+    readonly readsNoTests?: boolean;
+    /** True if an earlier step ran the tests on these files. */
     readonly reused?: boolean;
   };
 

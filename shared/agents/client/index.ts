@@ -43,6 +43,7 @@ export type {
 } from "../../changes/contract/workspace.ts";
 export type {
   ChangeFinding,
+  CheckReads,
   CheckRun,
   CheckStatus,
   Evidence,

@@ -1,11 +1,12 @@
 /** Describes the evidence about a change to people. The web console uses it too, so it imports only types. */
 import { keepEnd, keepStart } from "../../core/contract/shorten.ts";
-import type { ChangeFinding, CheckRun, Evidence, TestEvidence, Verdict } from "./evidence.ts";
+import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence, Verdict } from "./evidence.ts";
 
 export type Tone = "good" | "warn" | "bad";
 export type Fact = { readonly tone: Tone; readonly text: string };
 
 const MAX_NAME_LENGTH = 100;
+const MAX_NAMED_FILES = 5;
 const MAX_FINDINGS = 12;
 const MAX_FEEDBACK_LENGTH = 1000;
 
@@ -52,14 +53,41 @@ export function checkFact({ status, reason, counts }: CheckRun, command?: string
   return { tone, text: reason === undefined ? what : `${what}: ${printable(reason, 300)}` };
 }
 
+function filesText({ count, paths }: CheckReads["unnoticed"]): string {
+  const named = paths.slice(0, MAX_NAMED_FILES).map((path) => printable(path));
+  return `${named.join(", ")}${count > named.length ? ` and ${count - named.length} more` : ""}`;
+}
+
+/** Says which changed files the check did not use, and how that was observed. */
+function readFacts({ status, reads }: CheckRun): Fact[] {
+  if (reads === undefined) return [];
+  const lists = [
+    ["Changed source that the check never read (by access times)", reads.unreadSource],
+    ["Changed tests that the check never read (by access times)", reads.unreadTests],
+    ["Broken in a scratch copy, and the check still succeeded", reads.unnoticed],
+  ] as const;
+  const warnings = lists.flatMap(([title, files]): Fact | [] =>
+    files.count === 0 ? [] : { tone: "warn", text: `${title}: ${filesText(files)}` },
+  );
+  if (warnings.length > 0 || status === "unconfirmed") return warnings;
+  const text = reads.observedBy.includes("broken-files")
+    ? "The check fails in a scratch copy when the changed code or its tests are broken."
+    : "The check read the changed code and tests (by access times). It may not have run every changed line.";
+  return [{ tone: "good", text }];
+}
+
 /** The facts about the tests, other than their result on the change itself. */
-export function comparisonFacts({ before, changedTests }: TestEvidence): Fact[] {
+export function comparisonFacts({ before, after, changedTests }: TestEvidence): Fact[] {
   const when = before.reused === true ? "Before the change, as recorded earlier" : "Before the change";
   // A check that was stopped, or never started, does not show that a test failed.
   const hasFailed = before.status === "failed" && (before.exitCode !== undefined || before.reason === undefined);
   const tone = hasFailed || before.status === "passed" ? "good" : "warn";
   const text = `${when}: ${hasFailed ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
-  return [{ tone, text }, ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]])];
+  return [
+    { tone, text },
+    ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]]),
+    ...(after === undefined ? [] : readFacts(after)),
+  ];
 }
 
 /** The facts that are not about the tests' results. */

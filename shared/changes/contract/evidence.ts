@@ -4,11 +4,28 @@ import { z } from "zod";
 /**
  * - `passed`: the command exited with 0, and nothing suggests that it tested other code or nothing at all.
  * - `flaky`: it failed, and then passed on the same files.
- * - `unconfirmed`: it exited with 0, but ran no tests, skipped some that ran before, or may have used the code in your checkout.
+ * - `unconfirmed`: it exited with 0, but ran no tests, skipped some that ran before, did not use the changed code or its
+ *   tests, or may have used the code in your checkout.
  * - `cannot-run`: a program that it needs is missing.
  */
 export const CheckStatus = z.enum(["passed", "failed", "flaky", "unconfirmed", "cannot-run"]);
 export type CheckStatus = z.infer<typeof CheckStatus>;
+
+/** A number of files, and the paths of the first 20. */
+const FileList = z.object({ count: z.int(), paths: z.array(z.string()) });
+
+/** Which changed files a check did not use. That it read a file does not show that it ran the changed lines. */
+export const CheckReads = z.object({
+  /** `access-times` show which files were read. With `broken-files`, the check also ran on a copy with broken files. */
+  observedBy: z.array(z.enum(["access-times", "broken-files"])),
+  /** The changed source files that the check never read. Empty without `access-times`. */
+  unreadSource: FileList,
+  /** The changed test files that the check never read. Empty without `access-times`. */
+  unreadTests: FileList,
+  /** The changed files that were broken in the copy, where the check still succeeded. */
+  unnoticed: FileList,
+});
+export type CheckReads = z.infer<typeof CheckReads>;
 
 /** How the tests ended on one commit. */
 export const CheckRun = z.object({
@@ -21,9 +38,13 @@ export const CheckRun = z.object({
   counts: z.object({ passed: z.number(), failed: z.number(), skipped: z.number() }).optional(),
   /** The names of up to 30 tests that failed, if Cotal knows the runner's format. */
   failures: z.array(z.string()).optional(),
-  /** The end of what the command printed. For `flaky`, that of the run that failed. */
+  /** The end of what the command printed, after its first error if it is long. For `flaky`, that of the run that failed. */
   output: z.string(),
-  /** True if an earlier step ran the tests on this commit. */
+  /** Present for a change if the command succeeded, and its use of code or tests was observed. */
+  reads: CheckReads.optional(),
+  /** True for a base commit that has tests if the command succeeded without using any of them. */
+  readsNoTests: z.boolean().optional(),
+  /** True if an earlier step ran the tests on these files. */
   reused: z.boolean().optional(),
 });
 export type CheckRun = z.infer<typeof CheckRun>;

@@ -1,6 +1,6 @@
 /** What `diff` reports about a change: its tests before and after, and what its files contain. */
 import { execSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
@@ -8,6 +8,7 @@ import { describeEvidence } from "../../../shared/changes/contract/evidence-text
 import { freePort } from "../../support/broker/nats-server.ts";
 import { type Files, commitFiles, git, writeFiles } from "../../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
+import { checkedProject } from "../support/checked-project.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";
 
 const BUG = { "add.sh": "echo 3\n", "tests/old.sh": "true\n" };
@@ -16,24 +17,7 @@ const NEW_TEST = { "tests/add.sh": 'test "$(sh add.sh)" = 4\n' };
 /** Counts its runs in the directory above the worktrees. */
 const RUN_TESTS = 'echo >> ../runs; for each in tests/*.sh; do sh "$each" || exit 1; done';
 
-function project(script = RUN_TESTS, files: Files = BUG) {
-  const workspace = newWorkspace({ test: shell(script) }, files);
-  const check = (name = "fix", more = {}) => workspace.diff(name, "Fix it", { squash: true, check: "test", ...more });
-  return {
-    ...workspace,
-    check,
-    runs: () => readFileSync(join(workspace.folder, "runs"), "utf8").length,
-    /** Checks the base, and then a change with these files. A file that is `null` is deleted. */
-    change: async (changed: Record<string, string | null>, name = "fix") => {
-      await check(name);
-      for (const [file, text] of Object.entries(changed)) {
-        if (text === null) rmSync(join(workspace.folder, name, file));
-        else writeFiles(join(workspace.folder, name), { [file]: text });
-      }
-      return check(name);
-    },
-  };
-}
+const project = (script = RUN_TESTS, files: Files = BUG) => checkedProject(script, files);
 
 describe("the tests of a change", () => {
   test.each<[string, Files, object]>([

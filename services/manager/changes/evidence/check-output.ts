@@ -18,10 +18,25 @@ const MISSING = [
 const LAST_LINES = 8;
 
 const NO_TESTS =
-  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests| *0 passing|No test(?:s| files) found)\b|\[no test(?: files|s to run)\]|\bno tests ran\b|^[= ]*\d+ skipped in |^ *Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
-const SOME_TESTS = /^(?:[#ℹ] pass|Ran) [1-9]|^ok +\t(?!.*no tests to run)|\b[1-9]\d* pass(?:ed|ing)\b|^--- PASS/m;
+  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests| *0 passing|No test(?:s|s were| files) found|\[INFO\] (?:Tests are skipped|No tests to run))\b|\[no test(?: files|s to run)\]|\bno tests ran\b|^[= ]*\d+ skipped in |^ *Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
+const SOME_TESTS =
+  /^(?:[#ℹ] pass|Ran) [1-9]|^ok +\t(?!.*no tests to run)|\b[1-9]\d* pass(?:ed|ing)\b|^--- PASS|\bTests run: [1-9]/m;
+
+/** The summaries of CTest, GoogleTest, Meson, Automake, Catch2 and doctest. */
+const C_TESTS =
+  /^(?:100% tests passed|\[ {2}PASSED {2}\] [1-9]|Ok: +[1-9]|# PASS: +[1-9]|All tests passed \(|\[doctest\] Status: SUCCESS)/m;
+/** Such as `ok  \texample.com/app\t0.1s`. */
+const GO_PACKAGE = /^ok +\t(\S+)(?!.*no tests to run)/gm;
+/** Such as `Running unittests src/lib.rs (target/debug/deps/app-1f2e3d4c5b6a7988)`. */
+const RUST_CRATE = /^ *Running unittests .*\/(\w+)-[\da-f]{16}\)$/gm;
+/** Such as `[INFO] Running com.example.AppTest`. */
+const MAVEN_CLASS = /^(?:\[INFO\] )?Running (?:\w+\.)*([A-Z]\w*)(?:\$\w+)*$/gm;
+const RUST_SUMMARY = /^test result: ok\. [1-9]/m;
 
 export const plainText = (output: string): string => stripVTControlCharacters(output).replaceAll("\r\n", "\n");
+
+/** Limits the time that patterns take on very long lines. */
+const startsOfLines = (output: string): string => plainText(output).replaceAll(/^(.{300}).+$/gm, "$1");
 
 /** Returns the program that the end of one output stream says is missing. */
 export function missingProgram(output: string): string | undefined {
@@ -33,8 +48,29 @@ export function missingProgram(output: string): string | undefined {
 
 /** Whether a known test runner says that no test passed, and none says otherwise. */
 export function ranNoTests(output: string): boolean {
-  const text = plainText(output).replaceAll(/^(.{300}).+$/gm, "$1");
-  return NO_TESTS.test(text) && !SOME_TESTS.test(text);
+  const text = startsOfLines(output);
+  return NO_TESTS.test(text) && !SOME_TESTS.test(text) && !C_TESTS.test(text);
+}
+
+/** What known test runners say that they ran. */
+export type Report = {
+  readonly ranTests: boolean;
+  readonly ranRustTests: boolean;
+  /** The import paths of Go packages, and the names of Rust crates. */
+  readonly testedPackages: ReadonlySet<string>;
+  /** The names of Java classes, without their packages. */
+  readonly testedClasses: ReadonlySet<string>;
+};
+
+export function readReport(output: string): Report {
+  const text = startsOfLines(output);
+  const packages = [...text.matchAll(GO_PACKAGE), ...text.matchAll(RUST_CRATE)].flatMap(([, name]) => name ?? []);
+  return {
+    ranTests: SOME_TESTS.test(text) || C_TESTS.test(text),
+    ranRustTests: RUST_SUMMARY.test(text),
+    testedPackages: new Set(packages),
+    testedClasses: new Set([...text.matchAll(MAVEN_CLASS)].flatMap(([, name]) => name ?? [])),
+  };
 }
 
 /** The summary lines of pytest, Jest, Vitest, Cargo and Mocha. */

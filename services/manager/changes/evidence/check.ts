@@ -13,11 +13,12 @@ import type { ExecResult } from "../../../../shared/changes/contract/workspace.t
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
-import { missingProgram, plainText, ranNoTests, readResults } from "./check-output.ts";
+import { type Report, missingProgram, ranNoTests, readReport, readResults } from "./check-output.ts";
+import { excerptOfFailure, excerptOfSuccess } from "./excerpt.ts";
+import { type Reads, type Watch, recordReads } from "./observe/access-times.ts";
 import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
 import { digestInstalled } from "../setup/installed.ts";
-import { endOf } from "../processes/output.ts";
-import { refreshSetup, siteOf } from "../setup/prepare.ts";
+import { type SetupOutcome, refreshSetup, siteOf } from "../setup/prepare.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { buildBeforeCheck, findLeaks } from "../setup/index.ts";
 import type { Preparation } from "../worktrees/records.ts";
@@ -33,9 +34,17 @@ const oneAtATime = createKeyedTaskQueue();
 export const FullRun = CheckRun.extend({ isPartial: z.boolean().optional() });
 export type FullRun = z.infer<typeof FullRun>;
 
+/** What a command that succeeded did. `reads` is absent if no file was watched, or access times are not recorded. */
+export type Observation = { readonly reads: Reads | undefined; readonly report: Report };
+export type CheckResult = { readonly run: FullRun; readonly observation?: Observation | undefined };
+
+const NO_FILES: Watch = { files: [], renewed: [], unrelated: [] };
+
 export type CheckRequest = {
   readonly command: TeamCommand;
   readonly signal: AbortSignal;
+  /** The files whose reads to record. */
+  readonly watch?: Watch | undefined;
   /** How much of the end of each output stream to return. */
   readonly streamCharacters?: number;
   /** Stores what a repeated setup or the tests changed, and returns the checkout with it. */
@@ -48,31 +57,48 @@ export const commandLine = ({ command }: TeamCommand): string =>
 
 export const hasPassed = ({ status }: CheckRun): boolean => status !== "failed" && status !== "cannot-run";
 
-/** Builds what the tests need, and runs them. */
-function runTests(tools: Tools, checkout: Copy, { command, signal }: CheckRequest): Promise<ExecResult> {
+/** Builds what the tests need, and runs them. Only the command's own reads are recorded. */
+function runTests(
+  tools: Tools,
+  checkout: Copy,
+  { command, signal, watch = NO_FILES }: CheckRequest,
+): Promise<{ readonly result: ExecResult; readonly reads?: Reads }> {
   return oneAtATime(checkout.repository, async () => {
     const isInferred = tools.commands.find("setup") === undefined;
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
-    return (
-      failedBuild ??
-      tools.commands.run(command, commandDirectory(tools, checkout), { signal, keepBytes: SEARCHED_BYTES })
+    if (failedBuild !== undefined) return { result: failedBuild };
+    return recordReads(tools.git, checkout.path, watch, (variables) =>
+      tools.commands.run(command, commandDirectory(tools, checkout), { signal, variables, keepBytes: SEARCHED_BYTES }),
     );
   });
 }
 
-export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<FullRun> {
-  const { command, signal, onSetup, streamCharacters = STREAM_CHARACTERS } = request;
+export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<CheckResult> {
+  const { signal, onSetup } = request;
   const { preparation, error } = await refreshSetup(tools, given, { signal });
   const checkout = Object.keys(preparation).length === 0 ? given : onSetup(preparation);
   // The tests would run with the dependencies of other manifests.
   if (error !== undefined && given.dependencies !== undefined)
-    return { status: "failed", reason: "the dependencies cannot be installed", output: error.message };
-  const result = await runTests(tools, checkout, request);
+    return { run: { status: "failed", reason: "the dependencies cannot be installed", output: error.message } };
+  const { result, reads } = await runTests(tools, checkout, request);
   onSetup({ installed: await digestInstalled(checkout) });
-  const output = [result.stdout, result.stderr]
-    .map((text) => endOf(plainText(text), streamCharacters).replace(/^….{0,200}\n/, "…\n"))
-    .join("\n")
-    .trim();
+  const run = await describeRun(tools, checkout, request, result, error);
+  return result.ok
+    ? { run, observation: { reads, report: readReport(`${result.stdout}\n${result.stderr}`) } }
+    : { run };
+}
+
+/** `error` is that of a setup that has never succeeded in this checkout. */
+async function describeRun(
+  tools: Tools,
+  checkout: Copy,
+  request: CheckRequest,
+  result: ExecResult,
+  error: SetupOutcome["error"],
+): Promise<FullRun> {
+  const { command, streamCharacters = STREAM_CHARACTERS } = request;
+  const excerptOf = result.ok ? excerptOfSuccess : excerptOfFailure;
+  const output = excerptOf([result.stdout, result.stderr], streamCharacters);
   const { counts, failures } = readResults(`${result.stdout}\n${result.stderr}`);
   if (result.ok) {
     const [doubt] = await doubtsAbout(tools, checkout, request, result);

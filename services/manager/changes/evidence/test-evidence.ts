@@ -1,14 +1,23 @@
 /**
  * Tests a change in its worktree: on its base, on its commit, and on its base with only its tests.
  *
- * Invariant: each run starts from exactly the committed files, and the worktree has those of the commit afterwards.
+ * Invariants
+ * 1. Each run starts from exactly the committed files, and the worktree has those of the commit afterwards.
+ * 2. A result is reused only for the same files, command and environment. A failure that is the result of a step is
+ *    never reused, so a retry runs the command.
  */
 import type { CheckRun, TestEvidence } from "../../../../shared/changes/contract/evidence.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
-import { type BaseResult, readBaseResult, saveBaseResult } from "./base-results.ts";
-import { type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
-import { restoreCheckout } from "../worktrees/checkouts.ts";
+import { type BaseResult, forgetResult, readBaseResult, readChangeResult, saveResult } from "./stored-results.ts";
+import type { Watch } from "./observe/access-times.ts";
+import { type ConfirmRequest, confirmBase, confirmChange } from "./observe/confirm.ts";
+import { type Plan, planForBase, planForChange } from "./observe/plan.ts";
+import { findRunner } from "./runner.ts";
+import { editedEntries } from "../setup/installed.ts";
+import { workspaceEnvironment } from "../processes/environment.ts";
+import { type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
+import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
 import { compareFailures, doubtLostTests, failsAsBefore } from "./compare-runs.ts";
 import { listUnlanded, moveFiles } from "../worktrees/extra-files.ts";
 import { isTestFile } from "./test-files.ts";
@@ -33,21 +42,65 @@ export async function testChange(
   record: WorktreeRecord,
   request: TestRequest,
 ): Promise<TestEvidence> {
+  const { data, git } = worktrees.tools;
   const context = { ...request, worktrees, record };
-  const command = commandLine(request.command);
-  let before = await testBase(context, true);
-  if (request.paths.length === 0) return { command, before: shortened(before) };
-  let after = (await testFiles(context)).run;
-  if (after.status === "failed" && after.exitCode !== undefined) {
-    const rerun = (await testFiles(context)).run;
-    if (hasPassed(rerun))
-      after = { ...after, status: "flaky", reason: rerun.reason ?? "they failed, and then passed when run again" };
+  if (request.paths.length === 0)
+    return { command: commandLine(request.command), before: shortened(await testBase(context, "unless-failed")) };
+
+  // The result may depend on the worktree's ignored files, so it holds only there.
+  const tree = await git.treeOf(record.repository, request.commit);
+  const key = [...conditionsOf(context), record.path, record.createdAt, tree];
+  const stored = readChangeResult(data, key);
+  if (stored?.after !== undefined && (await editedEntries(worktrees.recordAt(record.path))).length === 0)
+    return { ...stored, after: { ...stored.after, reused: true } };
+  forgetResult(data, key);
+  const tests = await testCommit(context);
+  if (tests.after !== undefined && hasPassed(tests.after)) saveResult(data, key, { v: 1, tests });
+  return tests;
+}
+
+/** What a result depends on, other than the change. */
+function conditionsOf({ worktrees, record, base, command }: Context): unknown[] {
+  const { commands, workspace } = worktrees.tools;
+  const environment = workspaceEnvironment(command.env ?? []);
+  const variables = ["PATH", ...(command.env ?? [])].map((name) => record.shell?.variables[name] ?? environment[name]);
+  const { repository, sandbox, shell } = record;
+  return [repository, workspace, base, command, commands.find("setup"), sandbox, shell?.variables, variables];
+}
+
+async function testCommit(context: Context): Promise<TestEvidence> {
+  const { worktrees, record, base, commit } = context;
+  const command = commandLine(context.command);
+  let before = await testBase(context, "any");
+  const plan = await planForChange({ git: worktrees.tools.git, repository: record.repository, commit }, base);
+  const result = await testTwiceIfFailing(context, plan);
+  if (!hasPassed(result.run)) {
+    // The machine may have changed since an earlier task, in which case the failure is not the coder's.
+    if (before.reused === true) before = await testBase(context, "none");
+    const runs = { before: shortened(before), after: shortened(result.run) };
+    return { command, ...runs, failsAsBefore: failsAsBefore(before, result.run) };
   }
-  // The machine may have changed since an earlier task, in which case the failure is not the coder's.
-  if (!hasPassed(after) && before.reused === true) before = await testBase(context, false);
-  const runs = { command, before: shortened(before), after: shortened(doubtLostTests(before.counts, after)) };
-  if (!hasPassed(after)) return { ...runs, failsAsBefore: failsAsBefore(before, after) };
-  return { ...runs, changedTests: await testChangedTests(context, before) };
+
+  let changedTests = await testChangedTests(context, before, plan, result);
+  const known = changedTests === "fail" ? "tests-fail-without-change" : undefined;
+  const run = doubtLostTests(before.counts, result.run);
+  const after = await confirmChange({ ...confirmRequest(context, plan), known }, { ...result, run });
+  // A test that the check leaves out has not passed.
+  if (changedTests === "pass" && after.status === "unconfirmed") changedTests = "unknown";
+  return { command, before: shortened(before), after: shortened(after), changedTests };
+}
+
+function confirmRequest({ worktrees, record, command, signal }: Context, plan: Plan): ConfirmRequest {
+  return { tools: worktrees.tools, original: worktrees.recordAt(record.path), command, signal, plan };
+}
+
+async function testTwiceIfFailing(context: Context, { watch }: Plan): Promise<CheckResult> {
+  const first = await testFiles(context, { watch });
+  if (first.run.status !== "failed" || first.run.exitCode === undefined) return first;
+  const { run, observation } = await testFiles(context, { watch });
+  if (!hasPassed(run)) return first;
+  const reason = run.reason ?? "they failed, and then passed when run again";
+  return { run: { ...first.run, status: "flaky", reason }, observation };
 }
 
 /** Makes a run fit in the result of a step. */
@@ -57,24 +110,20 @@ function shortened({ isPartial: _isPartial, failures, ...run }: FullRun): CheckR
   return { ...run, failures: names.map((name) => keepStart(name, MAX_NAME_CHARACTERS)) };
 }
 
-async function testBase(context: Context, mayReuse: boolean): Promise<FullRun> {
-  const { worktrees, record, base, command, paths } = context;
-  const { data, commands, workspace } = worktrees.tools;
-  const shared = [
-    record.repository,
-    workspace,
-    base,
-    command,
-    commands.find("setup"),
-    record.sandbox,
-    record.shell?.variables,
-  ];
+/** `reuse` says which stored results will do. */
+async function testBase(context: Context, reuse: "any" | "unless-failed" | "none"): Promise<FullRun> {
+  const { worktrees, record, base, paths } = context;
+  const { data, git } = worktrees.tools;
+  const shared = conditionsOf(context);
   // Once an agent has worked here, the result may depend on its ignored files, and holds only for this worktree.
   const own = [...shared, record.path];
-  let result = mayReuse ? (readBaseResult(data, own) ?? readBaseResult(data, shared)) : undefined;
-  if (result === undefined) {
-    result = { v: 2, worktree: record.path, ...(await testFiles(context, [])) };
-    if (result.run.status !== "cannot-run") saveBaseResult(data, paths.length === 0 ? shared : own, result);
+  let result = reuse === "none" ? undefined : (readBaseResult(data, own) ?? readBaseResult(data, shared));
+  if (result === undefined || (reuse === "unless-failed" && !hasPassed(result.run))) {
+    const plan = await planForBase({ git, repository: record.repository, commit: base });
+    const { outputs, ...checked } = await testFiles(context, { only: [], watch: plan.watch });
+    result = { v: 3, worktree: record.path, outputs, run: await confirmBase(confirmRequest(context, plan), checked) };
+    forgetResult(data, own);
+    if (result.run.status !== "cannot-run") saveResult(data, paths.length === 0 ? shared : own, result);
   }
   const earlier = worktrees.recordAt(record.path).outputs ?? [];
   if (result.outputs.some((each) => !earlier.includes(each)))
@@ -82,22 +131,52 @@ async function testBase(context: Context, mayReuse: boolean): Promise<FullRun> {
   return result.worktree === record.path ? result.run : { ...result.run, reused: true };
 }
 
-async function testChangedTests(context: Context, before: FullRun): Promise<TestEvidence["changedTests"]> {
+async function testChangedTests(
+  context: Context,
+  before: FullRun,
+  plan: Plan,
+  after: CheckResult,
+): Promise<TestEvidence["changedTests"]> {
   const { worktrees, record, base, commit, paths } = context;
+  const isForTests = (path: string): boolean => isTestFile(path) || plan.tests.includes(path);
   const listing = ["diff-tree", "-r", "-z", "--name-only", "--diff-filter=d", base, commit];
-  const tests = (await worktrees.tools.git.list(record.repository, listing)).filter(isTestFile);
-  if (tests.length === 0) return "none";
-  if (paths.every(isTestFile)) return "pass";
+  const only = (await worktrees.tools.git.list(record.repository, listing)).filter(isForTests);
+  if (only.length === 0) return "none";
+  if (paths.every(isForTests)) return "pass";
   if (!hasPassed(before) && before.failures === undefined) return "unknown";
-  const { run } = await testFiles(context, tests);
+
+  const command = hasPassed(before) ? commandForOnly(context, only, plan, after) : undefined;
+  if (command !== undefined) {
+    const { run } = await testFiles({ ...context, command }, { only });
+    if (run.status === "passed") return "pass";
+    // Any other failure may come from the selection, as when too little of the code is covered.
+    if (run.status === "failed" && run.failures !== undefined) return "fail";
+  }
+  const { run } = await testFiles(context, { only });
   if (run.status === "passed") return "pass";
   return run.status === "failed" && run.exitCode !== undefined && compareFailures(before, run) === "new"
     ? "fail"
     : "unknown";
 }
 
+/** Any test may use a changed fixture. And a runner that is given a file may run it although the check does not. */
+function commandForOnly(
+  { worktrees, record, command }: Context,
+  files: readonly string[],
+  plan: Plan,
+  { observation }: CheckResult,
+): TeamCommand | undefined {
+  const reads = observation?.reads;
+  const isTestOfCheck = (path: string): boolean => plan.tests.includes(path) && reads?.files.has(path) === true;
+  if (reads?.isSelective !== true || !files.every(isTestOfCheck)) return undefined;
+  return findRunner(command, record.path, commandDirectory(worktrees.tools, record))?.only(files);
+}
+
 /** Tests the commit, or the base with `only` these files of the commit. */
-function testFiles(context: Context, only?: readonly string[]): Promise<Pick<BaseResult, "run" | "outputs">> {
+function testFiles(
+  context: Context,
+  { only, watch }: { readonly only?: readonly string[]; readonly watch?: Watch },
+): Promise<CheckResult & Pick<BaseResult, "outputs">> {
   const { worktrees, base, commit, command, signal } = context;
   const { tools, records } = worktrees;
   const { git } = tools;
@@ -117,13 +196,14 @@ function testFiles(context: Context, only?: readonly string[]): Promise<Pick<Bas
       await git.run(path, ["commit", "--quiet", "--message=Tests only"], { settings: await git.identity(path) });
     }
     const ignored = new Set(await git.ignored(path));
-    const run = await runCheck(tools, current(), {
+    const result = await runCheck(tools, current(), {
       command,
+      watch,
       signal,
       onSetup: (change) => records.save(current(), change),
     });
     const created = (await git.ignored(path)).filter((entry) => !ignored.has(entry));
     if (created.length > 0) records.save(current(), { prepared: [...(current().prepared ?? []), ...created] });
-    return { run, outputs: await restoreCheckout(git, current(), start) };
+    return { ...result, outputs: await restoreCheckout(git, current(), start) };
   });
 }

@@ -1,7 +1,10 @@
 /** Tests a change again after landing has rebased it in a temporary worktree. */
 import type { CheckStatus } from "../../../../shared/changes/contract/evidence.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
-import { type FullRun, hasPassed, runCheck } from "../evidence/check.ts";
+import { type CheckResult, hasPassed, runCheck } from "../evidence/check.ts";
+import type { Watch } from "../evidence/observe/access-times.ts";
+import { confirmChange } from "../evidence/observe/confirm.ts";
+import { planForChange } from "../evidence/observe/plan.ts";
 import { type Tools, addCheckout, discardCheckout } from "../worktrees/checkouts.ts";
 import { doubtLostTests } from "../evidence/compare-runs.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
@@ -30,13 +33,17 @@ export async function checkRebased(
   const tree = await tools.git.treeOf(record.repository, commit);
   const earlier = record.tested?.tree === tree && record.tested.check === check ? record.tested : undefined;
   const onSetup = (preparation: Preparation): Copy => Object.assign(checkout, preparation);
-  const test = (): Promise<FullRun> =>
-    runCheck(tools, checkout, { command, signal, onSetup, streamCharacters: STREAM_CHARACTERS });
+  const wasConfirmed = earlier?.status === "passed" || earlier?.status === "flaky";
+  const rebased = await tools.git.run(checkout.path, ["rev-parse", "HEAD"]);
+  const plan = await planForChange({ git: tools.git, repository: record.repository, commit: rebased }, tip);
+  const test = (watch?: Watch): Promise<CheckResult> =>
+    runCheck(tools, checkout, { command, signal, onSetup, watch, streamCharacters: STREAM_CHARACTERS });
 
   onSetup(await prepareCheckout(tools, checkout, { signal }));
   if (checkout.dependencies === undefined && record.dependencies !== undefined)
     return { problem: `the setup ${checkout.setup?.join("\n")}` };
-  let run = await test();
+  const known = wasConfirmed ? "confirmed-before" : undefined;
+  let run = await confirmChange({ tools, original: checkout, command, signal, plan, known }, await test(plan.watch));
   if (run.counts === undefined) run = doubtLostTests(earlier?.counts, run);
   else if (run.status === "passed" && run.counts.skipped > 0) {
     // Only the branch's own tests show whether the change is what skips them.
@@ -45,7 +52,7 @@ export async function checkRebased(
     await addCheckout(tools, checkout, ["--detach", tip]);
     try {
       onSetup(await prepareCheckout(tools, checkout, { signal }));
-      run = doubtLostTests((await test()).counts, run);
+      run = doubtLostTests((await test()).run.counts, run);
     } catch (thrown) {
       // The setup may work only with the change.
       if (toCotalError(thrown).code !== ErrorCode.FailedPrecondition) throw thrown;
@@ -59,7 +66,7 @@ export async function checkRebased(
     return { problem: `the check ${how}\n${output}`.trim() };
   }
   // Whoever accepted the change did so with better evidence than this.
-  if (status === "unconfirmed" && (earlier?.status === "passed" || earlier?.status === "flaky"))
+  if (status === "unconfirmed" && wasConfirmed)
     return { problem: `the result of the check is not confirmed: ${reason}\n${output}`.trim() };
   return { tests: status };
 }

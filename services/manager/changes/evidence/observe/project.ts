@@ -1,0 +1,114 @@
+/** Describes a commit's files and packages. It reads Git's objects, so it leaves the access times in a checkout alone. */
+import { basename, dirname, join, relative } from "node:path";
+import { z } from "zod";
+import { upwards } from "../../../../../shared/changes/setup/files.ts";
+import { parseToml } from "../../../../../shared/core/toml.ts";
+import type { Git } from "../../processes/git.ts";
+import { type FileKind, hasOnlyTypes, hasTestName, isGoOrRust, isManifest, kindOf, languageOf } from "./file-kinds.ts";
+
+export type Revision = { readonly git: Git; readonly repository: string; readonly commit: string };
+
+export type Project = Revision & {
+  /** The regular files, without links and submodules. */
+  readonly kinds: ReadonlyMap<string, FileKind>;
+  readonly emptyFiles: ReadonlySet<string>;
+  /** The directories that have a manifest. */
+  readonly packages: ReadonlySet<string>;
+  /** The Rust source files that also have tests. */
+  readonly inlineTests: ReadonlySet<string>;
+  /** The Go and Rust files that a compiler reads and may then leave out. */
+  readonly conditional: ReadonlySet<string>;
+};
+
+/** An entry of `git ls-tree --long` for a regular file, such as `100644 blob 1f2e…     12\tsrc/a.c`. */
+const REGULAR_FILE = /^100\d+ blob \w+ +(?<size>\d+)\t(?<path>.*)$/s;
+/** For `git grep`. Such as `#[test]` or `#[tokio::test]`. */
+const RUST_TEST = String.raw`^[[:space:]]*#\[([a-z_]+::)?(rs)?test[](]`;
+/** For `git grep`. Such as `//go:build integration` or `#![cfg(feature = "net")]`. */
+const BUILD_CONDITION = String.raw`^(//go:build |// \+build |#!\[cfg\()`;
+/** Such as `file_windows.go` or `sum_arm64_test.go`. */
+const GO_PLATFORM_FILE =
+  /_(?:aix|android|darwin|dragonfly|\w+bsd|illumos|ios|js|linux|plan9|solaris|wasip1|windows|zos|386|amd64|arm|arm64|loong64|mips\w*|ppc64\w*|riscv64|s390x|wasm)(?:_test)?\.go$/;
+/** Such as `module example.com/app`. */
+const GO_MODULE = /^module\s+"?(?<name>[^\s"]+)/m;
+const TYPESCRIPT_FILE = /\.[cm]?ts$/;
+/** Further changed TypeScript files count as source without a look at their content. */
+const MAX_INSPECTED_FILES = 20;
+
+const Named = z.object({ name: z.string() });
+const CargoManifest = z.object({
+  package: Named.optional().catch(undefined),
+  lib: Named.optional().catch(undefined),
+  bin: z.array(Named).catch([]),
+});
+
+export const readFile = ({ git, repository, commit }: Revision, path: string): Promise<string> =>
+  git.run(repository, ["cat-file", "blob", `${commit}:${path}`]);
+
+export async function readProject(revision: Revision, changed: readonly string[]): Promise<Project> {
+  const { git, repository, commit } = revision;
+  const kinds = new Map<string, FileKind>();
+  const emptyFiles = new Set<string>();
+  for (const entry of await git.list(repository, ["ls-tree", "-r", "-z", "--long", commit])) {
+    const { size, path } = REGULAR_FILE.exec(entry)?.groups ?? {};
+    if (path === undefined) continue;
+    kinds.set(path, kindOf(path));
+    if (size === "0") emptyFiles.add(path);
+  }
+  const typescript = changed.filter((path) => kinds.get(path) === "source" && TYPESCRIPT_FILE.test(path));
+  for (const path of typescript.slice(0, MAX_INSPECTED_FILES))
+    if (hasOnlyTypes(await readFile(revision, path))) kinds.set(path, "types");
+
+  const paths = [...kinds.keys()];
+  const hasRust = paths.some((path) => languageOf(path) === "rust");
+  const changesGoOrRust = changed.some(isGoOrRust);
+  const withTests = hasRust ? await search(revision, RUST_TEST, ["*.rs"]) : [];
+  const withCondition = changesGoOrRust ? await search(revision, BUILD_CONDITION, ["*.go", "*.rs"]) : [];
+  return {
+    ...revision,
+    kinds,
+    emptyFiles,
+    packages: new Set(paths.filter(isManifest).map((path) => dirname(path))),
+    inlineTests: new Set(withTests.filter((path) => kinds.get(path) === "source")),
+    conditional: new Set([...withCondition, ...paths.filter((path) => GO_PLATFORM_FILE.test(path))]),
+  };
+}
+
+async function search({ git, repository, commit }: Revision, pattern: string, globs: string[]): Promise<string[]> {
+  const args = ["grep", "-z", "-l", "--no-color", "-E", "-e", pattern, commit, "--", ...globs];
+  return (await git.list(repository, args, { isQuery: true })).map((entry) => entry.slice(`${commit}:`.length));
+}
+
+/** Returns the directory of a file's package, which is `.` if there is no other. In Go, each directory is a package. */
+export function packageOf({ packages }: Project, path: string): string {
+  if (languageOf(path) === "go") return dirname(path);
+  return upwards(dirname(path)).find((directory) => packages.has(directory)) ?? ".";
+}
+
+/** Lists the files that have tests. */
+export const listTests = ({ kinds, emptyFiles, inlineTests }: Project): string[] =>
+  [...kinds].flatMap(([path, kind]) =>
+    (kind === "test" && !emptyFiles.has(path)) || inlineTests.has(path) ? path : [],
+  );
+
+/** If some C or C++ tests are named as such, the other programs in their directories are often demos or tools. */
+export function preferNamed(tests: readonly string[]): readonly string[] {
+  const named = new Set(tests.filter(hasTestName).map(languageOf));
+  return tests.filter((path) => languageOf(path) !== "c" || hasTestName(path) || !named.has("c"));
+}
+
+/** Returns the names by which `go test` or `cargo test` reports the package of a file. */
+export async function reportedNames(project: Project, path: string): Promise<string[]> {
+  const isGo = languageOf(path) === "go";
+  const manifest = upwards(dirname(path))
+    .map((directory) => join(directory, isGo ? "go.mod" : "Cargo.toml"))
+    .find((file) => project.kinds.has(file));
+  if (manifest === undefined) return [];
+  const text = await readFile(project, manifest);
+  if (isGo) return [join(GO_MODULE.exec(text)?.groups?.["name"] ?? "", relative(dirname(manifest), dirname(path)))];
+  const { package: crate, lib, bin } = CargoManifest.parse(parseToml(text));
+  const names = [crate, lib, ...bin].flatMap((target) => target?.name ?? []);
+  return [...names, ...(path.includes("src/bin/") ? [basename(path, ".rs")] : [])].map((name) =>
+    name.replaceAll("-", "_"),
+  );
+}

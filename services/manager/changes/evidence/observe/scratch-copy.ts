@@ -1,0 +1,134 @@
+/**
+ * Breaks files in a temporary checkout, and reports whether the check notices.
+ *
+ * Invariants
+ * 1. A failure counts only if it quotes the breakage, or if the same checkout passes without it.
+ * 2. A manager has at most one such checkout of a repository. One that a crash leaves is removed when the next is made.
+ */
+import { join } from "node:path";
+import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
+import { worktreeFolder } from "../../../../../shared/changes/worktrees/folder.ts";
+import { digestHex, digestOf } from "../../../../../shared/core/contract/canonical.ts";
+import { ErrorCode, toCotalError } from "../../../../../shared/core/contract/errors.ts";
+import { shellScript } from "../../../../../shared/core/scripts.ts";
+import { createKeyedTaskQueue } from "../../../../../shared/identity/server/keyed-queue.ts";
+import type { Copy } from "../../../sandbox/worktree.ts";
+import { prepareCheckout } from "../../setup/prepare.ts";
+import { type Tools, addCheckout, discardChanges, discardCheckout } from "../../worktrees/checkouts.ts";
+import type { Preparation } from "../../worktrees/records.ts";
+import { type FullRun, hasPassed, runCheck } from "../check.ts";
+import { breakageOf } from "./breakage.ts";
+import { languageOf } from "./file-kinds.ts";
+import { type Revision, readFile } from "./project.ts";
+import type { Requirement } from "./requirements.ts";
+
+export type Reaction = "noticed" | "unnoticed";
+
+export type ScratchRequest = {
+  readonly tools: Tools;
+  /** The checkout whose sandbox and environment the copy gets. */
+  readonly original: Copy;
+  readonly revision: Revision;
+  readonly command: TeamCommand;
+  readonly signal: AbortSignal;
+};
+type Scratch = ScratchRequest & { readonly copy: Copy };
+
+/** Besides the run that breaks all tests at once, and the one that breaks nothing. */
+const MAX_SINGLE_RUNS = 6;
+/** An arbitrary number that other output is unlikely to have. */
+const FIRST_MARKER = 7_391_640_000;
+const SEARCHED_CHARACTERS = 1_000_000;
+const ENDS_WITH_SEMICOLON = /;\r?$/m;
+const BREAK_FILES = "services/manager/changes/evidence/observe/scripts/break-files.sh";
+
+const oneAtATime = createKeyedTaskQueue();
+
+/**
+ * A requirement gets no reaction if the check does not work in the copy, if there are too many, or if the check has
+ * already failed to notice an earlier one.
+ */
+export function tryBreaking(
+  request: ScratchRequest,
+  requirements: readonly Requirement[],
+): Promise<Map<Requirement, Reaction>> {
+  const { tools, original, revision, signal } = request;
+  const { repository, sandbox, shell } = original;
+  // No worktree's name has a `+`.
+  const name = `scratch+${digestHex(digestOf(tools.data)).slice(0, 12)}`;
+  const copy: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };
+  return oneAtATime(copy.path, async () => {
+    const reactions = new Map<Requirement, Reaction>();
+    await discardCheckout(tools, copy);
+    try {
+      tools.copies.add(copy);
+      await addCheckout(tools, copy, ["--detach", revision.commit]);
+      Object.assign(copy, await prepareCheckout(tools, copy, { signal }));
+      await collectReactions({ ...request, copy }, requirements, reactions);
+    } catch (thrown) {
+      // The setup or Git failed in the copy. The caller reports the requirements that have no reaction.
+      if (toCotalError(thrown).code !== ErrorCode.FailedPrecondition) throw thrown;
+    } finally {
+      tools.copies.delete(copy);
+      await discardCheckout(tools, copy);
+    }
+    return reactions;
+  });
+}
+
+async function collectReactions(
+  scratch: Scratch,
+  requirements: readonly Requirement[],
+  reactions: Map<Requirement, Reaction>,
+): Promise<void> {
+  // Most runners report every test file that fails, so one run can settle them all.
+  const tests = requirements.filter(({ kind }) => kind !== "code");
+  if (tests.length > 1) {
+    const run = await runBroken(scratch, tests);
+    for (const [index, requirement] of tests.entries()) {
+      if (hasPassed(run)) reactions.set(requirement, "unnoticed");
+      else if (quotesMarker(run, index)) reactions.set(requirement, "noticed");
+    }
+    if (hasPassed(run)) return;
+  }
+
+  let passesUnbroken: boolean | undefined;
+  for (const requirement of requirements.filter((each) => !reactions.has(each)).slice(0, MAX_SINGLE_RUNS)) {
+    const run = await runBroken(scratch, [requirement]);
+    if (hasPassed(run)) return void reactions.set(requirement, "unnoticed");
+    if (!quotesMarker(run, 0)) {
+      passesUnbroken ??= hasPassed(await runBroken(scratch, []));
+      if (!passesUnbroken) return;
+    }
+    reactions.set(requirement, "noticed");
+  }
+}
+
+const quotesMarker = ({ output }: FullRun, index: number): boolean => output.includes(String(FIRST_MARKER + index));
+
+/** Runs the check on the commit with the files of these requirements broken. */
+async function runBroken(scratch: Scratch, requirements: readonly Requirement[]): Promise<FullRun> {
+  const { tools, copy, revision, command, signal } = scratch;
+  const { git } = tools;
+  await discardChanges(git, copy.path, revision.commit);
+  for (const [index, requirement] of requirements.entries())
+    await breakFiles(scratch, requirement, FIRST_MARKER + index);
+  // A setup that runs again would undo uncommitted edits.
+  const commit = ["commit", "--quiet", "--all", "--allow-empty", "--message=Break files to see if the check notices"];
+  await git.run(copy.path, commit, { settings: await git.identity(copy.path) });
+  const onSetup = (preparation: Preparation): Copy => Object.assign(copy, preparation);
+  const { run } = await runCheck(tools, copy, { command, signal, onSetup, streamCharacters: SEARCHED_CHARACTERS });
+  return run;
+}
+
+async function breakFiles({ tools, copy, revision }: Scratch, requirement: Requirement, marker: number): Promise<void> {
+  const { kind, files } = requirement;
+  const script = files.find((path) => languageOf(path) === "javascript");
+  const usesSemicolons = script !== undefined && ENDS_WITH_SEMICOLON.test(await readFile(revision, script));
+  const options = { marker, isTest: kind !== "code", usesSemicolons };
+  const broken = files.map((path) => ({ path, ...breakageOf(path, options) }));
+  for (const [text, how] of new Map(broken.map((each) => [each.text, each.how]))) {
+    const input = broken.flatMap((each) => (each.text === text ? join(copy.path, each.path) : [])).join("\0");
+    await tools.git.program(copy.path, ["xargs", "-0", ...shellScript(BREAK_FILES, how, text)], { input }, "sh");
+  }
+}
