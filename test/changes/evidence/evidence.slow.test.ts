@@ -11,7 +11,7 @@ import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { checkedProject } from "../support/checked-project.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";
 
-const BUG = { "add.sh": "echo 3\n", "tests/old.sh": "true\n" };
+const BUG = { "add.sh": "echo 3\n", "tests/old.sh": "sh add.sh > /dev/null\n" };
 const FIX = { "add.sh": "echo 4\n" };
 const NEW_TEST = { "tests/add.sh": 'test "$(sh add.sh)" = 4\n' };
 /** Counts its runs in the directory above the worktrees. */

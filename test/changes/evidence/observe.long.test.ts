@@ -15,7 +15,8 @@ async function testsOf(script: string, files: Files, changed: Files) {
   const { check, edit, folder } = checkedProject(script, files);
   await check();
   edit(changed);
-  execSync(`(${script}) || true`, { cwd: join(folder, "fix"), stdio: "ignore" });
+  // Python compares modification times in whole seconds.
+  execSync(`(${script}); sleep 1`, { cwd: join(folder, "fix"), stdio: "ignore" });
   return (await check()).evidence?.tests;
 }
 

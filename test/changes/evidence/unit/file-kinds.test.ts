@@ -4,7 +4,7 @@ import { hasOnlyTypes, isManifest, kindOf } from "../../../../services/manager/c
 const KINDS = {
   test: "a.test.ts test/parse.js tests/test_a.py a_test.go tests/parse.rs src/tests.rs src/test/java/ATest.java spec/a_spec.rb t/a.t",
   "test-support":
-    "tests/conftest.py test/helpers/a.js test/fixtures/a.test.js __snapshots__/a.snap testdata/a_test.go tests/a.h tests/common/mod.rs",
+    "scripts/test.sh tests/conftest.py test/helpers/a.js test/fixtures/a.test.js __snapshots__/a.snap testdata/a_test.go tests/a.h tests/common/mod.rs",
   source:
     "src/a.ts bin/tool a.zig src/latest.js src/main/java/KeySpec.java test/server.go src/history.js docs/build.py",
   types: "index.d.ts a.pyi",

@@ -47,6 +47,8 @@ const TEST_NAME =
 /** Such as `test_helper.rb`, `conftest.py` or `util.h`. */
 const HELPER_NAME =
   /^(?:(?:test|spec)[_-]?)?(?:helpers?|utils?|common|setup|support|fixtures?|base|bootstrap)\.\w+$|^(?:_.*|conftest\.py|mod\.rs)$|\.(?:h|hh|hpp|hxx|inc)$/i;
+/** Such as `scripts/test.sh` or `tests/run_tests.py`, which only start the tests. */
+const TEST_STARTER = /(?:^|\/)(?:(?:scripts?|ci|hack|tools)\/[^/]+\.sh|run(?:[_-]?tests?)?\.\w+)$/;
 /** Such as `testdata/app_test.go`. Nothing here is one of the project's own tests, whatever its name. */
 const IN_FIXTURE_DIRECTORY =
   /(?:^|\/)(?:_*fixtures?_*|_*snapshots_*|__mocks__|test[_-]?data|vendor|third[_-]party|node_modules)\//;
@@ -85,7 +87,7 @@ export function kindOf(path: string): FileKind {
 }
 
 function isRunnable(path: string): boolean {
-  if (IN_FIXTURE_DIRECTORY.test(path) || HELPER_NAME.test(basename(path))) return false;
+  if (IN_FIXTURE_DIRECTORY.test(path) || TEST_STARTER.test(path) || HELPER_NAME.test(basename(path))) return false;
   if (hasTestName(path) || isTypeTest(path)) return true;
   const extension = extensionOf(path);
   return extension !== "" && !NAMED_TESTS_ONLY.has(extension) && !IN_HELPER_DIRECTORY.test(path);

@@ -12,7 +12,7 @@ export type Project = Revision & {
   /** The regular files, without links and submodules. */
   readonly kinds: ReadonlyMap<string, FileKind>;
   readonly emptyFiles: ReadonlySet<string>;
-  /** The directories that have a manifest. */
+  /** The directories that have a manifest or Go tests. */
   readonly packages: ReadonlySet<string>;
   /** The Rust source files that also have tests. */
   readonly inlineTests: ReadonlySet<string>;
@@ -60,6 +60,7 @@ export async function readProject(revision: Revision, changed: readonly string[]
     if (hasOnlyTypes(await readFile(revision, path))) kinds.set(path, "types");
 
   const paths = [...kinds.keys()];
+  const isGoTest = (path: string): boolean => languageOf(path) === "go" && kinds.get(path) === "test";
   const hasRust = paths.some((path) => languageOf(path) === "rust");
   const changesGoOrRust = changed.some(isGoOrRust);
   const withTests = hasRust ? await search(revision, RUST_TEST, ["*.rs"]) : [];
@@ -68,7 +69,7 @@ export async function readProject(revision: Revision, changed: readonly string[]
     ...revision,
     kinds,
     emptyFiles,
-    packages: new Set(paths.filter(isManifest).map((path) => dirname(path))),
+    packages: new Set(paths.filter((path) => isManifest(path) || isGoTest(path)).map((path) => dirname(path))),
     inlineTests: new Set(withTests.filter((path) => kinds.get(path) === "source")),
     conditional: new Set([...withCondition, ...paths.filter((path) => GO_PLATFORM_FILE.test(path))]),
   };

@@ -50,9 +50,11 @@ function changedCode(project: Project, changed: readonly string[]): string[] {
 function packageRequirements(project: Project, changed: readonly string[]): Requirement[] {
   const kind = (path: string): FileKind => project.kinds.get(path) ?? kindOf(path);
   const relevant = changed.filter((path) => kind(path) !== "document");
-  // A change to one package of a workspace often edits the root's lockfile too.
-  const withoutSettings = relevant.filter((path) => kind(path) !== "settings");
-  const changedByPackage = groupByPackage(project, withoutSettings.length > 0 ? withoutSettings : relevant);
+  // A change to one package often edits a lockfile or shared data too, which does not make the root a changed package.
+  const isIncidental = (path: string): boolean =>
+    kind(path) === "settings" || (packageOf(project, path) === "." && !["source", "test"].includes(kind(path)));
+  const essential = relevant.filter((path) => !isIncidental(path));
+  const changedByPackage = groupByPackage(project, essential.length > 0 ? essential : relevant);
   const testsByPackage = groupByPackage(project, listTests(project));
 
   const requirements = [...changedByPackage].flatMap(([directory, paths]): Requirement | [] => {
