@@ -157,17 +157,25 @@ describe("the tests of a change", () => {
     expect((await change(FIX)).evidence?.tests?.failsAsBefore).toBe(false);
   });
 
-  const RUN_SUITE = `${process.execPath} a.test.js`;
+  const RUN_SUITE = `sh tests/old.sh; ${process.execPath} a.test.js`;
   const skippedIf = (condition: string) => suite(GOOD, `test("new", { skip: ${condition} }, () => {});`);
   const refused = (why: string) => ({ landed: false, reason: "check-failed", detail: expect.stringContaining(why) });
   test.each<[string, (repository: string) => Files, object]>([
     ["skips a test itself", () => skippedIf("true"), { landed: true, tests: "passed" }],
-    ["has a test that the change skips", () => skippedIf('require("fs").existsSync("add.sh")'), refused("now skipped")],
-    ["exits early with the change", () => ({ "run.sh": `test -f add.sh || ${RUN_SUITE}` }), refused("any test")],
+    [
+      "has a test that the change skips",
+      () => skippedIf('require("fs").existsSync("fixed.txt")'),
+      refused("now skipped"),
+    ],
+    [
+      "exits early with the change",
+      () => ({ "run.sh": `sh tests/old.sh; test -f fixed.txt && exit; ${RUN_SUITE}` }),
+      refused("any test"),
+    ],
     ["names the checkout", (repository) => ({ Makefile: `SOURCE = ${repository}` }), refused("names your checkout")],
   ])("are evaluated again when landing on a branch that now %s", async (_, newer, expected) => {
     const { repository, change, land } = project("sh run.sh", { ...suite(GOOD), "run.sh": RUN_SUITE });
-    const fix = await change(FIX);
+    const fix = await change({ ...FIX, "fixed.txt": "" });
     expect(fix.evidence?.tests?.after?.status).toBe("passed");
     const tip = commitFiles(repository, newer(repository));
     const result = await land(fix, { check: "test" });
@@ -186,7 +194,7 @@ describe("the tests of a change", () => {
 
   test("of two tasks both pass although they use one port", async () => {
     const listen = `net.createServer().listen(${await freePort()}, "127.0.0.1", () => setTimeout(process.exit, 700))`;
-    const { change } = project(`${process.execPath} -e '${listen}'`);
+    const { change } = project(`sh tests/old.sh; ${process.execPath} -e '${listen}'`);
     const changes = await Promise.all(["a", "b", "c"].map((name) => change(FIX, name)));
     expect(changes.map(({ evidence }) => evidence?.tests?.after?.status)).toEqual(["passed", "passed", "passed"]);
   });
@@ -204,7 +212,7 @@ describe("the tests of a change", () => {
   test.each(TESTS_SANDBOX ? [false, true] : [false])(
     "use the user's shell, but not their checkout (sandbox: %s)",
     async (sandbox) => {
-      const { root, repository, check } = project('tool && echo "$PYTHONPATH $SSH_AUTH_SOCK"');
+      const { root, repository, check } = project('tool && echo "$PYTHONPATH $SSH_AUTH_SOCK"', {});
       const PATH = `${root}/bin:${process.env["PATH"]}`;
       const own = captureShell({ PATH, PYTHONPATH: `${repository}/src`, SSH_AUTH_SOCK: "/agent", SECRET: "x" });
       expect(JSON.stringify(own)).not.toContain("SECRET");

@@ -18,13 +18,13 @@ export type Watch = {
   readonly files: readonly string[];
   /** Those of `files` that get a new modification time, so that a build or a test runner cannot use its cache for them. */
   readonly renewed: readonly string[];
-  /** Files that tests have no use for. A command that reads them all probably copies, hashes or searches everything. */
+  /** Files that tests have no use for. A command that reads one probably copies, hashes or searches everything. */
   readonly unrelated: readonly string[];
 };
 
 export type Reads = {
   readonly files: ReadonlySet<string>;
-  /** False if the command read the unrelated files, or ran Git, which reads files to compare them. */
+  /** False if the command read an unrelated file, or ran Git, which reads files to compare them. */
   readonly isSelective: boolean;
 };
 
@@ -48,7 +48,7 @@ export async function recordReads<T>(
   const result = await run(IGNORE_CTIME);
 
   const wasRead = (path: string): boolean => accessOf(checkout, path) === "read";
-  const readsEverything = watch.unrelated.length > 0 && watch.unrelated.every(wasRead);
+  const readsEverything = watch.unrelated.some(wasRead);
   const reads = { files: new Set(watch.files.filter(wasRead)), isSelective: !readsEverything && !wasRead(index) };
   // Otherwise `git reset` would write the files again, and the next build would repeat its work.
   await refreshIndex(git, checkout).catch(unlessGitFails);

@@ -30,7 +30,11 @@ export type ConfirmRequest = Omit<ScratchRequest, "revision"> & {
 type Context = ConfirmRequest & Observation & { readonly loadsWhatItReads: boolean };
 
 /** `reaction` is absent if the files were not broken. */
-type Finding = { readonly requirement: Requirement; readonly wasRead: boolean; readonly reaction?: Reaction };
+type Finding = {
+  readonly requirement: Requirement;
+  readonly wasRead: boolean;
+  readonly reaction?: Reaction | undefined;
+};
 
 const MAX_LISTED_FILES = 20;
 const MAX_PATH_CHARACTERS = 200;

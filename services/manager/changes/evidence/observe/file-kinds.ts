@@ -43,7 +43,7 @@ const TYPE_TEST = /\.(?:test-d|spec-d|tst)\.[cm]?tsx?$|(?:^|\/)(?:test-d|tests?\
 
 /** Such as `app.test.ts`, `app_test.go`, `test_app.py`, `tests.rs` or `AppTest.java`. */
 const TEST_NAME =
-  /(?:^|[._-])(?:(?:unit)?tests?|spec)\.\w+$|^test[_-]|^Test[A-Z]|[a-z\d](?:Tests?|Spec|IT)\.\w+$|\.(?:t|bats)$/;
+  /(?:^|[._-])(?:(?:unit)?tests?|spec)\.\w+$|^test[_-]|^Test[A-Z]|(?:Tests?|Spec|[a-z\d]IT)\.\w+$|\.(?:t|bats)$/;
 /** Such as `test_helper.rb`, `conftest.py` or `util.h`. */
 const HELPER_NAME =
   /^(?:(?:test|spec)[_-]?)?(?:helpers?|utils?|common|setup|support|fixtures?|base|bootstrap)\.\w+$|^(?:_.*|conftest\.py|mod\.rs)$|\.(?:h|hh|hpp|hxx|inc)$/i;

@@ -16,8 +16,10 @@ export type Plan = {
 /** Renewing every test of a package would make a large build start from nothing. */
 const RENEWED_TESTS = 8;
 const UNRELATED_FILES = 8;
-/** Git reads `.gitignore`, and packaging tools read `README.md` and `LICENSE`, whatever else they do. */
-const OFTEN_READ = /^(?:\.|readme|licen[cs]e)/i;
+/** Such as `docs/guide.md`. */
+const PROSE = /\.(?:md|rst|adoc)$/;
+/** Packaging tools and doctests read `README.md` and `LICENSE.md`, whatever else they do. */
+const OFTEN_READ = /^(?:readme|licen[cs]e)/i;
 
 export async function planForBase(revision: Revision): Promise<Plan> {
   const project = await readProject(revision, []);
@@ -37,14 +39,14 @@ function planOf(project: Project, requirements: readonly Requirement[], changed:
   const source = [...new Set([...code, ...changedFiles(project, changed, "source", "types")])];
   const tests = changedFiles(project, changed, "test");
   const sampled = requirements.flatMap(({ files }) => spread(files, RENEWED_TESTS));
-  const documents = [...project.kinds].flatMap(([path, kind]) =>
-    kind === "document" && !project.emptyFiles.has(path) && !OFTEN_READ.test(basename(path)) ? path : [],
+  const prose = [...project.kinds].flatMap(([path, kind]) =>
+    kind === "document" && PROSE.test(path) && !project.emptyFiles.has(path) ? path : [],
   );
-  const readme = [...project.kinds.keys()].filter((path) => path.startsWith("README") && !project.emptyFiles.has(path));
+  const rarelyRead = prose.filter((path) => !OFTEN_READ.test(basename(path)));
   const watch = {
     files: [...new Set([...source, ...requirements.flatMap(({ files }) => files)])],
     renewed: [...new Set([...source, ...sampled])],
-    unrelated: spread(documents.length > 0 ? documents : readme, UNRELATED_FILES),
+    unrelated: spread(rarelyRead.length > 0 ? rarelyRead : prose, UNRELATED_FILES),
   };
   return { project, requirements, source, tests, watch };
 }
