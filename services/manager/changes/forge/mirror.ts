@@ -10,6 +10,8 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import pLimit from "p-limit";
+import { readScript } from "../../../../shared/core/scripts.ts";
+import { parseAssignments, parseRemoteRefs } from "../processes/git-output.ts";
 import { Git, type GitOptions, withWorktreeList } from "../processes/git.ts";
 import type { RunProcess } from "../processes/processes.ts";
 import { type ForgeSettings, readAuthorities, refusal } from "./settings.ts";
@@ -23,8 +25,10 @@ import {
   usesLfs,
 } from "./upstream.ts";
 
-/** `printf` is built into the shell, and `tr` drops a byte order mark and line ends. */
-const HELPER = String.raw`!f() { test "$1" != get || printf 'username=x-access-token\npassword=%s\n' "$(LC_ALL=C tr -cd '!-~' <"$TOKEN_FILE")"; }; f`;
+/** The script is in a variable, because Git LFS cannot read a setting that has several lines. */
+const HELPER = '!sh -c "$CREDENTIAL_HELPER" sh';
+/** The start of a line of `git lfs ls-files --long`, which is `HASH * video.mp4`. */
+const LFS_HASH = /^[0-9a-f]{64}(?= )/gm;
 const CHECK_ACCESS = "check COTAL_MANAGER_REPOSITORY, the token and its rights, and COTAL_MANAGER_FORGE_CA_FILE";
 const NEEDS_LFS = { next: "the repository uses Git LFS, so install git-lfs for the manager" };
 
@@ -57,8 +61,8 @@ export class Mirror {
     const { branch, repository } = this.#settings;
     if (branch !== undefined) return branch;
     const listed = await this.#exclusively(() => this.#online("ls-remote", "--symref", "origin", "HEAD"));
-    const found = /^ref: refs\/heads\/(.+)\tHEAD$/m.exec(listed)?.[1];
-    if (found !== undefined) return found;
+    const head = parseRemoteRefs(listed).targets.get("HEAD");
+    if (head?.startsWith("refs/heads/") === true) return head.slice("refs/heads/".length);
     throw refusal(`${repository} has no default branch`, "push a first commit, or set COTAL_MANAGER_BRANCH");
   }
 
@@ -136,7 +140,11 @@ export class Mirror {
         `lfs.pushurl=${lfsUrl}`,
         ...(forgeTokenFile === undefined ? [] : [`credential.${new URL(url).origin}.helper=${HELPER}`]),
       ],
-      env: { TOKEN_FILE: forgeTokenFile ?? "", ...(authorities && { GIT_SSL_CAINFO: join(path, "ca.pem") }) },
+      env: {
+        CREDENTIAL_HELPER: readScript("services/manager/changes/forge/scripts/credential-helper.sh"),
+        TOKEN_FILE: forgeTokenFile ?? "",
+        ...(authorities && { GIT_SSL_CAINFO: join(path, "ca.pem") }),
+      },
       next: CHECK_ACCESS,
     };
     return git.run(path, args, options);
@@ -179,12 +187,12 @@ export class Mirror {
   /** Lists the hashes of a commit's LFS files. */
   async #lfsIds(commit: string): Promise<string[]> {
     const listed = await this.#own.git.run(this.#own.path, ["lfs", "ls-files", "--long", commit], NEEDS_LFS);
-    return [...new Set(listed.match(/^[0-9a-f]{64}(?= )/gm))];
+    return [...new Set(listed.match(LFS_HASH))];
   }
 
   async #sharedLfsDirectory(): Promise<string> {
     const { git, path } = this.#shared;
-    return /^LocalMediaDir=(.*)$/m.exec(await git.run(path, ["lfs", "env"], NEEDS_LFS))?.[1] ?? "";
+    return parseAssignments(await git.run(path, ["lfs", "env"], NEEDS_LFS)).get("LocalMediaDir") ?? "";
   }
 
   async #downloadLfs(commit: string): Promise<void> {
@@ -204,9 +212,8 @@ export class Mirror {
     const [{ git, path }, shared] = [this.#own, this.#shared];
     if (!(await usesLfs(git, path, commit))) return;
     const directory = await this.#sharedLfsDirectory();
-    const commits = (await git.run(path, ["rev-list", commit, "--not", trackingRef(base)])).split("\n").filter(Boolean);
-    for (const each of commits) {
-      for (const id of await this.#lfsIds(each)) {
+    for (const each of await git.commits(path, commit, "--not", trackingRef(base))) {
+      for (const id of await this.#lfsIds(each.id)) {
         // The push fails if the forge lacks such a file too.
         if (existsSync(lfsFile(join(path, "lfs/objects"), id)) || !existsSync(lfsFile(directory, id))) continue;
         await shared.git.program(shared.path, ["cat", "--", lfsFile(directory, id)], { outputFile: this.#transfer });

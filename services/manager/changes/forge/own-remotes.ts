@@ -19,8 +19,8 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
     next: "check that your own git can fetch and push without a prompt",
   };
   const run = (...args: string[]): Promise<string> => git.run(repository, args, options);
-  const entries = (await git.list(repository, ["config", "-z", "--list"])).map((entry) => entry.split("\n"));
-  const config = (name: string): string | undefined => entries.findLast(([key]) => key === name)?.[1];
+  const entries = await git.config(repository);
+  const config = (name: string): string | undefined => entries.findLast(({ key }) => key === name)?.value;
   const urlOf = (remote: string): Promise<string> => run("ls-remote", "--get-url", "--", remote);
   const tipOn = async (remote: string, branch: string): Promise<string | undefined> =>
     listedTip(await run("ls-remote", "--", remote, `refs/heads/${branch}`), branch);
@@ -36,10 +36,10 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
   const pushUrl = (await run("remote", "get-url", "--push", "--", remote).catch(unlessGitFails)) ?? remote;
 
   // In the clone of a fork, the branch tracks the fork, and pull requests go to another remote.
-  const chosen = entries.flatMap(
-    ([key = "", value]) => (value === "base" && /^remote\.(.+)\.gh-resolved$/.exec(key)?.[1]) || [],
+  const chosenWithGh = entries.find(
+    ({ section, name, value }) => section === "remote" && name === "gh-resolved" && value === "base",
   );
-  const [parent = "upstream"] = chosen;
+  const parent = chosenWithGh?.subsection ?? "upstream";
   const hosts = [await urlOf(parent), pushUrl]
     .flatMap((url) => addressOf(url) ?? [])
     .map(({ site }) => new URL(site).hostname);

@@ -1,8 +1,14 @@
-/** Pushes a worktree's commits past the repository's `pre-push` hook. */
+/**
+ * Pushes a worktree's commits, if the repository's `pre-push` hook accepts them.
+ *
+ * A hook runs code that agents wrote, and `git push` has the credential. So they are two steps: the hook runs by itself,
+ * in the worktree and its sandbox, and then Git pushes without hooks.
+ */
 import type { LandResult } from "../../../../shared/changes/contract/workspace.ts";
 import { withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
 import { missingProgram } from "../evidence/check-output.ts";
-import { GitError, gitCommand, unlessGitFails } from "../processes/git.ts";
+import { type Git, GitError, gitProgram, unlessGitFails } from "../processes/git.ts";
 import { endOf } from "../processes/output.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
@@ -10,42 +16,60 @@ import { newestOf } from "./fetch.ts";
 import type { Upstream } from "./upstream.ts";
 
 const HOOK_OUTPUT_CHARACTERS = 6000;
-const RUN_HOOK =
-  'hook=$("$1" rev-parse --git-path hooks/pre-push) && shift && if [ -x "$hook" ]; then exec "$hook" "$@" >&2; fi';
 
-/** `from` is the remote branch's present commit. */
 type Push = {
   readonly commit: string;
+  /** The branch on the remote. */
   readonly branch: string;
+  /** That branch's present commit, or `undefined` if the push creates it. */
   readonly from: string | undefined;
   readonly signal: AbortSignal;
 };
 
-/** A hook runs code that agents wrote, so it runs by itself: in the worktree and its sandbox, without a credential. */
-export async function hookRefusal(
+/** Runs the `pre-push` hook. Returns why the change did not land, or `undefined` if the push may go ahead. */
+export function hookRefusal(
   worktrees: Worktrees,
   record: WorktreeRecord,
-  { remote, pushUrl }: Upstream,
-  { commit, branch, from, signal }: Push,
+  upstream: Upstream,
+  push: Push,
 ): Promise<LandResult | undefined> {
-  const input = `refs/heads/${record.branch} ${commit} refs/heads/${branch} ${from ?? "0".repeat(commit.length)}\n`;
-  const command = ["sh", "-c", RUN_HOOK, "sh", gitCommand([], {})[0] ?? "git", remote, withoutCredential(pushUrl)];
-  return worktrees.use(record, record, signal, async ({ path }) => {
+  return worktrees.use(record, record, push.signal, async (worktree) => {
     try {
-      await worktrees.tools.git.program(path, command, { input, signal, env: { GIT_LFS_SKIP_PUSH: "1" } });
+      await runPrePush(worktrees.tools.git, worktree, upstream, push);
       return undefined;
     } catch (thrown) {
       if (!(thrown instanceof GitError)) throw thrown;
-      const output = endOf(thrown.output, HOOK_OUTPUT_CHARACTERS);
-      if (missingProgram(output) !== undefined) throw new GitError("the pre-push hook cannot run", output);
-      return {
-        landed: false,
-        reason: "check-failed",
-        hook: "pre-push",
-        detail: `the pre-push hook refused the push:\n${output}`,
-      };
+      return refusalOf(endOf(thrown.output, HOOK_OUTPUT_CHARACTERS));
     }
   });
+}
+
+async function runPrePush(git: Git, worktree: WorktreeRecord, upstream: Upstream, push: Push): Promise<void> {
+  const script = "services/manager/changes/forge/scripts/run-pre-push.sh";
+  const command = shellScript(script, gitProgram(), upstream.remote, withoutCredential(upstream.pushUrl));
+  await git.program(worktree.path, command, {
+    input: hookInput(worktree.branch, push),
+    signal: push.signal,
+    // The hook of Git LFS would upload files, which needs the credential. `Upstream.push` uploads them.
+    env: { GIT_LFS_SKIP_PUSH: "1" },
+  });
+}
+
+/** Git gives the hook a line `LOCAL_REF LOCAL_COMMIT REMOTE_REF REMOTE_COMMIT`. A new branch's commit is all zeros. */
+function hookInput(localBranch: string, { commit, branch, from }: Push): string {
+  const remoteCommit = from ?? "0".repeat(commit.length);
+  return `refs/heads/${localBranch} ${commit} refs/heads/${branch} ${remoteCommit}\n`;
+}
+
+/** Throws if the hook lacks a program, because the coder cannot fix that. */
+function refusalOf(output: string): LandResult {
+  if (missingProgram(output) !== undefined) throw new GitError("the pre-push hook cannot run", output);
+  return {
+    landed: false,
+    reason: "check-failed",
+    hook: "pre-push",
+    detail: `the pre-push hook refused the push:\n${output}`,
+  };
 }
 
 /** Moves the remote's target forward. `moved` means that someone else pushed first. */
@@ -53,19 +77,28 @@ export async function pushTarget(
   worktrees: Worktrees,
   record: WorktreeRecord,
   upstream: Upstream,
-  push: Omit<Push, "branch">,
+  request: Omit<Push, "branch">,
 ): Promise<"done" | "moved" | LandResult> {
-  const refused = await hookRefusal(worktrees, record, upstream, { ...push, branch: upstream.base });
-  if (refused !== undefined) return refused;
+  const push = { ...request, branch: upstream.base };
+  const refusal = await hookRefusal(worktrees, record, upstream, push);
+  if (refusal !== undefined) return refusal;
   push.signal.throwIfAborted();
+  const outcome = await pushAndConfirm(worktrees.tools.git, record.repository, upstream, push);
+  // This updates the workspace's own checkout. The change has landed even if that fails.
+  if (outcome === "done") await newestOf(worktrees.tools, record).catch(unlessGitFails);
+  return outcome;
+}
+
+/** If Git reports a failure, the remote's branch shows what happened. */
+async function pushAndConfirm(git: Git, repository: string, upstream: Upstream, push: Push): Promise<"done" | "moved"> {
   try {
-    await upstream.push(push.commit, upstream.base);
-  } catch (thrown) {
+    await upstream.push(push.commit, push.branch);
+    return "done";
+  } catch (pushError) {
     const tip = await upstream.fetch().catch(unlessGitFails);
-    if (tip === undefined || tip === push.from) throw thrown;
-    // Only the answer may have been lost.
-    if (!(await worktrees.tools.git.isAncestor(record.repository, push.commit, tip))) return "moved";
+    const hasMoved = tip !== undefined && tip !== push.from;
+    if (!hasMoved) throw pushError;
+    // The push may have arrived, and only the server's answer been lost.
+    return (await git.isAncestor(repository, push.commit, tip)) ? "done" : "moved";
   }
-  await newestOf(worktrees.tools, record).catch(unlessGitFails);
-  return "done";
 }

@@ -15,6 +15,7 @@ import {
 import { Forge } from "../../../../shared/changes/forge/forge.ts";
 import { Api, type ApiSettings, type Patience, unlessStatus } from "../../../../shared/changes/forge/http.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { parseAssignments } from "../processes/git-output.ts";
 import { type Git, type GitOptions, unlessGitFails } from "../processes/git.ts";
 import type { RunProcess } from "../processes/processes.ts";
 import { Mirror } from "./mirror.ts";
@@ -149,7 +150,8 @@ export class Remotes {
       input: `url=${isSsh ? site : new URL(url).href}\n\n`,
     };
     const stored = await this.#git.run(repository, ["credential", "fill"], options).catch(unlessGitFails);
-    const [user, password] = [/^username=(.*)$/m, /^password=(.*)$/m].map((field) => field.exec(stored ?? "")?.[1]);
+    const credential = parseAssignments(stored ?? "");
+    const [user, password] = [credential.get("username"), credential.get("password")];
     return password === undefined ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
   }
 

@@ -1,4 +1,5 @@
 /** Where a branch's changes are published, and what the two kinds of remote share. */
+import { parseRemoteRefs } from "../processes/git-output.ts";
 import type { Git } from "../processes/git.ts";
 
 export type Upstream = {
@@ -38,10 +39,7 @@ export const dryRunArguments = (remote: string, commit: string): string[] => [
 
 /** Finds a branch in the output of `git ls-remote`, whose patterns also match longer names. */
 export const listedTip = (listed: string, branch: string): string | undefined =>
-  listed
-    .split("\n")
-    .find((line) => line.endsWith(`\trefs/heads/${branch}`))
-    ?.split("\t")[0];
+  parseRemoteRefs(listed).commits.get(`refs/heads/${branch}`);
 
 export async function usesLfs(git: Git, repository: string, commit: string): Promise<boolean> {
   return (

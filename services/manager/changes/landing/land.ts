@@ -30,6 +30,12 @@ import type { Worktrees } from "../worktrees/worktrees.ts";
 const MAX_ATTEMPTS = 5;
 /** An editor that refreshes its Git status locks the checkout's index for a moment. */
 const LOCK_RETRY = { attempts: 10, delayMs: 200 };
+/** Git's reasons for not moving a branch, such as "Your local changes … would be overwritten by merge". */
+const OVERWRITES_WORK = /would be (?:overwritten|removed)|would lose untracked/;
+/** Such as "You have not concluded your merge". */
+const OPERATION_UNFINISHED = /not concluded|unmerged files|refusing to fetch into/;
+/** Such a message lists each path on a line that starts with a tab. */
+const LISTED_PATH = /(?<=^\t).+/gm;
 const REBASE_SETTINGS = ["rebase.updateRefs=false", "rebase.autoSquash=false", "rerere.enabled=false"];
 
 export type LandRequest = LandArgs & {
@@ -182,7 +188,7 @@ async function rebaseAndCheck(
     try {
       await git.run(checkout.path, ["rebase", "--quiet", "--merge", "--onto", tip, change.base], { settings });
     } catch (thrown) {
-      const paths = await git.list(checkout.path, ["diff", "-z", "--name-only", "--diff-filter=U"]);
+      const paths = await git.conflicts(checkout.path);
       if (paths.length === 0) throw thrown;
       return notLanded("conflict", `the change conflicts with newer commits of ${target}`, paths);
     }
@@ -215,18 +221,16 @@ async function squashed(
   also?: "or-merges",
 ): Promise<string> {
   const range = `${base}..${commit}`;
-  const commits = (await git.run(repository, ["rev-list", "--parents", range])).split("\n");
-  const hasMerges = also !== undefined && commits.some((line) => line.split(" ").length > 2);
+  const commits = await git.commits(repository, range);
+  const hasMerges = also !== undefined && commits.some((each) => each.parents.length > 1);
   const isRewritten = typeof squash === "string" || (author ?? parents) !== undefined;
-  if (!isRewritten && (commits.length === 1 || !(squash || hasMerges))) return commit;
+  if (!isRewritten && (commits.length <= 1 || !(squash || hasMerges))) return commit;
   const message =
     typeof squash === "string" ? squash : await git.messages(repository, "--reverse", "--no-merges", range);
-  const [name = "", email = ""] = (
-    await git.run(repository, ["log", "--no-show-signature", "-1", "--format=%an%n%ae", commit, "--"])
-  ).split("\n");
+  const { name, email } = author ?? (await git.readCommit(repository, commit)).author;
   const options = {
     settings: await git.identity(repository),
-    env: { GIT_AUTHOR_NAME: author?.name ?? name, GIT_AUTHOR_EMAIL: author?.email ?? email },
+    env: { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email },
   };
   return git.run(
     repository,
@@ -265,9 +269,8 @@ async function fastForward(
       if (!(thrown instanceof GitError)) throw thrown;
       const { output } = thrown;
       if ((await git.tipOf(repository, target)) !== from) return "moved";
-      if (/would be (?:overwritten|removed)|would lose untracked/.test(output))
-        return dirty(checkout ?? repository, output.match(/(?<=^\t).+/gm) ?? undefined);
-      if (/not concluded|unmerged files|refusing to fetch into/.test(output))
+      if (OVERWRITES_WORK.test(output)) return dirty(checkout ?? repository, output.match(LISTED_PATH) ?? undefined);
+      if (OPERATION_UNFINISHED.test(output))
         return notLanded("dirty-checkout", `a merge, rebase or similar operation on ${target} is unfinished`);
       if (!output.includes(".lock") || attempt === LOCK_RETRY.attempts) throw thrown;
       await pause(LOCK_RETRY.delayMs, undefined);
@@ -287,6 +290,6 @@ async function checkoutOf(git: Git, repository: string, branch: string): Promise
 async function deletedAndChanged(git: Git, checkout: string, from: string, to: string): Promise<string[]> {
   const deleted = new Set(await git.list(checkout, ["ls-files", "-z", "--deleted"]));
   if (deleted.size === 0) return [];
-  const changed = await git.list(checkout, ["diff-tree", "-r", "-z", "--name-only", "--diff-filter=d", from, to]);
-  return changed.filter((path) => deleted.has(path));
+  const changed = await git.changedFiles(checkout, from, to);
+  return changed.filter(({ kind, path }) => kind !== "deleted" && deleted.has(path)).map(({ path }) => path);
 }

@@ -26,23 +26,13 @@ export async function signCommits(
   const query = ["git", "config", "--type=bool", "commit.gpgSign"];
   if ((await git.program(repository, query, { isQuery: true })) !== "true") return commit;
   const signed = new Map<string, string>();
-  const listed = await git.run(repository, [
-    "rev-list",
-    "--reverse",
-    "--topo-order",
-    "--parents",
-    commit,
-    "--not",
-    ...[base].flat(),
-  ]);
-  for (const [own = "", ...parents] of listed.split("\n").flatMap((line) => (line === "" ? [] : [line.split(" ")]))) {
-    const text = await git.run(repository, ["cat-file", "commit", own]);
-    const header = text.slice(0, text.indexOf("\n\n"));
-    if (/^gpgsig/m.test(header) && !parents.some((parent) => signed.has(parent))) continue;
-    const [, name = "", email = "", date = ""] = /^author (.*) <(.*)> (.*)$/m.exec(header) ?? [];
-    const author = { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email, GIT_AUTHOR_DATE: `@${date}` };
-    const args = ["commit-tree", "-S", ...parents.flatMap((each) => ["-p", signed.get(each) ?? each]), `${own}^{tree}`];
-    signed.set(own, await sign(git, signer, args, `${text.slice(header.length + 2)}\n`, author));
+  const oldestFirst = await git.commits(repository, "--reverse", "--topo-order", commit, "--not", ...[base].flat());
+  for (const { id, parents } of oldestFirst) {
+    const { author, isSigned, message } = await git.readCommit(repository, id);
+    if (isSigned && !parents.some((parent) => signed.has(parent))) continue;
+    const env = { GIT_AUTHOR_NAME: author.name, GIT_AUTHOR_EMAIL: author.email, GIT_AUTHOR_DATE: `@${author.date}` };
+    const args = ["commit-tree", "-S", ...parents.flatMap((each) => ["-p", signed.get(each) ?? each]), `${id}^{tree}`];
+    signed.set(id, await sign(git, signer, args, `${message}\n`, env));
   }
   return signed.get(commit) ?? commit;
 }

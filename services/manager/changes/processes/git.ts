@@ -4,6 +4,21 @@ import { OLD_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../../../../shared/agents/programs/find.ts";
 import { workspaceEnvironment } from "./environment.ts";
+import {
+  type ChangedFile,
+  type Commit,
+  type ConfigEntry,
+  type LineCounts,
+  type ListedCommit,
+  type StatusEntry,
+  parseChangedFiles,
+  parseCommit,
+  parseCommitList,
+  parseConfig,
+  parseLineCounts,
+  parseStatus,
+  splitFields,
+} from "./git-output.ts";
 import { endOf } from "./output.ts";
 import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
 
@@ -76,7 +91,7 @@ export class Git {
 
   /** Returns the entries of a command that has the option `-z`. */
   async list(cwd: string, args: readonly string[], options: GitOptions = {}): Promise<string[]> {
-    return (await this.run(cwd, args, options)).split("\0").filter((entry) => entry !== "");
+    return splitFields(await this.run(cwd, args, options));
   }
 
   /** Returns `undefined` if the command exits with 1. */
@@ -98,9 +113,54 @@ export class Git {
     return (await this.run(cwd, ["branch", "--show-current"])) || undefined;
   }
 
+  /** Lists the files that differ from `HEAD`, and every untracked file. */
+  async status(cwd: string, ...options: string[]): Promise<StatusEntry[]> {
+    const format = ["--porcelain=v2", "-z", "--no-renames", "--untracked-files=all"];
+    return parseStatus(await this.run(cwd, ["status", ...format, ...options]));
+  }
+
+  /** Lists the files that differ between two commits. Without `--find-renames`, a renamed file is deleted and added. */
+  async changedFiles(cwd: string, from: string, to: string, ...options: string[]): Promise<ChangedFile[]> {
+    return parseChangedFiles(await this.run(cwd, ["diff-tree", "-r", "--raw", "-z", ...options, from, to]));
+  }
+
+  /** Lists the files that differ between a commit and the index. */
+  async stagedFiles(cwd: string, from: string): Promise<ChangedFile[]> {
+    const args = ["diff-index", "--cached", "--raw", "-z", "--ignore-submodules=none", from];
+    return parseChangedFiles(await this.run(cwd, args));
+  }
+
+  async lineCounts(cwd: string, from: string, to: string): Promise<LineCounts[]> {
+    return parseLineCounts(await this.run(cwd, ["diff-tree", "-r", "--numstat", "-z", from, to]));
+  }
+
+  /** Lists the paths that have unresolved conflicts. */
+  conflicts(cwd: string): Promise<string[]> {
+    return this.list(cwd, ["diff", "-z", "--name-only", "--diff-filter=U"]);
+  }
+
+  /** Lists the untracked paths that Git does not ignore. A nested repository is one entry, which ends with `/`. */
+  untracked(cwd: string, ...options: string[]): Promise<string[]> {
+    return this.list(cwd, ["ls-files", "-z", "--others", "--exclude-standard", ...options]);
+  }
+
   /** Lists the untracked paths that Git ignores. An ignored directory is one entry, which ends with `/`. */
   ignored(cwd: string): Promise<string[]> {
-    return this.list(cwd, ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]);
+    return this.untracked(cwd, "--ignored", "--directory");
+  }
+
+  /** Lists the settings that apply in `cwd`, or with `--file` those of one file. */
+  async config(cwd: string, ...options: string[]): Promise<ConfigEntry[]> {
+    return parseConfig(await this.run(cwd, ["config", "-z", "--list", ...options]));
+  }
+
+  /** Lists the commits that `git rev-list` selects with these arguments. */
+  async commits(cwd: string, ...selection: string[]): Promise<ListedCommit[]> {
+    return parseCommitList(await this.run(cwd, ["rev-list", "--parents", ...selection]));
+  }
+
+  async readCommit(cwd: string, commit: string): Promise<Commit> {
+    return parseCommit(await this.run(cwd, ["cat-file", "commit", commit]));
   }
 
   treeOf(cwd: string, commit: string): Promise<string> {
@@ -169,9 +229,10 @@ export class Git {
   }
 }
 
+/** It is found on the manager's PATH, because a worktree's PATH can have directories that an agent writes. */
+export const gitProgram = (): string => findExecutable("git", ".", process.env) ?? "git";
+
 export function gitCommand(args: readonly string[], { hooks = false, settings = [] }: GitOptions): string[] {
   const all = [...SETTINGS, ...(hooks ? [] : ["core.hooksPath=/dev/null"]), ...settings];
-  // A worktree's PATH can have directories that an agent writes.
-  const file = findExecutable("git", ".", process.env) ?? "git";
-  return [file, ...all.flatMap((each) => ["-c", each]), ...args];
+  return [gitProgram(), ...all.flatMap((each) => ["-c", each]), ...args];
 }

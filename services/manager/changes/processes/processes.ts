@@ -28,6 +28,7 @@ import type { Log } from "../../../../shared/daemon/process/log.ts";
 import { ProcessIdentity, identify, waitForProcessExit } from "../../../../shared/daemon/process/process-identity.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { readScript } from "../../../../shared/core/scripts.ts";
 import type { AgentUsers } from "../../host/users.ts";
 import { killDescendants, markerOf } from "../../runner/descendants.ts";
 import { signalGroup } from "../../runner/drivers/child.ts";
@@ -41,12 +42,11 @@ export const GIT_TIMEOUT_MS = 1_800_000;
 const GRACE_MS = 2000;
 const NOBODY = { uid: 65_534, gid: 65_534, home: "/" };
 
-/** Descriptor 3 is a pipe from the manager. A line on it lets the process start, and it closes if the manager dies. */
-const AWAIT_START = "read -r marker <&3 || exit 1";
-/** The line is the marker by which `killDescendants` finds the processes that have left the command's group. */
-const MARK = 'export COTAL_AGENT_MARKER="$marker"; prlimit --pid $$ --locks="$marker": >/dev/null 2>&1';
-const WATCH_MANAGER = "( (read -r _ <&3; kill -KILL 0) </dev/null >/dev/null 2>&1 & )";
-const EXEC = 'exec "$@" 3<&-';
+/** Each script waits for a line from the manager on descriptor 3, and then runs its arguments. */
+const START_SCRIPTS = {
+  git: "services/manager/changes/processes/scripts/start-git.sh",
+  command: "services/manager/changes/processes/scripts/start-command.sh",
+} as const;
 
 const Kind = z.enum(["git", "command"]);
 const ProcessFile = z.object({ kind: Kind, identity: ProcessIdentity });
@@ -140,7 +140,7 @@ async function run(
   beforeStart: (identity: ProcessIdentity) => void,
 ): Promise<ProcessResult> {
   const { kind, cwd, keepBytes } = request;
-  const script = [AWAIT_START, ...(kind === "command" ? [MARK, WATCH_MANAGER] : []), EXEC].join("; ");
+  const script = readScript(START_SCRIPTS[kind]);
   const { file, args } = user === undefined ? request : inSharedWorkspace(cwd, request);
   const home = user && { HOME: user.home, TMPDIR: kind === "command" ? user.home : undefined };
   const input = request.inputFile === undefined ? "pipe" : openSync(request.inputFile, "r");

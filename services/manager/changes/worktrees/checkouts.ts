@@ -4,10 +4,12 @@ import { dirname, join, relative } from "node:path";
 import { CHECKOUT_FILE, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
 import { commonDirectory, ownGitDirectory } from "../../sandbox/repository.ts";
 import type { Commands } from "../processes/commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
-import { type Git, GitError, withWorktreeList } from "../processes/git.ts";
+import type { StatusEntry } from "../processes/git-output.ts";
+import { type Git, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import type { Remotes } from "../forge/remotes.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
 import type { Worktree, WorktreeRecord } from "./records.ts";
@@ -50,14 +52,11 @@ export function commandDirectory({ workspace }: Tools, { repository, path }: Che
 export async function addCheckout({ git }: Tools, { repository, path }: Checkout, what: string[]): Promise<void> {
   const folder = dirname(path);
   // Git's user writes the file, because agents could replace a directory of the path with a link.
-  const create = `mkdir -p "$1" && echo "*" > "$1/.gitignore" && printf %s "$2" > "$1/${CHECKOUT_FILE}"`;
-  if (!existsSync(join(folder, CHECKOUT_FILE)))
-    await git.program(
-      repository,
-      ["sh", "-c", create, "sh", folder, repository],
-      { next: CHOOSE_ROOT },
-      "creating the directory for worktrees",
-    );
+  if (!existsSync(join(folder, CHECKOUT_FILE))) {
+    const script = "services/manager/changes/worktrees/scripts/create-folder.sh";
+    const create = shellScript(script, folder, CHECKOUT_FILE, repository);
+    await git.program(repository, create, { next: CHOOSE_ROOT }, "creating the directory for worktrees");
+  }
   await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
   await adaptGitDirectory(git, { repository, path });
   await discardChanges(git, path);
@@ -70,8 +69,12 @@ async function adaptGitDirectory(git: Git, { repository, path }: Checkout): Prom
   if (existsSync(keys)) await git.program(repository, ["ln", "-s", keys, join(own, "git-crypt")]);
   // The tests may need any file. A partial clone stays sparse, because it would have to download them all.
   const patterns = join(own, "info/sparse-checkout");
-  if (existsSync(patterns) && (await git.query(repository, ["config", "--get-regexp", "promisor$"])) === undefined)
-    await git.program(repository, ["sh", "-c", 'echo "/*" > "$1"', "sh", patterns]);
+  if (existsSync(patterns) && !(await isPartialClone(git, repository)))
+    await git.program(repository, ["tee", patterns], { input: "/*\n" });
+}
+
+async function isPartialClone(git: Git, repository: string): Promise<boolean> {
+  return (await git.config(repository)).some(({ name }) => name === "promisor");
 }
 
 export async function discardChanges(git: Git, path: string, commit = "HEAD"): Promise<void> {
@@ -90,11 +93,10 @@ export async function restoreCheckout(git: Git, record: WorktreeRecord, commit: 
     await git.run(path, ["submodule", "--quiet", "foreach", "--recursive", "git reset -q --hard && git clean -qfd"]);
     await addSubmodules(git, repository, path);
   }
-  const others = ["ls-files", "-z", "--others", "--exclude-standard"];
   const findCopied = entryFinder(record.copied);
-  const files = (await git.list(path, others)).filter((file) => findCopied(file) === undefined);
+  const files = (await git.untracked(path)).filter((file) => findCopied(file) === undefined);
   if (files.length === 0) return [];
-  const findEntry = entryFinder(await git.list(path, [...others, "--directory"]));
+  const findEntry = entryFinder(await git.untracked(path, "--directory"));
   await git.program(path, ["xargs", "-0", "rm", "-rf", "--"], { input: files.join("\0") });
   return [...new Set(files.map((file) => findEntry(file) ?? file))];
 }
@@ -107,25 +109,29 @@ export async function packObjects(git: Git, repository: string): Promise<void> {
 /** Deletes the directory, whatever it contains. */
 export async function discardCheckout({ git }: Tools, { repository, path }: Checkout): Promise<void> {
   const paths = [path, scratchOf(path)].filter((each) => existsSync(each));
-  // Go makes the directories of its module cache read-only.
-  const remove = 'rm -rf "$@" 2>/dev/null || { chmod -R u+w "$@" 2>/dev/null; rm -rf "$@"; }';
-  if (paths.length > 0) await git.program(repository, ["sh", "-c", remove, "sh", ...paths], {}, "rm");
+  const remove = shellScript("services/manager/changes/worktrees/scripts/remove-directories.sh", ...paths);
+  if (paths.length > 0) await git.program(repository, remove, {}, "rm");
   // Git still lists a worktree whose directory was deleted, and would refuse to add it again.
-  await withWorktreeList(() => git.run(repository, ["worktree", "remove", "--force", "--force", path])).catch(
-    (thrown: unknown) => {
-      if (!(thrown instanceof GitError)) throw thrown;
-    },
+  const forget = ["worktree", "remove", "--force", "--force", path];
+  await withWorktreeList(() => git.run(repository, forget)).catch(unlessGitFails);
+}
+
+type Submodule = { readonly name: string; readonly path: string };
+
+/** Lists the submodules that a checkout's `.gitmodules` declares. */
+export async function listSubmodules(git: Git, checkout: string): Promise<Submodule[]> {
+  if (!existsSync(join(checkout, ".gitmodules"))) return [];
+  const entries = await git.config(checkout, "--file", ".gitmodules");
+  return entries.flatMap(({ section, subsection, name, value = "" }) =>
+    section === "submodule" && subsection !== undefined && name === "path" ? [{ name: subsection, path: value }] : [],
   );
 }
 
 /** Clones the submodules that are checked out in `source` from there, which needs no network and no credentials. */
 export async function addSubmodules(git: Git, source: string, destination: string): Promise<void> {
-  if (!existsSync(join(destination, ".gitmodules"))) return;
-  const query = ["config", "-z", "--file", ".gitmodules", "--get-regexp", String.raw`^submodule\..*\.path$`];
-  for (const entry of await git.list(destination, query, { isQuery: true })) {
-    const [key = "", path = ""] = entry.split("\n");
+  for (const { name, path } of await listSubmodules(git, destination)) {
     if (!existsSync(join(source, path, ".git")) || !existsSync(join(destination, path))) continue;
-    const section = key.slice(0, -".path".length);
+    const section = `submodule.${name}`;
     const settings = ["protocol.file.allow=always", `${section}.url=${join(source, path)}`, `${section}.active=true`];
     await git.run(destination, ["submodule", "--quiet", "update", "--checkout", "--", path], { settings });
     await addSubmodules(git, join(source, path), join(destination, path));
@@ -139,15 +145,15 @@ export async function isCommitted(
   ignored: "count" | "skip",
 ): Promise<boolean> {
   const { path } = record;
-  const status = ["status", "--porcelain", "-z", "--untracked-files=all", "--ignore-submodules=none"];
   const findExtra = extraFinder(record);
-  const isWork = (entry: string): boolean =>
-    !/^[?!]/.test(entry) ||
-    findExtra(entry.slice(3)) === undefined ||
+  const isWork = ({ kind, path: file }: StatusEntry): boolean => {
+    const isTracked = kind === "changed" || kind === "conflicted";
+    if (isTracked || findExtra(file) === undefined) return true;
     // The agent may have edited a copied file, such as `.env`.
-    (ignored === "count" && toolDirectoryOf(entry.slice(3)) === undefined);
-  if ((await git.list(path, [...status, ...(ignored === "count" ? ["--ignored=matching"] : [])])).some(isWork))
-    return false;
+    return ignored === "count" && toolDirectoryOf(file) === undefined;
+  };
+  const options = ["--ignore-submodules=none", ...(ignored === "count" ? ["--ignored=matching"] : [])];
+  if ((await git.status(path, ...options)).some(isWork)) return false;
   // A commit that was made in a submodule exists only in this worktree. The command fails for a nested repository.
   const unpushed = "git rev-list --max-count=1 HEAD --branches --not --remotes";
   return git.run(path, ["submodule", "--quiet", "foreach", "--recursive", unpushed]).then(

@@ -1,117 +1,24 @@
 /**
- * Commits the work in a worktree, and rewrites its branch.
+ * Commits what `stage.ts` has staged in a worktree, and rewrites its branch.
  *
- * Invariants
- * 1. Files that the preparation or the tests created are never committed.
- * 2. No commit refers to a repository's commit that exists only in the worktree.
- * 3. At every moment, the work is in the worktree's files or in the record's `restoreTo`.
+ * Invariant: at every moment, the work is in the worktree's files or in the record's `restoreTo`.
  */
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { HookRefusal } from "../../../../shared/changes/contract/evidence.ts";
 import type { ChangeRef } from "../../../../shared/changes/contract/workspace.ts";
-import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
 import { ownGitDirectory } from "../../sandbox/repository.ts";
 import { missingProgram } from "../evidence/check-output.ts";
 import { restoreCheckout } from "./checkouts.ts";
-import { extraFinder } from "./extra-files.ts";
 import { type Git, GitError, type GitOptions, gitCommand } from "../processes/git.ts";
 import { endOf } from "../processes/output.ts";
 import type { WorktreeRecord } from "./records.ts";
+import { cannotCommit, stageWork } from "./stage.ts";
 import type { Worktrees } from "./worktrees.ts";
 
-const SUBMODULE_MODE = "160000";
 const HOOK_OUTPUT_CHARACTERS = 6000;
-
-const cannotCommit = ({ path }: WorktreeRecord, problem: string, next: string): Error =>
-  notExecuted(ErrorCode.FailedPrecondition, `cannot commit in ${path}: ${problem}`, next);
-
-/** Stages everything that is work, and records what it left out. */
-export async function stageWork(worktrees: Worktrees, record: WorktreeRecord, base: string): Promise<void> {
-  const { git } = worktrees.tools;
-  const { path, branch } = record;
-  if ((await git.currentBranch(path)) !== branch)
-    throw cannotCommit(record, `it is not on its branch ${branch}`, "finish any rebase there, and switch back to it");
-  const status = await git.list(path, ["status", "--porcelain=v2", "-z", "--no-renames", "--untracked-files=all"]);
-  if (status.some((entry) => entry.startsWith("u ")))
-    throw cannotCommit(record, "it has unresolved conflicts", "resolve them, and mark the files with git add");
-
-  const findExtra = extraFinder(record);
-  const leftOut = new Set(record.leftOut);
-  const isWork = (file: string): boolean => {
-    const entry = findExtra(file);
-    if (entry !== undefined) leftOut.add(entry);
-    return entry === undefined;
-  };
-  const update = async (option: string, files: readonly string[]): Promise<unknown> =>
-    files.length > 0 &&
-    git.run(path, ["update-index", option, "--replace", "-z", "--stdin"], { input: files.join("\0") });
-  if (status.some((entry) => entry.startsWith("1 "))) await git.run(path, ["add", "--update"]);
-  const staged = await stagedChanges(git, path, base);
-  const added = staged.filter(({ isNew }) => isNew);
-  const extra = added.map(({ file }) => file).filter((file) => !isWork(file));
-  const submodules = await submodulePaths(git, path);
-  const links = added.filter(({ mode, file }) => mode === SUBMODULE_MODE && !submodules.has(file) && isWork(file));
-  await update("--force-remove", [...extra, ...links.map(({ file }) => file)]);
-
-  const isDirty = (entry: string): boolean =>
-    /^1 .. S.(?:M|.U)/.test(entry) && !links.some(({ file }) => entry.endsWith(` ${file}`));
-  if (status.some(isDirty))
-    throw cannotCommit(
-      record,
-      "a submodule has uncommitted changes",
-      "discard them: they cannot land with this change",
-    );
-  for (const change of staged.filter(({ mode, file }) => mode === SUBMODULE_MODE && submodules.has(file)))
-    await assertPublished(git, record, change);
-
-  let untracked = [
-    ...status.flatMap((entry) => (entry.startsWith("? ") ? entry.slice(2) : [])),
-    ...links.map(({ file }) => `${file}/`),
-  ];
-  // Git lists a nested repository as a directory, and would commit only the name of its last commit.
-  for (let nested; (nested = untracked.filter((file) => isWork(file) && file.endsWith("/"))).length > 0;) {
-    await flatten(worktrees, record, nested);
-    untracked = await git.list(path, ["ls-files", "-z", "--others", "--exclude-standard"]);
-  }
-  await update("--add", untracked.filter(isWork));
-  if (leftOut.size > (record.leftOut?.length ?? 0)) worktrees.records.save(record, { leftOut: [...leftOut] });
-}
-
-type StagedChange = { readonly file: string; readonly mode: string; readonly ids: string[]; readonly isNew: boolean };
-
-async function stagedChanges(git: Git, path: string, base: string): Promise<StagedChange[]> {
-  const fields = await git.list(path, ["diff-index", "--cached", "-z", "--ignore-submodules=none", base]);
-  return fields.flatMap((field, index) => {
-    const [, mode = "", before = "", after = "", letter] = field.split(" ");
-    return index % 2 === 0 ? { file: fields[index + 1] ?? "", mode, ids: [before, after], isNew: letter === "A" } : [];
-  });
-}
-
-async function submodulePaths(git: Git, path: string): Promise<Set<string>> {
-  if (!existsSync(join(path, ".gitmodules"))) return new Set();
-  const query = ["config", "-z", "--file", ".gitmodules", "--get-regexp", String.raw`^submodule\..*\.path$`];
-  return new Set((await git.list(path, query, { isQuery: true })).map((entry) => entry.split("\n")[1] ?? ""));
-}
-
-async function assertPublished(git: Git, record: WorktreeRecord, { file, ids, isNew }: StagedChange): Promise<void> {
-  const [before = "", after = ""] = ids;
-  const directory = join(record.path, file);
-  if (!existsSync(join(directory, ".git"))) return;
-  const known = ["--not", "--remotes", ...(isNew ? [] : [before])];
-  if ((await git.run(directory, ["rev-list", "--max-count=1", "--ignore-missing", after, ...known])) === "") return;
-  const problem = `the submodule ${file} has a commit that exists only in this worktree, and would be lost`;
-  throw cannotCommit(record, problem, "push that commit, or put the submodule back with git submodule update");
-}
-
-/** Moves the `.git` of each directory to the worktree's scratch directory, so that its files can be committed. */
-async function flatten({ tools, records }: Worktrees, record: WorktreeRecord, directories: string[]): Promise<void> {
-  records.save(record, { nested: [...new Set([...(records.get(record.path)?.nested ?? []), ...directories])] });
-  const move = 'mkdir -p "$1" && to=$(mktemp -d "$1/nested-XXXXXX") && mv -- "$2.git" "$to"';
-  for (const directory of directories)
-    await tools.git.program(record.path, ["sh", "-c", move, "sh", scratchOf(record.path), directory], {}, "mv");
-}
+const COMMIT_IN_SANDBOX = "services/manager/changes/worktrees/scripts/commit-in-sandbox.sh";
 
 type CommitOptions = Pick<GitOptions, "hooks" | "signal"> & { readonly message: string };
 
@@ -123,11 +30,8 @@ export async function commitStaged(git: Git, record: WorktreeRecord, options: Co
     return false;
   const settings = await git.identity(path);
   const commit = gitCommand(["commit", "--quiet", "--cleanup=whitespace", "--file", "-"], { ...options, settings });
-  // A sandbox cannot delete a packed stash, which lint-staged's clean-up does unless another entry is left.
-  const keepStash =
-    '"$1" rev-parse -q --verify refs/stash >/dev/null && "$1" update-ref --create-reflog refs/stash HEAD; exec "$@"';
   const next = "the work is still in the worktree; fix what Git or its hook reports, and repeat the step";
-  const command = sandbox !== undefined && options.hooks === true ? ["sh", "-c", keepStash, "sh", ...commit] : commit;
+  const command = sandbox !== undefined && options.hooks === true ? shellScript(COMMIT_IN_SANDBOX, ...commit) : commit;
   await git.program(path, command, { input: options.message, signal: options.signal, next }, "git commit");
   return true;
 }
@@ -203,7 +107,7 @@ export function moveOnto(
     await restoreCheckout(git, record, tip);
     const pick = { settings: [...settings, "rerere.enabled=false"], isQuery: true };
     await git.run(path, ["cherry-pick", "--no-commit", work], pick);
-    const conflicts = await git.list(path, ["diff", "-z", "--name-only", "--diff-filter=U"]);
+    const conflicts = await git.conflicts(path);
     await git.run(path, ["add", "--update"]);
     await commitStaged(git, record, { message });
     worktrees.records.save(record, { start: tip, ...alsoSave, restoreTo: await git.run(path, ["rev-parse", "HEAD"]) });

@@ -1,4 +1,7 @@
-/** Commits the work in a worktree, and describes it as a change. */
+/**
+ * The step `cotal.diff`: commits the work in a worktree, and describes it as a change. `diff` shows the sequence, in
+ * which each option turns on one function. `Worktrees.use` has created and prepared the worktree before.
+ */
 import { ChangeFinding, type Evidence } from "../../../../shared/changes/contract/evidence.ts";
 import {
   type Change,
@@ -9,12 +12,14 @@ import {
 } from "../../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
+import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import type { Git } from "../processes/git.ts";
 import type { WorktreeRecord } from "./records.ts";
 import type { Worktrees } from "./worktrees.ts";
 import { packObjects } from "./checkouts.ts";
-import { commitAsOne, commitStaged, moveOnto, resetTo, stageWork } from "./commit.ts";
-import { entryFinder } from "./extra-files.ts";
+import { commitAsOne, commitStaged, moveOnto, resetTo } from "./commit.ts";
+import { stageWork } from "./stage.ts";
+import { preparedFinder } from "./extra-files.ts";
 import { findInChange } from "../evidence/findings.ts";
 import { describeEvidence } from "../../../../shared/changes/contract/evidence-text.ts";
 import { addPushedWork } from "../forge/pull-request.ts";
@@ -52,61 +57,129 @@ function fit<T>(items: readonly T[], maxBytes: number): T[] {
 export type DiffRequest = DiffArgs & Pick<Signer, "isolatesAgents" | "signal">;
 type Committed = Pick<Change, "base" | "commit"> & { readonly conflicts?: string[] | undefined };
 
+/** Where the work begins, and the paths that conflicted when it was moved there. */
+type Start = Pick<Committed, "base" | "conflicts">;
+/** `paths` are all changed paths, of which `change` may have only the first. */
+type Described = { readonly change: Change; readonly paths: string[] };
+type Tests = Evidence["tests"];
+
 export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: DiffRequest): Promise<Change> {
   const { git, commands } = worktrees.tools;
-  const { check, squash, rebase, reset, persona, signal } = request;
-  const command = check === undefined ? undefined : commands.require(check);
+  const command = request.check === undefined ? undefined : commands.require(request.check);
+  // Each step may change the record.
+  const record = (): WorktreeRecord => worktrees.recordAt(path);
   return worktrees.exclusively(path, async () => {
-    if (reset !== undefined) await resetTo(worktrees, worktrees.recordAt(path), reset);
-    const committed = await commitWork(worktrees, worktrees.recordAt(path), request);
-    const { base, commit } = committed;
-    const record = worktrees.recordAt(path);
-    // What lands must be what was reviewed.
-    if (record.sandbox !== undefined) await packObjects(git, record.repository);
-    const { change, paths } = await describe(worktrees, record, committed);
-    if ([check, squash, rebase, reset, persona, request.via].every((option) => option === undefined)) return change;
-    const tests = command && (await testChange(worktrees, record, { base, commit, paths, command, signal }));
-    const evidence = await evidenceOf(git, worktrees.recordAt(path), committed, paths, tests);
-    if (check !== undefined && tests?.after !== undefined) {
-      const { status, counts = tests.before.counts } = tests.after;
-      worktrees.records.save(record, { tested: { tree: evidence.tree, check, status, counts } });
-    }
-    const { tree } = evidence;
-    if (tests !== undefined || record.described?.tree !== tree || record.described.base !== base)
-      worktrees.records.save(record, { described: { base, tree, lines: describeEvidence(evidence, undefined) } });
-    return { ...change, evidence };
+    if (request.reset !== undefined) await resetTo(worktrees, record(), request.reset);
+    const staged = await stageAll(worktrees, record());
+    const start = request.rebase === true ? await rebaseWork(worktrees, record(), staged, request) : staged;
+    const committed = await commitWork(worktrees, record(), start, request);
+    const described = await describe(worktrees, record(), committed);
+    if (!wantsEvidence(request)) return described.change;
+
+    const tests = command && (await testWork(worktrees, record(), described, command, request));
+    const evidence = await evidenceOf(git, record(), committed, described.paths, tests);
+    recordEvidence(worktrees, record(), committed.base, evidence, request.check);
+    return { ...described.change, evidence };
   });
 }
 
-async function commitWork(worktrees: Worktrees, record: WorktreeRecord, request: DiffRequest): Promise<Committed> {
+function wantsEvidence({ check, squash, rebase, reset, persona, via }: DiffRequest): boolean {
+  return [check, squash, rebase, reset, persona, via].some((option) => option !== undefined);
+}
+
+const branchTip = (git: Git, { repository, branch }: WorktreeRecord): Promise<string> =>
+  git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+
+const messageOf = ({ name }: WorktreeRecord, { message }: DiffRequest): string =>
+  message ?? `Commit the work in ${name}`;
+
+/** Finds where the unlanded work begins, and stages it. */
+async function stageAll(worktrees: Worktrees, record: WorktreeRecord): Promise<Start> {
   const { git } = worktrees.tools;
-  const { name, path, repository, branch } = record;
-  const { message = `Commit the work in ${name}`, squash = false, rebase = false, signal } = request;
-  const tip = (): Promise<string> => git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
-  const heads = (await Promise.all([tip(), git.commitOf(path, "MERGE_HEAD")])).filter((each) => each !== undefined);
-  let base = await baseOf(git, record, heads);
+  const [tip, merging] = await Promise.all([branchTip(git, record), git.commitOf(record.path, "MERGE_HEAD")]);
+  const base = await baseOf(git, record, merging === undefined ? [tip] : [tip, merging]);
   await stageWork(worktrees, record, base);
-  let conflicts: string[] | undefined;
-  if (rebase && record.tracksRemote === true && record.published !== undefined) {
-    await commitStaged(git, record, { message });
-    const added = await addPushedWork(worktrees, record, { base, commit: await tip() });
-    if (added !== undefined) ({ base, conflicts } = added);
+  return { base };
+}
+
+/** Adds what others pushed to the pull request, if there is one, and moves the work onto the target's newest commit. */
+async function rebaseWork(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  staged: Start,
+  request: DiffRequest,
+): Promise<Start> {
+  const { git } = worktrees.tools;
+  const commitSoFar = async (): Promise<string> => {
+    await commitStaged(git, record, { message: messageOf(record, request) });
+    return branchTip(git, record);
+  };
+  const isPublished = record.tracksRemote === true && record.published !== undefined;
+  const pushed = isPublished
+    ? await addPushedWork(worktrees, record, { base: staged.base, commit: await commitSoFar() })
+    : undefined;
+  const { base, conflicts = [] } = pushed ?? staged;
+
+  const newest = await newestOf(worktrees.tools, record);
+  if (newest === undefined || (newest === base && pushed === undefined)) return pushed ?? staged;
+  const moreConflicts = await moveOnto(worktrees, record, { base, commit: await commitSoFar() }, newest);
+  return { base: newest, conflicts: [...new Set([...conflicts, ...moreConflicts])] };
+}
+
+/** Commits the staged work through the repository's hooks. */
+async function commitWork(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  start: Start,
+  request: DiffRequest,
+): Promise<Committed> {
+  const { git } = worktrees.tools;
+  const options = { message: messageOf(record, request), signal: request.signal };
+  if (request.squash === true) await commitAsOne(worktrees, record, start.base, options);
+  else {
+    const hasCommitted = await commitStaged(git, record, { ...options, hooks: true });
+    if (hasCommitted && record.sandbox === undefined) await signBranch(git, record, start.base, request);
   }
-  const newest = rebase ? await newestOf(worktrees.tools, record) : undefined;
-  if (newest !== undefined && (newest !== base || conflicts !== undefined)) {
-    await commitStaged(git, record, { message });
-    const more = await moveOnto(worktrees, record, { base, commit: await tip() }, newest);
-    conflicts = [...new Set([...(conflicts ?? []), ...more])];
-    base = newest;
+  const commit = await branchTip(git, record);
+  // What lands must be what was reviewed, and a sandbox cannot change a pack.
+  if (record.sandbox !== undefined) await packObjects(git, record.repository);
+  return { ...start, commit };
+}
+
+async function signBranch(git: Git, record: WorktreeRecord, base: string, request: DiffRequest): Promise<void> {
+  const { repository, branch } = record;
+  const unsigned = await branchTip(git, record);
+  // If signing fails, `land` tries again and reports why.
+  const signed = await signCommits(git, { ...record, ...request }, base, unsigned).catch(() => unsigned);
+  if (signed !== unsigned) await git.run(repository, ["update-ref", `refs/heads/${branch}`, signed, unsigned]);
+}
+
+function testWork(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  { change: { base, commit }, paths }: Described,
+  command: TeamCommand,
+  { signal }: DiffRequest,
+): Promise<Tests> {
+  return testChange(worktrees, record, { base, commit, paths, command, signal });
+}
+
+/** Stores what landing compares its own test run with, and what a pull request quotes. */
+function recordEvidence(
+  { records }: Worktrees,
+  record: WorktreeRecord,
+  base: string,
+  evidence: Evidence,
+  check: string | undefined,
+): void {
+  const { tree, tests } = evidence;
+  if (check !== undefined && tests?.after !== undefined) {
+    const { status, counts = tests.before.counts } = tests.after;
+    records.save(record, { tested: { tree, check, status, counts } });
   }
-  if (squash) await commitAsOne(worktrees, record, base, { message, signal });
-  else if ((await commitStaged(git, record, { message, signal, hooks: true })) && record.sandbox === undefined) {
-    const unsigned = await tip();
-    // If signing fails, `land` tries again and reports why.
-    const signed = await signCommits(git, { ...record, ...request }, base, unsigned).catch(() => unsigned);
-    if (signed !== unsigned) await git.run(repository, ["update-ref", `refs/heads/${branch}`, signed, unsigned]);
-  }
-  return { base, commit: await tip(), conflicts };
+  const isDescribed = record.described?.tree === tree && record.described.base === base;
+  if (tests !== undefined || !isDescribed)
+    records.save(record, { described: { base, tree, lines: describeEvidence(evidence, undefined) } });
 }
 
 /** Returns the commit at which the unlanded work begins. `heads` are the parents of the next commit. */
@@ -126,34 +199,32 @@ async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]
   }
   // That leaves out what the worktree merged from the target, and what has landed or was there from the start.
   if (merged === kept || (await git.isAncestor(repository, merged, kept))) return kept;
-  if (landed !== undefined || !/^\+/m.test(await git.run(repository, ["cherry", merged, kept]))) return merged;
+  if (landed !== undefined || !(await lacksChangesOf(git, repository, merged, kept))) return merged;
   const problem = `the merge into ${branch} would bring back commits that were removed from ${target}`;
   throw refuse(`${problem}; undo it, and run git rebase --onto ${target} ${kept}`, "rebase instead of merging");
 }
 
-async function describe(
-  worktrees: Worktrees,
-  record: WorktreeRecord,
-  { base, commit }: Committed,
-): Promise<{ change: Change; paths: string[] }> {
+/** Whether `other` has a commit whose change is not in the history of `commit`, even as a rebased copy. */
+async function lacksChangesOf(git: Git, repository: string, commit: string, other: string): Promise<boolean> {
+  const selection = ["--cherry-pick", "--right-only", "--no-merges", `${commit}...${other}`];
+  return (await git.commits(repository, ...selection)).length > 0;
+}
+
+async function describe(worktrees: Worktrees, record: WorktreeRecord, { base, commit }: Committed): Promise<Described> {
   const { git } = worktrees.tools;
   const { name, run, branch, path, repository } = record;
-  const counts = { added: 0, removed: 0 };
-  const paths: string[] = [];
-  const [entries, behind, allIgnored] = await Promise.all([
-    git.list(repository, ["diff-tree", "-r", "-z", "--numstat", base, commit]),
+  const [changed, behind, allIgnored] = await Promise.all([
+    git.lineCounts(repository, base, commit),
     worktrees.countBehind(record, commit),
     git.ignored(path),
   ]);
-  for (const entry of entries) {
-    // The counts of a binary file are `-`.
-    const [added, removed, ...file] = entry.split("\t");
-    counts.added += Number(added) || 0;
-    counts.removed += Number(removed) || 0;
-    paths.push(file.join("\t"));
-  }
+  const counts = {
+    added: changed.reduce((sum, { added }) => sum + added, 0),
+    removed: changed.reduce((sum, { removed }) => sum + removed, 0),
+  };
+  const paths = changed.map((file) => file.path);
   const files = fitPaths(paths);
-  const findPrepared = entryFinder([...(record.prepared ?? []), ...(record.copied ?? [])]);
+  const findPrepared = preparedFinder(record);
   const ignored = fitPaths(
     allIgnored.filter((entry) => findPrepared(entry) === undefined),
     MAX_IGNORED_BYTES,
@@ -167,7 +238,7 @@ async function evidenceOf(
   record: WorktreeRecord,
   committed: Committed,
   paths: readonly string[],
-  tests: Evidence["tests"],
+  tests: Tests,
 ): Promise<Evidence> {
   const { repository, nested = [], leftOut = [], setup = [], refused } = record;
   const { base, commit, conflicts } = committed;

@@ -1,62 +1,89 @@
-/** Tells an agent's work from the untracked files that a worktree's preparation or its tests created. */
+/**
+ * Tells an agent's work from the untracked files that a worktree's preparation or its tests created.
+ *
+ * Such files are listed as entries. An entry is a path from the worktree's root: a file such as `.env`, or a directory
+ * such as `web/node_modules/`, which ends with `/` and stands for everything in it.
+ */
 import { join } from "node:path";
 import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
 import type { Git } from "../processes/git.ts";
 import type { WorktreeRecord } from "./records.ts";
 
-/** Directories that tools fill, and can fill again. */
-const TOOL_DIRECTORY = /^(?:.*?\/)??(?:node_modules|\.?venv|target|\.husky\/_|[^/]+\.egg-info)\//;
-/** Directories that are never source code. */
-const CACHE_DIRECTORY = /^(?:.*?\/)??(?:__pycache__|\.(?:pytest|mypy|ruff)_cache|\.nyc_output)\//;
+/** Returns the entry that is `path` or contains it, if there is one. */
+export type FindEntry = (path: string) => string | undefined;
 
-export const toolDirectoryOf = (path: string): string | undefined =>
-  (TOOL_DIRECTORY.exec(path) ?? CACHE_DIRECTORY.exec(path))?.[0];
+/** Directories that an installer or a compiler fills, and can fill again. Each pattern matches the end of a path. */
+const INSTALLED_DIRECTORIES = [
+  // web/node_modules/, .venv/, target/
+  /(?:^|\/)(?:node_modules|\.?venv|target)\/$/,
+  // .husky/_/
+  /(?:^|\/)\.husky\/_\/$/,
+  // src/shop.egg-info/
+  /[^/]\.egg-info\/$/,
+];
+/** Directories that are never source code, such as `shop/__pycache__/` or `.mypy_cache/`. */
+const CACHE_DIRECTORY = /(?:^|\/)(?:__pycache__|\.pytest_cache|\.mypy_cache|\.ruff_cache|\.nyc_output)\/$/;
 
-/** Lists the untracked files, ignored or not. A directory that is ignored or belongs to a tool is one entry, with `/`. */
-export async function listExtraFiles(git: Git, { path }: Pick<WorktreeRecord, "path">): Promise<string[]> {
-  const status = ["status", "--porcelain", "-z", "--no-renames", "--untracked-files=all", "--ignored=matching"];
-  const paths = (await git.list(path, status)).flatMap((entry) => (/^[?!]/.test(entry) ? entry.slice(3) : []));
-  return [...new Set(paths.map((each) => toolDirectoryOf(each) ?? each))];
+/** Lists the directories of a path, outermost first: `a/` and `a/b/` for `a/b/c.js`. */
+function directoriesOf(path: string): string[] {
+  const directories: string[] = [];
+  for (let slash = path.indexOf("/"); slash >= 0; slash = path.indexOf("/", slash + 1))
+    directories.push(path.slice(0, slash + 1));
+  return directories;
 }
 
-/** Returns a function that finds the entry that is a path, or a directory around it. */
-export function entryFinder(entries: readonly string[] = []): (path: string) => string | undefined {
-  const all = new Set(entries);
-  return (path) => {
-    for (let end = path.indexOf("/"); end >= 0; end = path.indexOf("/", end + 1)) {
-      if (all.has(path.slice(0, end + 1))) return path.slice(0, end + 1);
-    }
-    return all.has(path) ? path : undefined;
-  };
+const installedDirectoryOf: FindEntry = (path) =>
+  directoriesOf(path).find((directory) => INSTALLED_DIRECTORIES.some((pattern) => pattern.test(directory)));
+
+const cacheDirectoryOf: FindEntry = (path) => directoriesOf(path).find((directory) => CACHE_DIRECTORY.test(directory));
+
+/** Returns the directory around a path that a tool fills, such as `web/node_modules/` for a file of a package. */
+export const toolDirectoryOf: FindEntry = (path) => installedDirectoryOf(path) ?? cacheDirectoryOf(path);
+
+/** If several of the `entries` contain a path, the returned function finds the outermost. */
+export function entryFinder(entries: readonly string[] = []): FindEntry {
+  const known = new Set(entries);
+  return (path) => [...directoriesOf(path), path].find((candidate) => known.has(candidate));
 }
 
-/** Like `entryFinder`, for the new files that must not be committed. */
-export function extraFinder(record: Pick<WorktreeRecord, "copied" | "outputs">): (path: string) => string | undefined {
-  const find = entryFinder([...(record.copied ?? []), ...(record.outputs ?? [])]);
-  return (path) => find(path) ?? CACHE_DIRECTORY.exec(path)?.[0];
+/** Finds the new files that must not be committed: those of the preparation, those of the tests, and caches. */
+export function extraFinder({ copied = [], outputs = [] }: Pick<WorktreeRecord, "copied" | "outputs">): FindEntry {
+  const findRecorded = entryFinder([...copied, ...outputs]);
+  return (path) => findRecorded(path) ?? cacheDirectoryOf(path);
+}
+
+/** Finds the untracked files that no agent created. */
+export function preparedFinder({ prepared = [], copied = [] }: Pick<WorktreeRecord, "prepared" | "copied">): FindEntry {
+  return entryFinder([...prepared, ...copied]);
+}
+
+/** Lists the untracked files, ignored or not. A directory that is ignored or that a tool fills is one entry. */
+export async function listExtraFiles(git: Git, worktree: Pick<WorktreeRecord, "path">): Promise<string[]> {
+  const status = await git.status(worktree.path, "--ignored=matching");
+  const untracked = status.filter(({ kind }) => kind === "untracked" || kind === "ignored");
+  return [...new Set(untracked.map(({ path }) => toolDirectoryOf(path) ?? path))];
 }
 
 /** Lists the ignored files and directories that an agent created, other than those that tools fill. */
 export async function listUnlanded(git: Git, record: WorktreeRecord): Promise<string[]> {
-  const findPrepared = entryFinder([...(record.prepared ?? []), ...(record.copied ?? [])]);
-  const isOwn = (entry: string): boolean => findPrepared(entry) === undefined && toolDirectoryOf(entry) === undefined;
-  return (await listExtraFiles(git, record)).filter(isOwn);
+  const findPrepared = preparedFinder(record);
+  const entries = await listExtraFiles(git, record);
+  return entries.filter((entry) => findPrepared(entry) === undefined && toolDirectoryOf(entry) === undefined);
 }
 
 /** Moves files to the worktree's scratch directory, or back unless the worktree has them again. Safe to repeat. */
 export async function moveFiles(
   git: Git,
-  path: string,
+  worktree: string,
   entries: readonly string[],
   way: "aside" | "back",
 ): Promise<void> {
-  const aside = join(scratchOf(path), "aside");
-  const script = `to=$1; shift; for p; do
-    [ -e "$0/$p" ] || [ -L "$0/$p" ] || continue
-    if [ "$to" = . ] && [ -e "./$p" ]; then rm -rf "$0/$p"; continue; fi
-    mkdir -p "$(dirname "$to/$p")" && mv "$0/$p" "$to/$p" || exit
-  done`;
-  const input = entries.map((entry) => entry.replace(/\/$/, "")).join("\0");
-  const ends = way === "aside" ? [".", aside] : [aside, "."];
-  if (input !== "") await git.program(path, ["xargs", "-0", "sh", "-c", script, ...ends], { input }, "mv");
+  if (entries.length === 0) return;
+  const aside = join(scratchOf(worktree), "aside");
+  const [from, to] = way === "aside" ? [".", aside] : [aside, "."];
+  const move = shellScript("services/manager/changes/worktrees/scripts/move-files.sh", from, to);
+  const paths = entries.map((entry) => (entry.endsWith("/") ? entry.slice(0, -1) : entry));
+  // There may be more paths than fit in one command line.
+  await git.program(worktree, ["xargs", "-0", ...move], { input: paths.join("\0") }, "mv");
 }

@@ -244,7 +244,11 @@ export class Worktrees {
       record = this.records.save(record, { sandbox });
     if (record === undefined || !["checked-out", "ready"].includes(record.state) || !isCheckedOut(worktree))
       record = await this.#create(worktree, { ...creator, sandbox }, record);
-    if (record.state === "ready") return record;
+    return record.state === "ready" ? record : this.#prepare(record, signal);
+  }
+
+  /** Gives a new checkout its copied files and its dependencies. */
+  async #prepare(record: WorktreeRecord, signal: AbortSignal | undefined): Promise<WorktreeRecord> {
     const { git } = this.tools;
     const isPristine =
       record.landed === undefined && (await git.tipOf(record.repository, record.branch)) === record.start;
