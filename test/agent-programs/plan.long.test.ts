@@ -20,7 +20,7 @@ test("Claude Code plans without being able to edit, and Codex codes", { timeout:
     "package.json": { type: "module", scripts: { test: "node main.js" } },
     "main.js": "// The calculator is empty.\n",
   });
-  const ofPlanner = (name: string): string[] => globSync(join(worktreesOf(cwd, machine.home), "*.planner", name));
+  const ofPlanner = (name: string): string[] => globSync(join(worktreesOf(cwd, machine.home), "*--planner", name));
   const observed = { read: "", written: ["unknown"], hasSummary: false };
   const planning = [
     () => ({ read: ofPlanner("main.js")[0] }),

@@ -6,7 +6,7 @@
  *   .checkout        the path of the repository
  *   .cache/          installed dependencies, for the next worktree
  *   .scratch/NAME/   a worktree's caches and Python environment
- *   NAME/            a worktree
+ *   NAME/            a worktree; that of a run is RUN--NAME
  */
 import { homedir } from "node:os";
 import { basename, dirname, isAbsolute, join } from "node:path";

@@ -50,6 +50,12 @@ function assertSeparable({ name, branch }: Worktree): void {
   throw notExecuted(ErrorCode.FailedPrecondition, message, "give the sandboxed agent a new worktree");
 }
 
+/** Two worktrees that are planned at the same moment can get the same path. */
+function assertOwnPath({ name, path }: Worktree, record: WorktreeRecord | undefined): void {
+  if (record === undefined || record.name === name) return;
+  throw notExecuted(ErrorCode.Conflict, `${path} belongs to another worktree than ${name}`, "repeat the step");
+}
+
 export class Worktrees {
   readonly tools: Tools;
   readonly records: WorktreeRecords;
@@ -92,19 +98,35 @@ export class Worktrees {
     const query = ["rev-parse", "--show-toplevel", "--show-prefix", "--verify", "HEAD"];
     const [repository = "", prefix = ""] = (await git.run(directory, query, { next: NEEDS_REPOSITORY })).split("\n");
     const known = this.records.find({ worktree: name, run }).find((each) => each.repository === repository);
-    const folder = run === undefined ? name : `${run}.${name}`;
-    const path = known?.path ?? join(worktreeFolder(this.tools.root, repository), folder);
+    const path = known?.path ?? this.#choosePath(repository, name, run);
     const cwd = join(path, prefix);
     if (known !== undefined && (await git.tipOf(repository, known.branch)) !== undefined) {
       if (sandbox !== undefined) assertSeparable(known);
       return { worktree: Worktree.parse(known), cwd };
     }
     const [parent, rest] = run === undefined ? ["cotal", name] : ["cotal-run", `${run}/${name}`];
+    const label = run === undefined ? name : `${run}.${name}`;
     // Git cannot have both a branch `cotal` and a branch `cotal/NAME`.
     const isBlocked = (await git.tipOf(repository, parent)) !== undefined;
-    const usual = isBlocked ? `cotal-worktree/${folder}` : `${parent}/${rest}`;
-    const branch = sandbox === undefined || hasOwnDirectory(usual) ? usual : `cotal-sandbox/${folder}/work`;
+    const usual = isBlocked ? `cotal-worktree/${label}` : `${parent}/${rest}`;
+    const branch = sandbox === undefined || hasOwnDirectory(usual) ? usual : `cotal-sandbox/${label}/work`;
     return { worktree: { name, branch, path, repository }, cwd };
+  }
+
+  /**
+   * Names the directory of a worktree that has no record. The name has only letters, digits, `_` and `-`, because tools
+   * give other characters a meaning: TypeScript takes a directory with a dot for a file.
+   */
+  #choosePath(repository: string, name: string, run: string | undefined): string {
+    const folder = worktreeFolder(this.tools.root, repository);
+    // A manager of an earlier release may have created the worktree in this workspace.
+    const earlier = join(folder, `${run}.${name}`);
+    if (run !== undefined && existsSync(join(earlier, ".git"))) return earlier;
+    // Names can contain the separator, so another worktree may have this path.
+    const usual = join(folder, run === undefined ? name : `${run}--${name}`);
+    let path = usual;
+    for (let number = 2; this.records.get(path) !== undefined; number += 1) path = `${usual}-${number}`;
+    return path;
   }
 
   /** Whether a planned `cwd` exists in its worktree, or will once that is checked out. */
@@ -232,6 +254,7 @@ export class Worktrees {
   }
 
   async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
+    assertOwnPath(worktree, this.records.get(worktree.path));
     await this.#restore(worktree.path);
     let record = this.records.get(worktree.path);
     const earlier = record?.state === "deleted" ? undefined : record?.sandbox;
