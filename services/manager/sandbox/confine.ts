@@ -11,6 +11,12 @@ import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } fro
 import { loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import { cacheOf, scratchOf } from "../../../shared/changes/worktrees/folder.ts";
+import {
+  GIT_PARAMETERS,
+  gitConfigFiles,
+  joinParameters,
+  singleQuote,
+} from "../../../shared/changes/worktrees/git-variables.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { managerProgram } from "../../../shared/agents/programs/manager-programs.ts";
 import type { CommandLine } from "../runner/shared-workspace.ts";
@@ -68,7 +74,6 @@ const ENVIRONMENT = {
   XDG_CACHE_HOME: `${OWN_TEMPORARY}/cache`,
   XDG_STATE_HOME: `${OWN_TEMPORARY}/state`,
   npm_config_cache: `${OWN_TEMPORARY}/cache/npm`,
-  GIT_CONFIG_PARAMETERS: GIT_SETTINGS.map((setting) => `'${setting}'`).join(" "),
 };
 /** Keeps a signal to the process group from ending bubblewrap before the program has handled it. */
 const IGNORE_SIGNALS = ["-c", 'trap "" HUP INT QUIT TERM; exec "$@"', "sh"];
@@ -87,7 +92,8 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     (env) => env["PATH"]?.split(delimiter) ?? [],
   );
   const programs = [starter, process.execPath, ...searched.filter(isAbsolute)];
-  const guarded = checkout === undefined ? protectedPaths(root, sandbox, home, programs) : [];
+  const guarded =
+    checkout === undefined ? protectedPaths(root, sandbox, home, [...programs, ...gitConfigFiles(managerEnv)]) : [];
 
   const temporary = [...TEMPORARY, managerEnv["TMPDIR"], managerEnv["XDG_RUNTIME_DIR"]]
     .flatMap((path) => (path && isDirectory(path) ? realPath(path) : []))
@@ -107,11 +113,11 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     ...extra,
   ];
   // A link that the sandbox can write must not decide what it sees.
-  const files = [...programs, request.file, ...request.args, ...(request.needs ?? [])].filter(
-    (path) => isAbsolute(path) && !writable.some((each) => isWithin(each, path)),
-  );
+  const isFixed = (path: string): boolean => isAbsolute(path) && !writable.some((each) => isWithin(each, path));
+  const files = [...programs, request.file, ...request.args, ...(request.needs ?? [])].filter(isFixed);
+  const gitFiles = gitConfigFiles(request.env).filter(isFixed).map(realPath);
   const directories = [home, sandbox.workspace, checkout?.repository ?? root, "/etc/resolv.conf"].map(realPath);
-  for (const path of new Set([...directories, ...files.flatMap(installationOf)])) {
+  for (const path of new Set([...directories, ...gitFiles, ...files.flatMap(installationOf)])) {
     const around = mountAt(mounts, path);
     if (around?.access === "private" && temporary.includes(around.path) && !temporary.includes(path))
       mounts.push(...mountsOf("read", [path]));
@@ -126,7 +132,8 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   // The shell and bubblewrap itself run outside, and must not load programs or libraries that the sandbox can write.
   const isInner = ([, value = ""]: [string, string | undefined]): boolean =>
     writable.some((path) => value.includes(path));
-  const variables = Object.entries(request.env);
+  const gitSettings = joinParameters(request.env[GIT_PARAMETERS], ...GIT_SETTINGS.map(singleQuote));
+  const variables = Object.entries({ ...request.env, [GIT_PARAMETERS]: gitSettings });
   args.push(...variables.filter(isInner).flatMap(([name, value = ""]) => ["--setenv", name, value]));
   const outer = Object.fromEntries(variables.filter((variable) => !isInner(variable))) as Record<string, string>;
   args.push("--", ...start, request.file, ...request.args);

@@ -8,6 +8,7 @@ import { confine } from "./confine.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import { openProxy } from "./proxy.ts";
+import { withShellsGit } from "../changes/processes/environment.ts";
 import type { RunProcess } from "../changes/processes/processes.ts";
 import { withVariables, worktreeEnvironment } from "../changes/worktrees/environment.ts";
 import type { Preparation, WorktreeRecord, WorktreeRecords } from "../changes/worktrees/records.ts";
@@ -26,7 +27,9 @@ export function withSandboxes(
 ): RunProcess {
   return async (given) => {
     const around = [...records.all(), ...copies].filter(({ path }) => isWithin(path, given.cwd));
-    const env = around[0] === undefined ? given.env : worktreeEnvironment(given.env, around[0]);
+    const [worktree] = around;
+    const own = given.kind === "git" ? withShellsGit(given.env, worktree?.shell) : given.env;
+    const env = worktree === undefined ? own : worktreeEnvironment(own, worktree);
     const request = { ...given, env: withVariables(env, given.variables) };
     const checkout = around.find(({ sandbox }) => sandbox !== undefined);
     const limits = checkout?.sandbox ?? request.sandbox;

@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import { TOOLCHAIN_VARIABLES } from "../../changes/setup/toolchain-variables.ts";
+import { gitConfigVariables } from "../../changes/worktrees/git-variables.ts";
 import { tryReadFile } from "../../core/files.ts";
 import type { Persona, PresetName } from "../files/persona.ts";
 import { isObject, parseJson } from "../../core/contract/json.ts";
@@ -58,10 +59,11 @@ export function agentEnvironment(
 ): Environment {
   const clouds = preset === "claude" ? claudeClouds(hasOwnHome ? managerEnv : withClaudeSettings(managerEnv)) : [];
   const patterns = [OPT_OUTS, TOOLCHAIN_VARIABLES, PROGRAMS[preset]?.variables, ...clouds];
-  return basicEnvironment(
+  const passed = basicEnvironment(
     managerEnv,
     (name) => persona.env?.includes(name) === true || patterns.some((pattern) => pattern?.test(name)),
   );
+  return { ...gitConfigVariables(managerEnv), ...passed };
 }
 
 /** Returns the variables of each cloud provider that is selected. */

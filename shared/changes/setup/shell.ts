@@ -6,12 +6,18 @@ import { join } from "node:path";
 import { z } from "zod";
 import { parseJson } from "../../core/contract/json.ts";
 import { tryReadFile } from "../../core/files.ts";
+import { gitConfigVariables } from "../worktrees/git-variables.ts";
 import { isToolchainVariable } from "./toolchain-variables.ts";
 
 const Variables = z.record(z.string(), z.string());
 
-/** `signing` is given only to the Git command that signs a commit. */
-export const Shell = z.object({ variables: Variables, signing: Variables });
+export const Shell = z.object({
+  variables: Variables,
+  /** Given only to the Git command that signs a commit. */
+  signing: Variables,
+  /** `XDG_CONFIG_HOME`, or an empty text. Only Git gets it, because agent programs have their sign-ins there too. */
+  configHome: z.string().optional(),
+});
 export type Shell = z.infer<typeof Shell>;
 
 export const SIGNING_VARIABLES = ["SSH_AUTH_SOCK", "GNUPGHOME", "DISPLAY", "DBUS_SESSION_BUS_ADDRESS"];
@@ -30,7 +36,8 @@ export function captureShell(env: NodeJS.ProcessEnv): Shell {
   const isKept = ([name, value]: readonly [string, string]): boolean =>
     isToolchainVariable(name) || (OPTIONS.some((pattern) => pattern.test(name)) && !HAS_CREDENTIAL.test(value));
   return {
-    variables: Object.fromEntries(entries.filter(isKept)),
+    variables: { ...Object.fromEntries(entries.filter(isKept)), ...gitConfigVariables(env) },
+    configHome: env["XDG_CONFIG_HOME"] ?? "",
     signing: Object.fromEntries(entries.filter(([name]) => SIGNING_VARIABLES.includes(name))),
   };
 }

@@ -48,7 +48,13 @@ export class Mirror {
 
   constructor(settings: Settings, git: Git, run: RunProcess) {
     const path = join(settings.data, "repository.git");
-    const env = { HOME: path, GIT_DIR: path, GIT_CONFIG_GLOBAL: "/dev/null", GIT_CONFIG_NOSYSTEM: "1" };
+    const env = {
+      HOME: path,
+      GIT_DIR: path,
+      GIT_CONFIG_GLOBAL: "/dev/null",
+      GIT_CONFIG_NOSYSTEM: "1",
+      GIT_CONFIG_PARAMETERS: undefined,
+    };
     const runOwn: RunProcess = (request) => run({ ...request, asManager: true, env: { ...request.env, ...env } });
     this.#settings = settings;
     this.#own = { git: new Git(runOwn, settings.data), path };

@@ -62,7 +62,8 @@ const notLanded = (reason: LandResult["reason"], detail: string, paths?: readonl
 };
 
 export async function land(worktrees: Worktrees, record: WorktreeRecord, request: LandRequest): Promise<LandResult> {
-  const { git, commands } = worktrees.tools;
+  const { commands } = worktrees.tools;
+  const git = worktrees.tools.git.forShell(record.shell);
   const { repository, target } = record;
   const { change, check, via } = request;
   if (check !== undefined && via === "pr")
@@ -120,6 +121,7 @@ async function landOn(
   const { tools, records } = worktrees;
   const { repository, target } = record;
   const { base, commit } = request.change;
+  const git = tools.git.forShell(record.shell);
   const pushes = record.tracksRemote === true && tools.remotes.isShared(repository);
   const upstream = pushes ? await tools.remotes.upstream(repository, target) : undefined;
   const finish = ({ as, isRebased = as !== commit, tests }: Landing): LandResult => {
@@ -134,27 +136,26 @@ async function landOn(
   };
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     request.signal.throwIfAborted();
-    const tip = await (upstream?.fetch() ?? tools.git.tipOf(repository, target));
+    const tip = await (upstream?.fetch() ?? git.tipOf(repository, target));
     if (tip === undefined) return notLanded("no-base", `the branch ${target} no longer exists`);
     const { landing, landed } = records.get(record.path) ?? record;
     for (const earlier of [landed, landing, { commit, as: commit }]) {
       // Git may have collected a rebased commit that never landed.
-      const as = earlier?.commit === commit ? await tools.git.commitOf(repository, earlier.as) : undefined;
-      if (as !== undefined && (await tools.git.isAncestor(repository, as, tip)))
-        return finish({ ...earlier, commit, as });
+      const as = earlier?.commit === commit ? await git.commitOf(repository, earlier.as) : undefined;
+      if (as !== undefined && (await git.isAncestor(repository, as, tip))) return finish({ ...earlier, commit, as });
     }
     const isRebased = tip !== base;
     const unsigned: Candidate | LandResult = isRebased
       ? await rebaseAndCheck(tools, record, tip, request)
-      : { as: await squashed(tools.git, record, request) };
+      : { as: await squashed(git, record, request) };
     if ("landed" in unsigned) return unsigned;
-    const as = await signed(tools.git, record, request, tip, unsigned.as);
+    const as = await signed(git, record, request, tip, unsigned.as);
     const next = { commit, as, isRebased, tests: unsigned.tests };
     request.signal.throwIfAborted();
     records.save(record, { landing: next });
     const outcome =
       upstream === undefined
-        ? await fastForward(tools.git, record, tip, as)
+        ? await fastForward(git, record, tip, as)
         : await pushTarget(worktrees, record, upstream, { commit: as, from: tip, signal: request.signal });
     if (outcome === "done") return finish(next);
     if (outcome !== "moved") return outcome;
@@ -175,7 +176,7 @@ async function rebaseAndCheck(
 ): Promise<Candidate | LandResult> {
   const { repository, target, sandbox, shell } = record;
   const { change, check, signal, manager } = request;
-  const { git } = tools;
+  const git = tools.git.forShell(shell);
   // No worktree's name has a `+`. Some tools skip a directory whose name starts with a dot.
   const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
   const checkout: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };

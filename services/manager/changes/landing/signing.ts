@@ -17,12 +17,13 @@ export type Signer = Pick<WorktreeRecord, "repository" | "shell"> & {
 
 /** Returns the signed counterpart of `commit`, or itself if the commits after `base` need no signature. */
 export async function signCommits(
-  git: Git,
+  managersGit: Git,
   signer: Signer,
   base: string | readonly string[],
   commit: string,
 ): Promise<string> {
-  const { repository } = signer;
+  const { repository, shell } = signer;
+  const git = managersGit.forShell(shell);
   const query = ["git", "config", "--type=bool", "commit.gpgSign"];
   if ((await git.program(repository, query, { isQuery: true })) !== "true") return commit;
   const signed = new Map<string, string>();

@@ -1,6 +1,8 @@
 /** The environment of the processes in a workspace: that of an agent without a preset's variables. */
 import type { Persona } from "../../../../shared/agents/files/persona.ts";
 import { agentEnvironment } from "../../../../shared/agents/programs/environment.ts";
+import type { Shell } from "../../../../shared/changes/setup/shell.ts";
+import { isGitVariable } from "../../../../shared/changes/worktrees/git-variables.ts";
 
 const PLAIN: Persona = {
   name: "command",
@@ -15,3 +17,13 @@ const PLAIN: Persona = {
 /** `names` are further variables of the manager to pass on. */
 export const workspaceEnvironment = (names: string[]): NodeJS.ProcessEnv =>
   agentEnvironment({ ...PLAIN, env: names }, "program", process.env, true);
+
+/** Replaces what configures Git in `env` by what the user's shell has, if the work was started from one. */
+export function withShellsGit(env: NodeJS.ProcessEnv, shell: Shell | undefined): NodeJS.ProcessEnv {
+  if (shell === undefined) return env;
+  const others = Object.entries(env).filter(([name]) => !isGitVariable(name));
+  const own = Object.entries(shell.variables).filter(([name]) => isGitVariable(name));
+  // An earlier release did not store it.
+  const configHome = shell.configHome ?? env["XDG_CONFIG_HOME"];
+  return { ...Object.fromEntries([...others, ...own]), XDG_CONFIG_HOME: configHome || undefined };
+}

@@ -1,9 +1,11 @@
 /** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
 import pLimit from "p-limit";
 import { OLD_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
+import type { Shell } from "../../../../shared/changes/setup/shell.ts";
+import { IDENTITY_VARIABLES } from "../../../../shared/changes/worktrees/git-variables.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../../../../shared/agents/programs/find.ts";
-import { workspaceEnvironment } from "./environment.ts";
+import { withShellsGit, workspaceEnvironment } from "./environment.ts";
 import {
   type ChangedFile,
   type Commit,
@@ -29,13 +31,6 @@ const SETTINGS = [
   "maintenance.auto=false",
   "submodule.recurse=false",
   "commit.gpgSign=false",
-];
-const IDENTITY_VARIABLES = [
-  "GIT_AUTHOR_NAME",
-  "GIT_AUTHOR_EMAIL",
-  "GIT_COMMITTER_NAME",
-  "GIT_COMMITTER_EMAIL",
-  "EMAIL",
 ];
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
@@ -77,11 +72,18 @@ export function unlessGitFails(thrown: unknown): undefined {
 export class Git {
   readonly #run: RunProcess;
   readonly #root: string;
+  readonly #shell: Shell | undefined;
 
   /** `root` is the directory for worktrees. */
-  constructor(run: RunProcess, root: string) {
+  constructor(run: RunProcess, root: string, shell?: Shell) {
     this.#run = run;
     this.#root = root;
+    this.#shell = shell;
+  }
+
+  /** Returns a Git that has the identity and settings of the user's shell in their checkout too, as it has in a worktree. */
+  forShell(shell: Shell | undefined): Git {
+    return new Git(this.#run, this.#root, shell);
   }
 
   /** Returns the output without its last line break. */
@@ -196,7 +198,7 @@ export class Git {
   ): Promise<string | undefined> {
     const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
     const env = {
-      ...workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]),
+      ...withShellsGit(workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]), this.#shell),
       // Some of Git's messages are parsed.
       LANGUAGE: "en",
       GIT_TERMINAL_PROMPT: "0",

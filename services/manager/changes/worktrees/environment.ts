@@ -1,6 +1,7 @@
 /** The environment of the agents, commands and hooks in a worktree. None of its search paths leads to the checkout. */
 import { delimiter, isAbsolute, join, relative } from "node:path";
 import { isToolchainVariable } from "../../../../shared/changes/setup/toolchain-variables.ts";
+import { GIT_PARAMETERS, isGitVariable, joinParameters } from "../../../../shared/changes/worktrees/git-variables.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import type { Variables } from "../../../../shared/changes/setup/site.ts";
@@ -15,17 +16,24 @@ export function settingsOf({ repository, path, shell, variables }: WorktreeRecor
 
 /** Returns `env` as the user's shell has it, if the worktree was created for one. */
 export function shellEnvironment(env: NodeJS.ProcessEnv, { shell }: Pick<WorktreeSettings, "shell">): Variables {
+  const isReplaced = (name: string): boolean => isToolchainVariable(name) || isGitVariable(name);
   const kept = Object.entries(env).flatMap(([name, value]) =>
-    value === undefined || (shell !== undefined && isToolchainVariable(name)) ? [] : [[name, value] as const],
+    value === undefined || (shell !== undefined && isReplaced(name)) ? [] : [[name, value] as const],
   );
   return { ...Object.fromEntries(kept), ...shell?.variables };
 }
 
-/** `PATH` of `more` comes before that of `env`. Its other variables replace those of `env`, or if empty remove them. */
+/**
+ * `PATH` of `more` comes before that of `env`, and its settings for Git after those of `env`. Its other variables replace
+ * those of `env`, or if empty remove them.
+ */
 export function withVariables(env: NodeJS.ProcessEnv, more: Variables = {}): Variables {
   const path = [more["PATH"], env["PATH"]].filter(Boolean).join(delimiter);
-  const all = Object.entries({ ...env, ...more, PATH: path });
-  return Object.fromEntries(all.filter(([name, value]) => value !== undefined && (value !== "" || more[name] !== "")));
+  const parameters = joinParameters(env[GIT_PARAMETERS], more[GIT_PARAMETERS]) || undefined;
+  const all = Object.entries({ ...env, ...more, PATH: path, [GIT_PARAMETERS]: parameters });
+  return Object.fromEntries(
+    all.flatMap(([name, value]) => (value === undefined || (value === "" && more[name] === "") ? [] : [[name, value]])),
+  );
 }
 
 export function worktreeEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSettings): Variables {
