@@ -12,7 +12,7 @@ import { baseInstructions } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
 import { serverCommands } from "./mcp-server/servers.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
-import { withVariables, worktreeEnvironment } from "../changes/worktrees/environment.ts";
+import { withVariables, worktreeAgentEnvironment } from "../changes/worktrees/environment.ts";
 import { sandboxed } from "../sandbox/agent.ts";
 
 /**
@@ -26,7 +26,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const own = agentEnvironment(persona, found.preset, managerEnv, user !== undefined);
   const env = {
     // The manager's PATH comes last, so that the agent program still finds what it needs.
-    ...(worktree === undefined ? own : withVariables({ PATH: own["PATH"] }, worktreeEnvironment(own, worktree))),
+    ...(worktree === undefined ? own : withVariables({ PATH: own["PATH"] }, worktreeAgentEnvironment(own, worktree))),
     ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
   };
   const [readable, mcpSocket] = [readableDirectory(dir, launch), agentSocketPath(dir, launch, "mcp")];

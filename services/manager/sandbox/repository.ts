@@ -24,6 +24,9 @@ export function ownGitDirectory(checkout: string): string {
   return realPath(resolve(checkout, link ?? ".git"));
 }
 
+/** The directory with the wrappers of a worktree's hooks. See `../changes/worktrees/hooks.ts`. */
+export const wrapperDirectory = (checkout: string): string => join(ownGitDirectory(checkout), "cotal-hooks");
+
 /** The directory with the objects, branches and settings that all worktrees share. */
 export function commonDirectory(checkout: string): string {
   const own = ownGitDirectory(checkout);
@@ -59,14 +62,16 @@ export function worktreeMounts(checkout: SandboxedCheckout): Mount[] {
     throw sandboxError(`${path} is not a Git worktree of ${repository}`, "remove it with cotal run worktree remove");
   const [packs, info, logs] = [join(common, "objects/pack"), join(common, "objects/info"), join(own, "logs")];
   const branches = branchDirectory(checkout);
-  for (const directory of [packs, info, logs, ...branches]) mkdirSync(directory, { recursive: true });
+  const wrappers = wrapperDirectory(path);
+  if (realPath(wrappers) !== wrappers) throw sandboxError(`${wrappers} is a link`, "delete it");
+  for (const directory of [packs, info, logs, wrappers, ...branches]) mkdirSync(directory, { recursive: true });
   ensureFile(join(own, "config.worktree"));
   const refs = tryListFolder(join(common, "refs")).flatMap((name) => (name.startsWith("stash") ? [] : `refs/${name}`));
   const shared = [...SHARED_ENTRIES, ...refs].map((name) => join(common, name));
   return [
     ...mountsOf("private", [common, logs]),
     ...mountsOf("write", [own, join(common, "objects"), join(common, "lfs"), ...branches]),
-    ...mountsOf("read", [...shared, packs, info, join(realPath(path), ".git")]),
+    ...mountsOf("read", [...shared, packs, info, wrappers, join(realPath(path), ".git")]),
     ...mountsOf(
       "read",
       POINTERS.map((name) => join(own, name)),

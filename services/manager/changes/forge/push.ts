@@ -4,19 +4,26 @@
  * A hook runs code that agents wrote, and `git push` has the credential. So they are two steps: the hook runs by itself,
  * in the worktree and its sandbox, and then Git pushes without hooks.
  */
+import { join } from "node:path";
 import type { LandResult } from "../../../../shared/changes/contract/workspace.ts";
 import { withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
+import { ownGitDirectory } from "../../sandbox/repository.ts";
 import { missingProgram } from "../evidence/check-output.ts";
 import { type Git, GitError, gitProgram, unlessGitFails } from "../processes/git.ts";
 import { endOf } from "../processes/output.ts";
+import { wrappedHooksParameter } from "../worktrees/hook-settings.ts";
+import { wrapHooks } from "../worktrees/hooks.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import { newestOf } from "./fetch.ts";
 import type { Upstream } from "./upstream.ts";
 
 const HOOK_OUTPUT_CHARACTERS = 6000;
+const RUN_HOOK_FILE = "services/manager/changes/forge/scripts/run-pre-push-file.sh";
+const RUN_ALL_HOOKS = "services/manager/changes/forge/scripts/run-pre-push-hooks.sh";
 
+type HookCommand = { readonly command: readonly string[]; readonly parameters: string };
 type Push = {
   readonly commit: string;
   /** The branch on the remote. */
@@ -33,26 +40,34 @@ export function hookRefusal(
   upstream: Upstream,
   push: Push,
 ): Promise<LandResult | undefined> {
-  return worktrees.use(record, record, push.signal, async (worktree) => {
+  const { git } = worktrees.tools;
+  const runHook = async (): Promise<LandResult | undefined> => {
+    const { command, parameters } = await prepareHook(git, record, upstream);
+    const input = hookInput(record.branch, push);
+    // The hook of Git LFS would upload files, which needs the credential. `Upstream.push` uploads them.
+    const env = { GIT_LFS_SKIP_PUSH: "1" };
     try {
-      await runPrePush(worktrees.tools.git, worktree, upstream, push);
+      await git.program(record.path, command, { input, env, parameters, signal: push.signal });
       return undefined;
     } catch (thrown) {
       if (!(thrown instanceof GitError)) throw thrown;
       return refusalOf(endOf(thrown.output, HOOK_OUTPUT_CHARACTERS));
     }
-  });
+  };
+  return worktrees.use(record, record, push.signal, () => worktrees.exclusively(record.path, runHook));
 }
 
-async function runPrePush(git: Git, worktree: WorktreeRecord, upstream: Upstream, push: Push): Promise<void> {
-  const script = "services/manager/changes/forge/scripts/run-pre-push.sh";
-  const command = shellScript(script, gitProgram(), upstream.remote, withoutCredential(upstream.pushUrl));
-  await git.program(worktree.path, command, {
-    input: hookInput(worktree.branch, push),
-    signal: push.signal,
-    // The hook of Git LFS would upload files, which needs the credential. `Upstream.push` uploads them.
-    env: { GIT_LFS_SKIP_PUSH: "1" },
-  });
+/** A Git that has hooks in its settings runs them itself. An older one has at most a file, and may lack `git hook`. */
+async function prepareHook(git: Git, worktree: WorktreeRecord, { remote, pushUrl }: Upstream): Promise<HookCommand> {
+  const hookArguments = [remote, withoutCredential(pushUrl)];
+  if (!(await git.supportsConfiguredHooks()))
+    return { command: shellScript(RUN_HOOK_FILE, gitProgram(), ...hookArguments), parameters: "" };
+  await wrapHooks(git, worktree);
+  const inputFile = join(ownGitDirectory(worktree.path), "cotal-pre-push-input");
+  return {
+    command: shellScript(RUN_ALL_HOOKS, gitProgram(), inputFile, ...hookArguments),
+    parameters: wrappedHooksParameter(worktree.path),
+  };
 }
 
 /** Git gives the hook a line `LOCAL_REF LOCAL_COMMIT REMOTE_REF REMOTE_COMMIT`. A new branch's commit is all zeros. */

@@ -1,10 +1,22 @@
 /** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
+import { statSync } from "node:fs";
 import pLimit from "p-limit";
 import { OLD_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
-import { IDENTITY_VARIABLES } from "../../../../shared/changes/worktrees/git-variables.ts";
+import {
+  GIT_PARAMETERS,
+  IDENTITY_VARIABLES,
+  joinParameters,
+} from "../../../../shared/changes/worktrees/git-variables.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../../../../shared/agents/programs/find.ts";
+import {
+  type ConfiguredHook,
+  canRunHooks,
+  configuredHooksIn,
+  disablingParameters,
+  supportsConfiguredHooks,
+} from "./configured-hooks.ts";
 import { withShellsGit, workspaceEnvironment } from "./environment.ts";
 import {
   type ChangedFile,
@@ -38,10 +50,15 @@ const QUOTED_CHARACTERS = 700;
 /** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
 export const withWorktreeList = pLimit(1);
 
+/** The output of `git version`, by the program's path and the time of its installation. */
+const versions = new Map<string, string>();
+
 export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile"> & {
-  /** Runs the repository's hooks. */
+  /** Runs the repository's hooks. In a worktree, also use the wrappers of `../worktrees/hooks.ts`. */
   readonly hooks?: boolean;
   readonly settings?: readonly string[];
+  /** Entries to add to `GIT_CONFIG_PARAMETERS`. Unlike `settings`, they also reach a Git that a script starts. */
+  readonly parameters?: string;
   /** Further variables of the manager's environment to pass on. */
   readonly variables?: readonly string[];
   /** Further variables, with their values. */
@@ -156,6 +173,19 @@ export class Git {
     return parseConfig(await this.run(cwd, ["config", "-z", "--list", ...options]));
   }
 
+  async supportsConfiguredHooks(): Promise<boolean> {
+    const program = gitProgram();
+    const key = `${program} ${statSync(program, { throwIfNoEntry: false })?.ctimeMs}`;
+    const version = versions.get(key) ?? (await this.run("/", ["version"]));
+    versions.set(key, version);
+    return supportsConfiguredHooks(version);
+  }
+
+  /** Lists the hooks that the settings in `cwd` declare, unless this Git ignores them. */
+  async configuredHooks(cwd: string): Promise<ConfiguredHook[]> {
+    return (await this.supportsConfiguredHooks()) ? configuredHooksIn(await this.config(cwd)) : [];
+  }
+
   /** Lists the commits that `git rev-list` selects with these arguments. */
   async commits(cwd: string, ...selection: string[]): Promise<ListedCommit[]> {
     return parseCommitList(await this.run(cwd, ["rev-list", "--parents", ...selection]));
@@ -193,7 +223,7 @@ export class Git {
   async program(
     cwd: string,
     [file = "", ...args]: readonly string[],
-    { input, inputFile, outputFile, signal, variables = [], env: own, isQuery, next }: GitOptions = {},
+    { input, inputFile, outputFile, signal, variables = [], env: own, parameters, isQuery, next }: GitOptions = {},
     label = file,
   ): Promise<string | undefined> {
     const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
@@ -213,6 +243,7 @@ export class Git {
       args,
       cwd,
       env,
+      variables: parameters ? { [GIT_PARAMETERS]: parameters } : undefined,
       input,
       inputFile,
       outputFile,
@@ -226,14 +257,18 @@ export class Git {
     throw new GitError(`${label} ${how} in ${cwd}`, stderr.text() || stdout.text() || `exit code ${exitCode}`, next);
   }
 
-  #git(cwd: string, args: readonly string[], options: GitOptions): Promise<string | undefined> {
-    return this.program(cwd, gitCommand(args, options), options, `git ${args[0]}`);
+  async #git(cwd: string, args: readonly string[], options: GitOptions): Promise<string | undefined> {
+    const [subcommand = ""] = args;
+    const unwanted = options.hooks !== true && canRunHooks(subcommand) ? await this.configuredHooks(cwd) : [];
+    const parameters = joinParameters(options.parameters, disablingParameters(unwanted));
+    return this.program(cwd, gitCommand(args, options), { ...options, parameters }, `git ${subcommand}`);
   }
 }
 
 /** It is found on the manager's PATH, because a worktree's PATH can have directories that an agent writes. */
 export const gitProgram = (): string => findExecutable("git", ".", process.env) ?? "git";
 
+/** Unlike the methods of `Git`, this leaves the hooks in Git's settings on. See `configured-hooks.ts`. */
 export function gitCommand(args: readonly string[], { hooks = false, settings = [] }: GitOptions): string[] {
   const all = [...SETTINGS, ...(hooks ? [] : ["core.hooksPath=/dev/null"]), ...settings];
   return [gitProgram(), ...all.flatMap((each) => ["-c", each]), ...args];

@@ -11,6 +11,8 @@ import { shellScript } from "../../../../shared/core/scripts.ts";
 import { ownGitDirectory } from "../../sandbox/repository.ts";
 import { missingProgram } from "../evidence/check-output.ts";
 import { restoreCheckout } from "./checkouts.ts";
+import { wrappedHooksParameter } from "./hook-settings.ts";
+import { wrapHooks } from "./hooks.ts";
 import { type Git, GitError, type GitOptions, gitCommand } from "../processes/git.ts";
 import { endOf } from "../processes/output.ts";
 import type { WorktreeRecord } from "./records.ts";
@@ -24,16 +26,29 @@ type CommitOptions = Pick<GitOptions, "hooks" | "signal"> & { readonly message: 
 
 /** Commits what is staged, if anything. Returns whether it did. */
 export async function commitStaged(git: Git, record: WorktreeRecord, options: CommitOptions): Promise<boolean> {
-  const { path, sandbox } = record;
+  const { path } = record;
   const query = ["diff-index", "--cached", "--quiet", "--ignore-submodules=dirty", "HEAD"];
   if ((await git.query(path, query)) !== undefined && (await git.commitOf(path, "MERGE_HEAD")) === undefined)
     return false;
-  const settings = await git.identity(path);
-  const commit = gitCommand(["commit", "--quiet", "--cleanup=whitespace", "--file", "-"], { ...options, settings });
+  const args = ["commit", "--quiet", "--cleanup=whitespace", "--file", "-"];
   const next = "the work is still in the worktree; fix what Git or its hook reports, and repeat the step";
-  const command = sandbox !== undefined && options.hooks === true ? shellScript(COMMIT_IN_SANDBOX, ...commit) : commit;
-  await git.program(path, command, { input: options.message, signal: options.signal, next }, "git commit");
+  const gitOptions = { settings: await git.identity(path), input: options.message, signal: options.signal, next };
+  if (options.hooks === true) await runWithHooks(git, record, args, gitOptions);
+  else await git.run(path, args, gitOptions);
   return true;
+}
+
+async function runWithHooks(git: Git, record: WorktreeRecord, args: string[], options: GitOptions): Promise<void> {
+  const { path, sandbox } = record;
+  // It is not a refusal by a hook if this fails.
+  await wrapHooks(git, record).catch((thrown: unknown) => {
+    throw thrown instanceof GitError
+      ? cannotCommit(record, thrown.message, "fix the cause and repeat the step")
+      : thrown;
+  });
+  const commit = gitCommand(args, { ...options, hooks: true });
+  const command = sandbox === undefined ? commit : shellScript(COMMIT_IN_SANDBOX, ...commit);
+  await git.program(path, command, { ...options, parameters: wrappedHooksParameter(path) }, "git commit");
 }
 
 /**

@@ -5,6 +5,7 @@ import { GIT_PARAMETERS, isGitVariable, joinParameters } from "../../../../share
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import type { Variables } from "../../../../shared/changes/setup/site.ts";
+import { wrappedHooksParameter } from "./hook-settings.ts";
 import type { WorktreeRecord } from "./records.ts";
 
 export type WorktreeSettings = Pick<WorktreeRecord, "repository" | "path" | "shell" | "variables">;
@@ -49,4 +50,9 @@ export function worktreeEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSe
     return [name, isPaths ? value.split(delimiter).map(moved).join(delimiter) : value] as const;
   });
   return withVariables(Object.fromEntries(entries), worktree.variables);
+}
+
+/** An agent's own Git commands run the hooks as Cotal's do. See `hooks.ts`. */
+export function worktreeAgentEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSettings): Variables {
+  return withVariables(worktreeEnvironment(env, worktree), { [GIT_PARAMETERS]: wrappedHooksParameter(worktree.path) });
 }

@@ -18,6 +18,7 @@ import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
 import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, restoreCheckout } from "./checkouts.ts";
 import { withWorktreeList } from "../processes/git.ts";
 import { moveFiles } from "./extra-files.ts";
+import { wrapHooks } from "./hooks.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
@@ -141,7 +142,11 @@ export class Worktrees {
   /** Creates and prepares an agent's worktree, unless that has been done. An existing branch is reused. */
   async ensure(worktree: Worktree, { caller, args }: SpawnGoal, sandbox?: SandboxLimits): Promise<void> {
     const creator = { owner: caller.principal.owner, run: args.run, sandbox, shell: this.tools.shellOf(args.persona) };
-    await this.exclusively(worktree.path, () => this.#ensure(worktree, creator));
+    await this.exclusively(worktree.path, async () => {
+      await this.#ensure(worktree, creator);
+      // The agent may commit too.
+      await wrapHooks(this.tools.git, worktree);
+    });
   }
 
   /** Like `ensure`, and keeps the worktree until `task` has ended. */

@@ -1,7 +1,0 @@
-# Usage: run-pre-push.sh GIT REMOTE URL
-# Runs the hook pre-push, if there is one, as Git would. The standard input lists the refs to push.
-hook=$("$1" rev-parse --git-path hooks/pre-push) || exit
-shift
-if [ -x "$hook" ]; then
-  exec "$hook" "$@" >&2
-fi
