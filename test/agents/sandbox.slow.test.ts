@@ -74,7 +74,9 @@ describe.runIf(TESTS_SANDBOX)("the sandbox", async () => {
       "notes.txt": "text",
       ".gitconfig": "[user]\nname = T\nemail = t@example.com\n",
     });
-    createRepository(project, { "a.txt": "one\n", ".gitignore": ".cotal\n", ".husky/_/h": "" });
+    // An agent's commit in a worktree passes this hook only through Cotal's wrapper.
+    const hooks = { ".husky/_/h": "", ".husky/_/pre-commit": '#!/bin/sh\ntest -z "$GIT_DIR"' };
+    createRepository(project, { "a.txt": "one\n", ".gitignore": ".cotal\n", ...hooks });
     git(project, "config", "core.hooksPath", ".husky/_");
     git(project, "branch", "cotal/other");
     writeFiles(project, { ".cotal/agents/peer.md": "---\nagent: scripted\n---\n", ".git/hooks/README": "" });
