@@ -3,8 +3,8 @@ import type { ExecResult } from "../../../../shared/changes/contract/workspace.t
 import { cargo } from "./cargo.ts";
 import { digestFiles, trackedFiles } from "../../../../shared/changes/setup/files.ts";
 import { go } from "./go.ts";
-import { node } from "./node.ts";
-import { python } from "./python.ts";
+import { node } from "./node/install.ts";
+import { python } from "./python/install.ts";
 import { findReferences } from "./references.ts";
 import type { Setup, Site, Variables } from "../../../../shared/changes/setup/site.ts";
 

@@ -3,8 +3,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { parseJson } from "../../../../shared/core/contract/json.ts";
-import { buildNode, findNodeLeaks } from "./node-build.ts";
+import { parseJson } from "../../../../../shared/core/contract/json.ts";
+import { buildNode, findNodeLeaks } from "./build.ts";
 import {
   MAX_LOCKFILE_BYTES,
   digestFiles,
@@ -13,7 +13,7 @@ import {
   trackedFiles,
   upwards,
   userDirectory,
-} from "../../../../shared/changes/setup/files.ts";
+} from "../../../../../shared/changes/setup/files.ts";
 import {
   type NodeProject,
   TOOLS,
@@ -22,9 +22,9 @@ import {
   nodeProjects,
   readManifest,
   withoutHookInstallers,
-} from "../../../../shared/changes/setup/node-project.ts";
-import { DECLARE_SETUP, ignoreDirectories, once, requireSuccess, runScript, tryCopy } from "./run.ts";
-import type { Ecosystem, Setup, Site, Variables } from "../../../../shared/changes/setup/site.ts";
+} from "../../../../../shared/changes/setup/node-project.ts";
+import { DECLARE_SETUP, ignoreDirectories, once, requireSuccess, runScript, tryCopy } from "../run.ts";
+import type { Ecosystem, Setup, Site, Variables } from "../../../../../shared/changes/setup/site.ts";
 
 const NODE_FILES =
   /^(?:package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-(?:lock|workspace)\.yaml|yarn\.lock|bun\.lockb?|\.npmrc|\.yarnrc(?:\.yml)?|\.pnpmfile\.cjs|.+\.patch)$/;

@@ -1,19 +1,19 @@
 /** Rebuilds what a Node project's tests load instead of its source, and finds packages that come from elsewhere. */
 import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
-import { tryListFolder } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../../../shared/core/paths.ts";
-import { isInCheckout, readText, tryRealPath, upwards } from "../../../../shared/changes/setup/files.ts";
+import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
+import { tryListFolder } from "../../../../../shared/core/files.ts";
+import { isWithin } from "../../../../../shared/core/paths.ts";
+import { isInCheckout, readText, tryRealPath, upwards } from "../../../../../shared/changes/setup/files.ts";
 import {
   type NodeProject,
   type Package,
   dependenciesOf,
   nodeProjects,
   withoutHookInstallers,
-} from "../../../../shared/changes/setup/node-project.ts";
-import { copy, ignoredAmong, runScript } from "./run.ts";
-import type { Site } from "../../../../shared/changes/setup/site.ts";
+} from "../../../../../shared/changes/setup/node-project.ts";
+import { copy, ignoredAmong, runScript } from "../run.ts";
+import type { Site } from "../../../../../shared/changes/setup/site.ts";
 
 const HOOK_INSTALLER = /husky|lefthook|git-?hooks|hooksPath|pre-commit|install[-_:]?hooks|hooks[-_:]?install|is-ci/i;
 

@@ -2,11 +2,11 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { z } from "zod";
-import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
-import { parseJson } from "../../../../shared/core/contract/json.ts";
-import { keepStart } from "../../../../shared/core/contract/shorten.ts";
-import { tryListFolder } from "../../../../shared/core/files.ts";
-import { isWithin } from "../../../../shared/core/paths.ts";
+import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
+import { parseJson } from "../../../../../shared/core/contract/json.ts";
+import { keepStart } from "../../../../../shared/core/contract/shorten.ts";
+import { tryListFolder } from "../../../../../shared/core/files.ts";
+import { isWithin } from "../../../../../shared/core/paths.ts";
 import {
   digestFiles,
   enclosing,
@@ -16,8 +16,8 @@ import {
   readText,
   trackedFiles,
   tryRealPath,
-} from "../../../../shared/changes/setup/files.ts";
-import { hasExtensionModules } from "../../../../shared/changes/setup/python-manifests.ts";
+} from "../../../../../shared/changes/setup/files.ts";
+import { hasExtensionModules } from "../../../../../shared/changes/setup/python-manifests.ts";
 import {
   type Module,
   PYTHON_FILES,
@@ -27,10 +27,10 @@ import {
   pythonProjects,
   usesUv,
   virtualEnvironmentIn,
-} from "../../../../shared/changes/setup/python-project.ts";
-import { CREATE_OVERLAY, LIST_MISSING, LOCATE_MODULES, PUT_SOURCE_FIRST } from "./python-scripts.ts";
-import { DECLARE_SETUP, copy, copyIgnored, ignoreDirectories, once, requireSuccess, runScript } from "./run.ts";
-import type { Ecosystem, RunOptions, Setup, Site } from "../../../../shared/changes/setup/site.ts";
+} from "../../../../../shared/changes/setup/python-project.ts";
+import { CREATE_OVERLAY, LIST_MISSING, LOCATE_MODULES, PUT_SOURCE_FIRST } from "../python-scripts.ts";
+import { DECLARE_SETUP, copy, copyIgnored, ignoreDirectories, once, requireSuccess, runScript } from "../run.ts";
+import type { Ecosystem, RunOptions, Setup, Site } from "../../../../../shared/changes/setup/site.ts";
 
 const NEXT = `activate a working virtual environment, or ${DECLARE_SETUP}`;
 const RELOCATED = String.raw`/pyvenv\.cfg$|/bin/[^/]+$|/site-packages/(?:[^/]+\.(?:pth|egg-link)|_[^/]+\.py|[^/]+/direct_url\.json)$`;
