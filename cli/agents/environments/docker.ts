@@ -8,6 +8,7 @@
 import { execFile } from "node:child_process";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
+import { readScript, shellScript } from "../../../shared/core/scripts.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { EnvironmentInfo, EnvironmentProvider, EnvironmentRequest } from "./provider.ts";
 
@@ -32,22 +33,22 @@ const CAPABILITIES = ["CHOWN", "DAC_OVERRIDE", "KILL", "SETGID", "SETUID"];
 /** Includes pulling the image. */
 const TIMEOUT_MS = 600_000;
 
-const ENTRY = [
-  `timeout 300 sh -c 'until [ -e ${BOOTSTRAP} ]; do sleep 0.1; done' &&`,
-  `exec cotal manager guest ${BOOTSTRAP} --data /managed --workspace /workspace --personas ${FILES}`,
-].join(" ");
 const DEFAULT_PORTS: Readonly<Record<string, string>> = { "ws:": "80", "wss:": "443" };
-const TRY_CONNECT = `const end = (result) => { console.log(result); process.exit(); };
-setTimeout(end, 10000, "timed out");
-net.connect(+process.argv[2], process.argv[1], () => end("connected")).on("error", (error) => end(error.code));`;
-const WRITE_FILE = `umask 077 && mkdir -p ${FILES} && cat > "$1.tmp" && mv "$1.tmp" "$1"`;
 
 export const containerName = (id: string): string => `cotal-${id}`;
 
 /** `scope` is a label that distinguishes this space's containers from those of other spaces on the same engine. */
 export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DEFAULTS): EnvironmentProvider {
   const write = (id: string, path: string, text: string) =>
-    docker(["exec", "--interactive", containerName(id), "sh", "-c", WRITE_FILE, "sh", path], text);
+    docker(
+      [
+        "exec",
+        "--interactive",
+        containerName(id),
+        ...shellScript("cli/agents/environments/scripts/write-private.sh", path),
+      ],
+      text,
+    );
   return {
     create: async (request) => {
       await docker(runArguments(scope, request, options));
@@ -77,7 +78,8 @@ export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DE
 async function assertReachable(id: string, broker: string, network: string): Promise<void> {
   const { protocol, hostname, port } = new URL(broker.includes("://") ? broker : `nats://${broker}`);
   const address = [hostname.replace(/^\[|\]$/g, ""), port || (DEFAULT_PORTS[protocol] ?? "4222")];
-  const { stdout } = await docker(["exec", containerName(id), "node", "-e", TRY_CONNECT, "--", ...address]);
+  const tryConnect = readScript("cli/agents/environments/scripts/try-connect.cjs");
+  const { stdout } = await docker(["exec", containerName(id), "node", "-e", tryConnect, "--", ...address]);
   if (stdout.trim() === "connected") return;
   const next =
     network === "host"
@@ -105,7 +107,8 @@ function runArguments(scope: string, request: EnvironmentRequest, options: Docke
     // Given only a name, Docker takes the value from its own environment.
     variables.map((name) => `--env=${name}`),
     workspace === undefined ? [] : [`--volume=${workspace}:/workspace`],
-    ["--entrypoint=timeout", "--", image, "--kill-after=15", String(seconds), "sh", "-c", ENTRY],
+    ["--entrypoint=timeout", "--", image, "--kill-after=15", String(seconds)],
+    shellScript("cli/agents/environments/scripts/start-guest.sh", BOOTSTRAP, FILES),
   ].flat();
 }
 

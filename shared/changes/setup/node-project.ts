@@ -8,6 +8,15 @@ import { parseJson } from "../../core/contract/json.ts";
 import { findProgram, nearestOf, projectDirectories, readText, trackedFiles, upwards } from "./files.ts";
 import type { Site, Variables } from "./site.ts";
 
+/** Matches `package.json`. */
+const MANIFEST = /^package\.json$/;
+/** The start of a pattern that excludes, as in `!packages/old`. */
+const NEGATION = /^!/;
+/** A wildcard or punctuation mark in a pattern such as `packages/{a,b}-*`. */
+const GLOB_TOKEN = /\*\*\/|[^\w/]/gu;
+/** Matches `yarn@4.1.0`, but not `yarn@1.22.22`. */
+const YARN_2_OR_LATER = /^yarn@(?!1\.)/;
+
 const Strings = z.record(z.string(), z.string()).catch({});
 const Patterns = z.array(z.string().max(200)).max(1000);
 const Workspaces = z
@@ -59,8 +68,8 @@ function membership(root: string, directory: string): (member: string) => boolea
   }
   const wildcards: Variables = { "**/": "(?:.*/)?", "*": "[^/]*", "?": "[^/]", "{": "(?:", ",": "|", "}": ")" };
   const rules = patterns.flatMap((pattern) => {
-    const glob = normalize(`${pattern.replace(/^!/, "")}/`);
-    const source = glob.replaceAll(/\*\*\/|[^\w/]/gu, (token) => wildcards[token] ?? RE2JS.quote(token));
+    const glob = normalize(`${pattern.replace(NEGATION, "")}/`);
+    const source = glob.replaceAll(GLOB_TOKEN, (token) => wildcards[token] ?? RE2JS.quote(token));
     try {
       return [{ isNegated: pattern.startsWith("!"), expression: RE2JS.compile(source) }];
     } catch {
@@ -97,11 +106,11 @@ export function choosePackageManager(source: string, checkout: string, shell: No
 
 /** Lists the projects around the directory where commands run, and any other that the user has installed. */
 export function nodeProjects(site: Site): NodeProject[] {
-  const directories = projectDirectories(site, /^package\.json$/);
+  const directories = projectDirectories(site, MANIFEST);
   const nearest = nearestOf(site, directories);
   const isInstalled = (directory: string): boolean =>
     ["node_modules", ".pnp.cjs"].some((name) => existsSync(join(site.repository, directory, name)));
-  const all = trackedFiles(site, /^package\.json$/)
+  const all = trackedFiles(site, MANIFEST)
     .filter((path) => !path.includes("node_modules/"))
     .map((path) => join(path, ".."));
   const wanted = directories.filter((directory) => directory === nearest || isInstalled(directory));
@@ -121,7 +130,7 @@ export function nodeProjects(site: Site): NodeProject[] {
 
 export const isBerry = (site: Site, { tool, root, packages }: NodeProject): boolean =>
   tool === "yarn" &&
-  (/^yarn@(?!1\.)/.test(packages[0]?.manifest.packageManager ?? "") ||
+  (YARN_2_OR_LATER.test(packages[0]?.manifest.packageManager ?? "") ||
     existsSync(join(site.path, root, ".yarnrc.yml")));
 
 /** Keeps a project's scripts from installing hooks or changing Git's settings, which a worktree shares with the user. */

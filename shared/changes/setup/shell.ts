@@ -22,13 +22,14 @@ export type Shell = z.infer<typeof Shell>;
 
 export const SIGNING_VARIABLES = ["SSH_AUTH_SOCK", "GNUPGHOME", "DISPLAY", "DBUS_SESSION_BUS_ADDRESS"];
 
+/** The names of settings such as `LC_ALL`, `GOFLAGS`, `PIP_INDEX_URL` and `npm_config_registry`. */
 const OPTIONS = [
   /^(?:PATH|TZ|LANG|LC_\w+|HUSKY|EMAIL|GIT_(?:AUTHOR|COMMITTER)_(?:NAME|EMAIL))$/,
   /^(?:GO(?:FLAGS|PROXY|SUMDB|NOSUMDB|WORK)|CGO_ENABLED|RUSTFLAGS|CARGO_NET_OFFLINE)$/,
   /^(?:PIP|UV)_(?:(?:EXTRA_)?INDEX_URL|DEFAULT_INDEX|FIND_LINKS|NO_INDEX|OFFLINE|CERT)$/,
   /^(?:npm_config_registry|NPM_CONFIG_REGISTRY|COREPACK_NPM_REGISTRY)$/,
 ];
-/** An address with a user name or a query may hold a password. */
+/** An address with a user name or a query may hold a password, as in `https://me:secret@example.com`. */
 const HAS_CREDENTIAL = /:\/\/[^\s,]*[@?]/;
 
 export function captureShell(env: NodeJS.ProcessEnv): Shell {

@@ -7,8 +7,13 @@ import { enclosing, findProgram, nearestOf, projectDirectories } from "../../../
 import { copyIgnored } from "./run.ts";
 import type { Ecosystem, Site, Variables } from "../../../../shared/changes/setup/site.ts";
 
+/** Matches `go.mod`. */
+const MANIFEST = /^go\.mod$/;
+/** Matches `go.mod`, `go.sum` and `go.work`. */
+const GO_FILES = /^go\.(?:mod|sum|work)$/;
+
 const modules = (site: Site): string[] =>
-  findProgram(site.shell, "go") === undefined ? [] : projectDirectories(site, /^go\.mod$/);
+  findProgram(site.shell, "go") === undefined ? [] : projectDirectories(site, MANIFEST);
 
 async function goSettings(site: Site, names: readonly string[], variables: Variables = {}): Promise<string[]> {
   const { ok, stdout } = await site.run(["go", "env", ...names], { variables: { ...variables, GOTOOLCHAIN: "local" } });
@@ -16,7 +21,7 @@ async function goSettings(site: Site, names: readonly string[], variables: Varia
 }
 
 export const go: Ecosystem = {
-  files: /^go\.(?:mod|sum|work)$/,
+  files: GO_FILES,
 
   async variables(site) {
     if (!site.isSandboxed || modules(site).length === 0) return {};

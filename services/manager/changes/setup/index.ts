@@ -4,7 +4,7 @@ import { cargo } from "./cargo.ts";
 import { digestFiles, trackedFiles } from "../../../../shared/changes/setup/files.ts";
 import { go } from "./go.ts";
 import { node } from "./node/install.ts";
-import { python } from "./python/install.ts";
+import { python } from "./python/index.ts";
 import { findReferences } from "./references.ts";
 import type { Setup, Site, Variables } from "../../../../shared/changes/setup/site.ts";
 

@@ -6,7 +6,7 @@ import { setImmediate } from "node:timers/promises";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 
-/** Tools write these whenever they run. */
+/** What tools write whenever they run, such as `.cache` and `app.tsbuildinfo`. */
 const CACHE = /^(?:\.cache|\.tmp|\.vite.*|__pycache__|.*\.tsbuildinfo)$/;
 const FILES_PER_TICK = 1000;
 

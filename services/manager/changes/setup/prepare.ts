@@ -13,6 +13,7 @@ import { gitCommand } from "../processes/git.ts";
 import { digestInstalled, editedEntries } from "./installed.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./index.ts";
+import { withoutFinalSlash } from "../../../../shared/changes/setup/files.ts";
 import type { Site, Variables } from "../../../../shared/changes/setup/site.ts";
 import { shellEnvironment } from "../worktrees/environment.ts";
 import type { Preparation } from "../worktrees/records.ts";
@@ -21,6 +22,11 @@ const INCLUDE_FILE = ".worktreeinclude";
 /** These choose a tool's version, and are often ignored. */
 const VERSION_FILES = [".python-version", ".node-version", ".nvmrc", ".tool-versions"];
 const QUOTED_CHARACTERS = 700;
+
+/** Separates the bytes that `od` prints, as in ` 2e 65 6e 76`. */
+const WHITESPACE = /\s/g;
+/** The line endings `\r\n` and `\r`. */
+const CARRIAGE_RETURN = /\r\n?/g;
 
 export type SiteOptions = { readonly signal?: AbortSignal | undefined; readonly isPristine?: boolean };
 
@@ -103,7 +109,7 @@ export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOp
 
 /** A setup such as `npm install` or `make` would leave an edited file as it is. */
 async function removeInstalled({ git }: Tools, { path, copied = [] }: Copy): Promise<void> {
-  const input = copied.map((entry) => `:(literal)${entry.replace(/\/$/, "")}`).join("\0");
+  const input = copied.map((entry) => `:(literal)${withoutFinalSlash(entry)}`).join("\0");
   const clean = gitCommand(["clean", "--quiet", "-ffdx", "--"], {});
   if (input !== "") await git.program(path, ["xargs", "-0", ...clean], { input }, "git clean");
 }
@@ -165,7 +171,10 @@ async function includedFiles({ git }: Tools, { repository, path }: Copy): Promis
   if (!existsSync(file)) return [];
   // It may be a link, so it is read with an agent's rights. Git itself understands only UTF-8 with LF or CRLF.
   const hex = (await git.program(repository, ["od", "-An", "-v", "-tx1", INCLUDE_FILE])) ?? "";
-  const patterns = decodeText(Buffer.from(hex.replaceAll(/\s/g, ""), "hex"), file).replaceAll(/\r\n?/g, "\n");
+  const patterns = decodeText(Buffer.from(hex.replaceAll(WHITESPACE, ""), "hex"), file).replaceAll(
+    CARRIAGE_RETURN,
+    "\n",
+  );
   const listing = gitCommand(["ls-files", "-z", "--others", "--ignored", `:!${OLD_WORKTREE_FOLDER}`], {});
   const script = "services/manager/changes/setup/scripts/list-matching.sh";
   const command = shellScript(script, dirname(scratchOf(path)), ...listing);

@@ -5,10 +5,18 @@ import { isWithin } from "../../../../shared/core/paths.ts";
 import { isInCheckout, projectDirectories, readText, tryRealPath } from "../../../../shared/changes/setup/files.ts";
 import type { Site } from "../../../../shared/changes/setup/site.ts";
 
+/** The names of the files that can tell a build or test where code is, such as `Makefile` and `jest.config.js`. */
 const SETTINGS =
   /^(?:go\.(?:mod|work)|Cargo\.toml|(?:GNUm|M|m)akefile|[Jj]ustfile|package\.json|pnpm-workspace\.yaml|tsconfig\.json|(?:jest|vite|vitest)\.config\.\w+|pyproject\.toml|setup\.cfg|(?:pytest|tox)\.ini|conftest\.py)$/;
 /** These take effect even if Git ignores them. */
 const LOCAL_SETTINGS = ["go.work", ".cargo/config.toml"];
+
+/** A line such as `# comment` or `// comment`. */
+const COMMENT_LINE = /^[ \t]*(?:#|\/\/).*/gm;
+/** The character before a match that makes it the end of a longer path, as in `/mnt/home/app` or `$(ROOT)/home/app`. */
+const ENDS_PATH = /[\w./)}-]/;
+/** The text after a match that makes it the start of a longer name, as in `/home/app-2`. */
+const CONTINUES_NAME = /^[\w.-]/;
 
 function namesCheckout(site: Site, text: string): boolean {
   const home = site.shell["HOME"];
@@ -17,12 +25,12 @@ function namesCheckout(site: Site, text: string): boolean {
     site.repository,
     ...(inHome ? ["~", "$HOME", "${HOME}", "$(HOME)"].map((each) => `${each}/${inHome}`) : []),
   ];
-  const code = text.replaceAll(site.path, "").replaceAll(/^[ \t]*(?:#|\/\/).*/gm, "");
+  const code = text.replaceAll(site.path, "").replaceAll(COMMENT_LINE, "");
   return spellings.some((spelling) => {
     const parts = code.replaceAll("file://", " ").split(spelling);
     return parts
       .slice(1)
-      .some((after, index) => !/[\w./)}-]/.test(parts[index]?.at(-1) ?? "") && !/^[\w.-]/.test(after));
+      .some((after, index) => !ENDS_PATH.test(parts[index]?.at(-1) ?? "") && !CONTINUES_NAME.test(after));
   });
 }
 

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
 import type { CopyRequest } from "../../runner/copy/main.ts";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import { readText } from "../../../../shared/changes/setup/files.ts";
@@ -39,14 +40,20 @@ export async function copy(site: Site, request: CopyRequest): Promise<void> {
 export const copyFromCheckout = (site: Site, paths: readonly string[]): Promise<void> =>
   copy(site, { from: site.repository, to: site.path, paths });
 
-export async function runScript(site: Site, script: string, args: readonly string[], input = ""): Promise<void> {
-  const result = await site.run(["sh", "-ec", script, "sh", ...args], { cwd: site.path, input });
-  requireSuccess(result, "writing files", "check that the disk has room");
+/** Runs a command that only writes files, from the root of the worktree. */
+export async function changeFiles(site: Site, command: readonly string[], input = ""): Promise<void> {
+  requireSuccess(await site.run(command, { cwd: site.path, input }), "writing files", "check that the disk has room");
 }
+
+export const removePaths = (site: Site, paths: readonly string[]): Promise<void> =>
+  changeFiles(site, ["rm", "-rf", "--", ...paths]);
+
+export const writeFile = (site: Site, path: string, text: string): Promise<void> =>
+  changeFiles(site, shellScript("services/manager/changes/setup/scripts/write-file.sh", path), text);
 
 /** Makes Git ignore those of the directories that exist, even if the project does not. */
 export const ignoreDirectories = (site: Site, paths: readonly string[]): Promise<void> =>
-  runScript(site, 'for d; do [ ! -d "$d" ] || [ -e "$d/.gitignore" ] || echo "*" > "$d/.gitignore"; done', paths);
+  changeFiles(site, shellScript("services/manager/changes/setup/scripts/ignore-directories.sh", ...paths));
 
 /** Runs `work`, which must start from nothing, unless its last run was complete, had this `key` and is not lost. */
 export async function once(
@@ -59,9 +66,9 @@ export async function once(
   const file = `${name}.done`;
   const [last, ...lastSteps] = readText(site.scratch, file, MAX_RECORD_BYTES).split("\n");
   if (last === key && !isLost) return lastSteps;
-  if (last !== "") await runScript(site, 'rm -f "$1"', [join(site.scratch, file)]);
+  if (last !== "") await removePaths(site, [join(site.scratch, file)]);
   const steps = await work();
-  await runScript(site, 'mkdir -p "$1"; cat > "$1/$2"', [site.scratch, file], [key, ...steps].join("\n"));
+  await writeFile(site, join(site.scratch, file), [key, ...steps].join("\n"));
   return steps;
 }
 
@@ -86,4 +93,5 @@ export async function copyIgnored(site: Site, name: string, paths: readonly stri
 }
 
 /** Makes each `once` run again. */
-export const forgetSetup = (site: Site): Promise<void> => runScript(site, 'rm -f "$1"/*.done', [site.scratch]);
+export const forgetSetup = (site: Site): Promise<void> =>
+  changeFiles(site, ["sh", "-c", 'rm -f "$1"/*.done', "sh", site.scratch]);

@@ -11,6 +11,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { readTextFile } from "../../../core/text-file.ts";
 import { configPath } from "../environment.ts";
+import { readScript } from "../../../core/scripts.ts";
 import { runnerProgram } from "../manager-programs.ts";
 import type { ProxySettings } from "./codex-proxy-settings.ts";
 import {
@@ -29,7 +30,6 @@ const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
 const NO_PROXY =
   "Cotal cannot find the codex program, so it may use your own Codex permissions and miss outages (set CODEX_PATH)";
-const LAUNCHER = '#!/bin/sh\nexec "$COTAL_CODEX_NODE" "$COTAL_CODEX_PROXY" "$@"\n';
 
 const inCodexHome = (env: Environment, file: string): string => configPath(env, "CODEX_HOME", ".codex", file);
 
@@ -87,7 +87,7 @@ function proxyEnvironment(context: PresetContext): Environment {
     untrusted: settings === undefined ? [] : directories,
     isSandboxed: sandboxOf(persona) !== undefined,
   };
-  const launcher = write("codex", LAUNCHER);
+  const launcher = write("codex", readScript("shared/agents/programs/presets/scripts/codex.sh"));
   // Whoever may read it may run it.
   const { mode } = statSync(launcher);
   chmodSync(launcher, mode | ((mode & 0o440) >> 2));

@@ -4,7 +4,13 @@ import { dirname, join, relative } from "node:path";
 import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { tryListFolder } from "../../../../../shared/core/files.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
-import { isInCheckout, readText, tryRealPath, upwards } from "../../../../../shared/changes/setup/files.ts";
+import {
+  isInCheckout,
+  readText,
+  tryRealPath,
+  upwards,
+  withoutFinalSlash,
+} from "../../../../../shared/changes/setup/files.ts";
 import {
   type NodeProject,
   type Package,
@@ -12,10 +18,18 @@ import {
   nodeProjects,
   withoutHookInstallers,
 } from "../../../../../shared/changes/setup/node-project.ts";
-import { copy, ignoredAmong, runScript } from "../run.ts";
+import { copy, ignoredAmong, removePaths } from "../run.ts";
 import type { Site } from "../../../../../shared/changes/setup/site.ts";
 
+/** A command that installs Git hooks, such as `husky install` or `git config core.hooksPath hooks`. */
 const HOOK_INSTALLER = /husky|lefthook|git-?hooks|hooksPath|pre-commit|install[-_:]?hooks|hooks[-_:]?install|is-ci/i;
+
+/** Splits `husky && tsc; cp a b` into its commands. */
+const COMMAND_SEPARATOR = /&&|;/;
+/** Quotes, subshells and compound commands, as in `if [ -d .git ]; then husky; fi`. */
+const COMPLEX_SYNTAX = /["'`(]|\b(?:then|do)\b/;
+/** Matches `npm run build` and `yarn build`, but not `npm run build:docs`. */
+const RUNS_BUILD = /\b(?:run|yarn|pnpm) build(?![\w:-])/;
 
 const USUAL_OUTPUTS = ["dist", "build", "lib", "out"];
 
@@ -46,10 +60,8 @@ const stringsIn = (value: unknown, depth = 6): string[] => {
 function outputsOf({ directory, manifest }: Package, tracked: ReadonlySet<string>): string[] {
   const entries = stringsIn(["main", "module", "types", "bin", "exports"].map((field) => manifest[field]));
   const outputs = entries.flatMap((entry) => {
-    const path = join(directory, entry.includes("*") ? dirname(`${entry.split("*")[0]}_`) : entry, ".").replace(
-      /\/$/,
-      "",
-    );
+    const withoutWildcard = entry.includes("*") ? dirname(`${entry.split("*")[0]}_`) : entry;
+    const path = withoutFinalSlash(join(directory, withoutWildcard));
     if (path.startsWith("..") || path.includes("node_modules") || tracked.has(`${path}.js`)) return [];
     const output = upwards(path).findLast((above) => !tracked.has(above));
     return output === undefined ? [] : output === path ? [output, `${output}/`] : `${output}/`;
@@ -78,7 +90,10 @@ async function refreshCopies(site: Site, project: NodeProject): Promise<void> {
   for (const { source, installed } of installedCopies(site, project)) {
     const names = new Set([source, installed].flatMap((directory) => tryListFolder(directory)));
     const paths = [...names].filter((name) => !["node_modules", ".git"].includes(name));
-    await runScript(site, 'cd "$1"; shift; rm -rf -- "$@"', [installed, ...paths]);
+    await removePaths(
+      site,
+      paths.map((name) => join(installed, name)),
+    );
     await copy(site, { from: source, to: installed, paths });
   }
 }
@@ -89,10 +104,9 @@ function scriptCommand(site: Site, project: NodeProject, { directory, manifest }
   if (!script) return [];
   if (name === "build" || !HOOK_INSTALLER.test(script)) return [[...project.command, "run", name]];
   // A script with other operators cannot be split safely, so its installers are only switched off.
-  const rest = script.split(/&&|;/).filter((part) => !HOOK_INSTALLER.test(part));
+  const rest = script.split(COMMAND_SEPARATOR).filter((part) => !HOOK_INSTALLER.test(part));
   if (rest.every((part) => part.trim() === "")) return [];
-  if (/["'`(]|\b(?:then|do)\b/.test(script))
-    return script.startsWith("node -e ") ? [] : [[...project.command, "run", name]];
+  if (COMPLEX_SYNTAX.test(script)) return script.startsWith("node -e ") ? [] : [[...project.command, "run", name]];
   const programs = upwards(directory).map((above) => join(site.path, above, "node_modules/.bin"));
   return [["sh", "-c", `PATH="$0:$PATH"; ${rest.filter((part) => part.trim()).join("&&")}`, programs.join(":")]];
 }
@@ -123,7 +137,7 @@ async function buildProject(site: Site, project: NodeProject): Promise<ExecResul
       !hasBuild && !("prepare" in manifest.scripts) && "build" in (packages.at(-1)?.manifest.scripts ?? {});
     needsRootBuild ||= outputs.length > 0 && isBuiltByRoot;
     const needsBuild = outputs.length > 0 || (needsRootBuild && directory === project.root);
-    const preparesByBuilding = /\b(?:run|yarn|pnpm) build(?![\w:-])/.test(manifest.scripts["prepare"] ?? "");
+    const preparesByBuilding = RUNS_BUILD.test(manifest.scripts["prepare"] ?? "");
     const scripts = ["postinstall", "prepare", ...(needsBuild && !preparesByBuilding ? ["build"] : [])];
     for (const command of scripts.flatMap((name) => scriptCommand(site, project, each, name)))
       commands.push({ cwd: join(site.path, directory), command });

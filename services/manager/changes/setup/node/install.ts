@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { parseJson } from "../../../../../shared/core/contract/json.ts";
+import { shellScript } from "../../../../../shared/core/scripts.ts";
 import { buildNode, findNodeLeaks } from "./build.ts";
 import {
   MAX_LOCKFILE_BYTES,
@@ -23,15 +24,25 @@ import {
   readManifest,
   withoutHookInstallers,
 } from "../../../../../shared/changes/setup/node-project.ts";
-import { DECLARE_SETUP, ignoreDirectories, once, requireSuccess, runScript, tryCopy } from "../run.ts";
+import { DECLARE_SETUP, changeFiles, ignoreDirectories, once, removePaths, requireSuccess, tryCopy } from "../run.ts";
 import type { Ecosystem, Setup, Site, Variables } from "../../../../../shared/changes/setup/site.ts";
 
+/** The files that decide what is installed, such as `package.json`, `yarn.lock`, `.npmrc` and `ms.patch`. */
 const NODE_FILES =
   /^(?:package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-(?:lock|workspace)\.yaml|yarn\.lock|bun\.lockb?|\.npmrc|\.yarnrc(?:\.yml)?|\.pnpmfile\.cjs|.+\.patch)$/;
 
+/** A patch to a dependency, such as `patches/ms+2.1.3.patch`. */
+const PATCH_FILE = /(?:^|\/)patches\/.*\.patch$/;
+/** The address in a line of Yarn 1's lockfile, such as `  resolved "https://example.com/ms-2.1.3.tgz"`. */
+const YARN_RESOLVED = /(?<=^ {2}resolved ")[^"\n]+/gm;
+/** How npm, pnpm and Yarn refuse a lockfile that no longer matches `package.json`, as in `npm error code EUSAGE`. */
+const OUTDATED_LOCKFILE = /EUSAGE|OUTDATED_LOCKFILE|lockfile needs to be updated/;
+
 const MODULES = {
   replaces: true,
+  /** Caches, such as `node_modules/.vite`. */
   skip: String.raw`(?:^|/)node_modules/\.(?:cache|vite|vite-temp|vitest|tmp)$`,
+  /** Files that hold absolute paths, such as `node_modules/.bin/jest` and `node_modules/.modules.yaml`. */
   rewrite: String.raw`(?:^|/)node_modules/(?:\.bin/[^/]+|\.modules\.yaml|\.pnpm-workspace-state[^/]*|\.package-map\.json)$`,
 };
 
@@ -68,7 +79,7 @@ function isCheckoutCurrent(site: Site, { root, packages }: NodeProject): boolean
   });
   const modules = join(site.repository, root, "node_modules");
   if (!hasDependencies || !existsSync(modules)) return false;
-  const patches = site.tracked.filter((path) => /(?:^|\/)patches\/.*\.patch$/.test(path));
+  const patches = site.tracked.filter((path) => PATCH_FILE.test(path));
   if (digestFiles(site.path, patches) !== digestFiles(site.repository, patches)) return false;
 
   const wanted = (name: string): string => readText(site.path, join(root, name), MAX_LOCKFILE_BYTES);
@@ -80,10 +91,7 @@ function isCheckoutCurrent(site: Site, { root, packages }: NodeProject): boolean
   if (pnpm !== "" && pnpm.split("\n---\n").at(-1)?.trim() === installed(".pnpm/lock.yaml").trim()) return true;
   const resolved = YarnIntegrity.safeParse(parseJson(installed(".yarn-integrity"))).data?.lockfileEntries;
   if (yarn !== "" && resolved !== undefined)
-    return isDeepStrictEqual(
-      new Set(Object.values(resolved).filter(Boolean)),
-      new Set(yarn.match(/(?<=^ {2}resolved ")[^"\n]+/gm)),
-    );
+    return isDeepStrictEqual(new Set(Object.values(resolved).filter(Boolean)), new Set(yarn.match(YARN_RESOLVED)));
   const [locked, actual] = [npmEntries(npm), npmEntries(installed(".package-lock.json"))];
   if (npm === "" || actual.size === 0) return false;
   const isComplete = [...locked].every(([path, { version, integrity, resolved, optional }]) => {
@@ -94,7 +102,7 @@ function isCheckoutCurrent(site: Site, { root, packages }: NodeProject): boolean
       (integrity ? (found.integrity ?? integrity) === integrity : found.resolved === resolved || !resolved)
     );
   });
-  return isComplete && (/"lockfileVersion": 1,/.test(npm) || [...actual.keys()].every((path) => locked.has(path)));
+  return isComplete && (npm.includes('"lockfileVersion": 1,') || [...actual.keys()].every((path) => locked.has(path)));
 }
 
 /** Returns the arguments of an installation that follows the lockfile, and of one for a lockfile that is out of date. */
@@ -148,7 +156,7 @@ async function install(site: Site, project: NodeProject): Promise<string> {
   const options = { cwd: join(site.path, project.root), variables: { ...withoutHookInstallers(site), CI: "true" } };
   let args = frozen ?? loose;
   let result = await site.run([...project.command, ...args, ...cache], options);
-  if (!result.ok && /EUSAGE|OUTDATED_LOCKFILE|lockfile needs to be updated/.test(result.stdout + result.stderr)) {
+  if (!result.ok && OUTDATED_LOCKFILE.test(result.stdout + result.stderr)) {
     args = loose;
     result = await site.run([...project.command, ...args, ...cache], options);
   }
@@ -166,7 +174,7 @@ async function provideModules(site: Site, project: NodeProject, paths: string[],
   const isCopyable = !isBerry(site, project);
   const copyFrom = async (from: string): Promise<boolean> =>
     (await tryCopy(site, { ...MODULES, from, to: site.path, paths })).ok;
-  const clear = (): Promise<void> => runScript(site, 'rm -rf -- "$@"', paths);
+  const clear = (): Promise<void> => removePaths(site, paths);
   if (paths.some((path) => existsSync(join(site.path, path)))) await clear();
   if (isCopyable && isCheckoutCurrent(site, project) && (await copyFrom(site.repository)))
     return "Copied node_modules from your checkout";
@@ -215,9 +223,8 @@ async function installNode(site: Site): Promise<Setup> {
 async function seedCaches(site: Site, hasBerry: boolean): Promise<string[]> {
   const corepack =
     site.shell["COREPACK_HOME"] || join(userDirectory(site, "XDG_CACHE_HOME", ".cache"), "node/corepack");
-  const script = `for d in "$1"/v1/*/*; do [ -d "$d" ] || continue; to="$2/v1/$(basename "\${d%/*}")"
-    mkdir -p "$to"; ln -sf "$d" "$to/"; done; cp "$1/lastKnownGood.json" "$2/" || true`;
-  if (existsSync(corepack)) await runScript(site, script, [corepack, join(site.scratch, "corepack")]);
+  const script = "services/manager/changes/setup/node/scripts/link-corepack.sh";
+  if (existsSync(corepack)) await changeFiles(site, shellScript(script, corepack, join(site.scratch, "corepack")));
   const data = site.shell["XDG_DATA_HOME"];
   const from =
     site.shell["YARN_GLOBAL_FOLDER"] || (data ? join(data, "yarn/berry") : userDirectory(site, "", ".yarn/berry"));

@@ -1,0 +1,22 @@
+/** Runs the programs in `scripts` that inspect and extend a Python environment. */
+import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
+import type { RunOptions, Site } from "../../../../../shared/changes/setup/site.ts";
+import { parseJson } from "../../../../../shared/core/contract/json.ts";
+import { readScript } from "../../../../../shared/core/scripts.ts";
+
+type Script = "create-overlay" | "has-pytest" | "list-missing" | "locate-modules" | "put-source-first";
+
+/** The script gets `settings` as JSON in its first argument. */
+export function runPython(
+  site: Site,
+  python: string,
+  script: Script,
+  settings: object,
+  options?: RunOptions,
+): Promise<ExecResult> {
+  const program = readScript(`services/manager/changes/setup/python/scripts/${script}.py`);
+  return site.run([python, "-B", "-c", program, JSON.stringify(settings)], options);
+}
+
+/** Parses a script's last line, and so ignores what a `sitecustomize` module printed first. */
+export const resultOf = ({ stdout }: ExecResult): unknown => parseJson(stdout.trimEnd().split("\n").at(-1) ?? "");
