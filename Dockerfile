@@ -28,6 +28,7 @@ COPY cli ./cli
 COPY console/server ./console/server
 COPY --from=web /app/console/assets ./console/assets
 COPY exports ./exports
+COPY workflows ./workflows
 COPY examples/workflows ./examples/workflows
 # Make the files readable regardless of the checkout's umask.
 RUN chmod -R a+rX /app && install -d -o node -g node /app/.compiled

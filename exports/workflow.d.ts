@@ -186,6 +186,16 @@ declare namespace Cotal {
 
   type Verdict = { readonly approved: boolean; readonly feedback: string };
 
+  type PullRequestOptions = {
+    title?: string;
+    summary?: string;
+    review?: Verdict;
+    /** The issue that a merge closes. */
+    issue?: { number: number; title?: string; url?: string };
+    /** If the worktree's pull request has been merged or closed, does not open another. */
+    updateOnly?: boolean;
+  };
+
   type LandResult = {
     readonly landed: boolean;
     readonly commit?: string;
@@ -205,6 +215,10 @@ declare namespace Cotal {
     readonly checked?: boolean;
     /** How `check` ended after the rebase, if `checked`: "passed" or "unconfirmed". */
     readonly tests?: CheckStatus;
+    /** The Git hook that caused "check-failed". */
+    readonly hook?: string;
+    /** Present if nothing was pushed, because the pull request has been merged or closed. */
+    readonly ended?: true;
   };
 }
 
@@ -253,13 +267,7 @@ declare const cotal: {
       sign?: false;
       via?: "pr";
       author?: { name: string; email: string };
-      pullRequest?: {
-        title?: string;
-        summary?: string;
-        review?: { approved: boolean; feedback: string };
-        issue?: { number: number; title?: string; url?: string };
-        updateOnly?: boolean;
-      };
+      pullRequest?: Cotal.PullRequestOptions;
     },
   ): Promise<Cotal.LandResult>;
   /** Runs this program, or `source`, as a child run with the given input, and returns its output. */

@@ -19,7 +19,9 @@ const dir = resolve(values.out ?? join(ROOT, "dist"));
 if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
 copyScripts(dir);
-cpSync(join(ROOT, "examples", "workflows"), join(dir, "examples", "workflows"), { recursive: true });
+// Workflows ship as source, because the workflow host interprets them.
+for (const path of ["workflows", "shared/core/contract/shorten.ts", "examples/workflows/review.js"])
+  cpSync(join(ROOT, path), join(dir, path), { recursive: true, filter: (file) => !file.endsWith("tsconfig.json") });
 for (const endpoint of new Set(BUILTIN_CLUSTERS.map((cluster) => cluster.endpoint))) {
   const file = join(dir, publicationFile(endpoint));
   mkdirSync(dirname(file), { recursive: true });
@@ -35,8 +37,9 @@ if (values["js-only"] !== true) {
 
 function emitDeclarations(): void {
   const tsc = join(ROOT, "node_modules", "typescript", "bin", "tsc");
-  const config = join(ROOT, "tsconfig.declarations.json");
-  execFileSync(process.execPath, [tsc, "-p", config, "--outDir", join(dir, "types")], { stdio: "inherit" });
+  const options = ["--noEmit", "false", "--declaration", "--emitDeclarationOnly", "--outDir", join(dir, "types")];
+  for (const config of ["tsconfig.declarations.json", "workflows/tsconfig.json"])
+    execFileSync(process.execPath, [tsc, "-p", join(ROOT, config), ...options], { stdio: "inherit" });
   // A doc comment names a manual page by its path in the package. An editor needs a link relative to the file.
   for (const file of globSync(join(dir, "types", "**", "*.d.ts"))) {
     const root = relative(dirname(file), dirname(dir));

@@ -16,6 +16,7 @@ type Outcome = { readonly ok: boolean; readonly note?: string | undefined; reado
 
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   types: ["tsc", "--noEmit", "-p", "tsconfig.source.json"],
+  "workflow types": ["tsc", "-p", "workflows"],
   "web types": ["tsc", "-p", "console/web"],
   lint: ["oxlint", "--deny-warnings"],
   format: ["oxfmt", "--check"],

@@ -5,7 +5,8 @@
  * 1. A folder imports only those before it in `ORDER`. A daemon imports no other daemon.
  * 2. A feature's `contract`, `rows` and `permissions` do no I/O: they import only each other and `PURE_PACKAGES`.
  * 3. A feature's `client` imports no feature's `server`, directly or through other files.
- * 4. The CLI imports nothing from the manager. What both need is in `shared/agents`.
+ * 4. The CLI imports nothing from the manager. What both need is in `shared/agents` and `shared/changes`.
+ * 5. The programs in `workflows` are interpreted, so they import only each other, and nothing else imports them.
  */
 import { type Import, importsOf, isProductSource, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -34,6 +35,7 @@ const ORDER = [
   "launcher",
   "cli",
   "console",
+  "workflows",
 ];
 
 /** A feature's client takes the session, and its permissions belong to a profile. Only the types may be imported. */
@@ -75,6 +77,9 @@ const LANGUAGE_PACKAGES: Packages = {
   "node:crypto": ["hash"],
 };
 
+/** What the built-in workflows may import besides each other. It is written in what the workflow language accepts. */
+const FOR_WORKFLOWS = new Set(["cotal/workflows/do", "shared/core/contract/shorten.ts"]);
+
 const folderOf = (file: string): string => /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
 const rankOf = (file: string): number => ORDER.indexOf(file.startsWith("services/") ? "services" : folderOf(file));
 /** The file or folder directly under a feature, such as `client` for both `client.ts` and `client/inbox.ts`. */
@@ -105,6 +110,10 @@ export function checkLayers(tree: Tree): Finding {
 function checkImport(file: string, { specifier, names, isType }: Import): string | undefined {
   if (specifier === undefined) return "a computed import path cannot be checked";
   const target = resolveImport(file, specifier);
+  if (folderOf(file) === "workflows") {
+    const isAllowed = target?.startsWith("workflows/") === true || FOR_WORKFLOWS.has(target ?? specifier);
+    return isAllowed ? undefined : `is a workflow, so it may not import ${target ?? specifier}`;
+  }
   const isLanguage = file.startsWith(LANGUAGE);
   if (target === undefined) {
     if (isLanguage) return checkPackage(LANGUAGE_PACKAGES, specifier, names);

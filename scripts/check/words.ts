@@ -14,7 +14,7 @@ const WORDS: readonly Word[] = [
   { what: "a package registry", pattern: /\/\/registry\.|\bregistry\.(?:npmjs|yarnpkg|npmmirror)\.|_authToken/ },
 ];
 
-const SHIPPED = /^(?:shared|services|launcher|cli|console)\//;
+const SHIPPED = /^(?:shared|services|launcher|cli|console|workflows)\//;
 
 /**
  * Released names must stay, so a word is allowed in quotes, as a field (`plane:`, `.plane`), and inside a name such as

@@ -5,9 +5,8 @@
  * An interpreter is given a script's text instead of its path. So the script also runs where Cotal's installation cannot
  * be read: in a sandbox, as another user, or in a container.
  */
-import { dirname, join } from "node:path";
-import { ErrorCode, notExecuted } from "./contract/errors.ts";
-import { readIfThere } from "./files.ts";
+import { readFileSync } from "node:fs";
+import { shippedFile } from "./shipped-files.ts";
 
 /** A script's path from the root of the repository, such as `services/manager/changes/setup/scripts/overlay.py`. */
 export type ScriptPath = `${string}/scripts/${string}`;
@@ -16,19 +15,9 @@ const loaded = new Map<ScriptPath, string>();
 
 /** Returns a script's text, for an option such as `python -c` or `node -e`. */
 export function readScript(path: ScriptPath): string {
-  const text = loaded.get(path) ?? findScript(path);
+  const text = loaded.get(path) ?? readFileSync(shippedFile(path), "utf8");
   loaded.set(path, text);
   return text;
-}
-
-/** Searches upwards, because the bundler may place this module at any depth below the root. */
-function findScript(path: ScriptPath): string {
-  for (let root = import.meta.dirname; ; root = dirname(root)) {
-    const text = readIfThere(join(root, path));
-    if (text !== undefined) return text;
-    if (root === dirname(root))
-      throw notExecuted(ErrorCode.Internal, `the script ${path} is missing`, "reinstall Cotal");
-  }
 }
 
 /** Returns the command that runs a shell script with `args` as `$1`, `$2` and so on. */

@@ -30,7 +30,7 @@ test("check reports each file, and fails if any has errors", async () => {
   expect(code).toBe(1);
   expect(out).toContain(`${bad}:2:1: error L2013`);
   expect(out).toContain("bad.js has 2 errors.");
-  expect(out.match(/ is valid\./g)).toHaveLength(5);
+  expect(out.match(/ is valid\./g)).toHaveLength(3);
 });
 
 test("check counts warnings, and applies the standard language on request", async () => {

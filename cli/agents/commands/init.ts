@@ -63,7 +63,7 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
     [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
     [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "review", REVIEWER),
     "review.js": readFileSync(assetPath("examples/workflows/review.js"), "utf8"),
-    "do.js": readFileSync(assetPath("examples/workflows/do.js"), "utf8"),
+    "do.js": readFileSync(assetPath("workflows/templates/do.js"), "utf8"),
   };
   const created: string[] = [];
   const kept: string[] = [];

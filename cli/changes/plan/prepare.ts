@@ -1,12 +1,13 @@
 /** Prepares the run of a plan, for `cotal do --plan` and the console. */
-import { assetPath } from "../../../launcher/program-path.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
+import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { PLAN_WORKFLOW, type PlanTask } from "../../../shared/changes/contract/plan.ts";
 import { isLocal } from "../../agents/team-personas.ts";
 import { checkAgents, installAgent } from "../task/agents.ts";
-import { type Chosen, readsField } from "../task/earlier.ts";
+import type { Chosen } from "../task/earlier.ts";
 import { prepareTask } from "../task/prepare.ts";
 import type { Context, TaskOptions } from "../task/task.ts";
 
@@ -33,16 +34,9 @@ export async function preparePlan(
     throw badRequest("a plan cannot have attached files", "commit them, and name them in the goal");
   if (Buffer.byteLength(JSON.stringify(tasks)) > MAX_BYTES)
     throw badRequest("the plan has more than 150 kB", "split it, or put details in a committed file");
-  const prepared = await prepareTask(context, goal, options);
+  const prepared = await prepareTask(context, goal, { ...options, isPartOfPlan: true });
   if (prepared === undefined) return undefined;
   const { source: taskSource, input: shared, budget } = prepared.args;
-  if (!readsField(taskSource, "partOfPlan")) {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      "the project's do.js cannot run the tasks of a plan: it does not read the input's field partOfPlan",
-      "delete it to use the built-in workflow, or move it away, run cotal init and copy your edits to the new one",
-    );
-  }
   const {
     task,
     commitMessage: _message,
@@ -60,9 +54,15 @@ export async function preparePlan(
   await checkAgents(place, { planner: planner.persona }, out);
   const commitPrefix = taskInput["coderName"] === "scripted" ? "[scripted] " : "";
   const input = { task, tasks, planner: planner.persona, jobs, approve, pr, commitPrefix, taskInput, taskSource };
+  if (Buffer.byteLength(JSON.stringify(input)) > LIMITS.valueBytes) {
+    throw badRequest(
+      `the plan and the workflow of its tasks together have more than ${LIMITS.valueBytes / 1024} KiB`,
+      "split the plan, or put details in a committed file",
+    );
+  }
   return {
     ...prepared,
-    args: { ...readWorkflow(assetPath(`examples/workflows/${PLAN_WORKFLOW}`)), input, budget },
+    args: { source: readWorkflow(shippedFile("workflows/do-plan.ts")).source, name: PLAN_WORKFLOW, input, budget },
     plan: [
       ...(tasks === null ? [["planner", planner.label]] : []),
       ...prepared.plan,

@@ -1,7 +1,6 @@
 /** `cotal do --continue`: finds an earlier task, and what a follow-up takes over from it. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { tokenizer } from "acorn";
 import { z } from "zod";
 import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
@@ -14,7 +13,6 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
-import { mainSource, unpack } from "../../../shared/workflows/language/syntax/bundle.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
@@ -59,15 +57,6 @@ type Task = { readonly run: Run; readonly input: Input };
 const STOP_WAIT = { attempts: 120, pauseMs: 500 };
 
 const refusal = (message: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, message, next);
-
-/** Comments and longer strings do not count: the released `do.js` has the word in one. */
-export const readsEarlier = (bundle: string): boolean => readsField(bundle, "earlier");
-
-export function readsField(bundle: string, name: string): boolean {
-  return [mainSource(bundle), ...Array.from(unpack(bundle).values(), ({ source }) => source)].some((source) =>
-    [...tokenizer(source, { ecmaVersion: "latest" })].some((token) => "value" in token && token.value === name),
-  );
-}
 
 /** Without `runId`, follows up on the caller's latest task in the project. */
 export async function followUp(

@@ -1,21 +1,18 @@
 /** Prepares the run of a task, for `cotal do`, its triggers and the console: its workflow, agents and tests. */
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { assetPath } from "../../../launcher/program-path.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { readTextFile } from "../../../shared/core/text-file.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { isLocal } from "../../agents/team-personas.ts";
 import { signedInAuthor } from "../../identity/sign-in.ts";
-import { loadProgram } from "../../workflows/run/program-file.ts";
 import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
 import { requireBranch, warnOfCheckout } from "./checkout.ts";
 import { checkDestination } from "./destination.ts";
-import { type Chosen, followUp, readsEarlier, readsField } from "./earlier.ts";
+import { type Chosen, followUp } from "./earlier.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
+import { chooseWorkflow } from "./workflow.ts";
+import { FEATURES, requireFeature } from "./workflow-features.ts";
 import { chooseTestCommand } from "../setup/test-command.ts";
 
 type PreparedTask = {
@@ -38,30 +35,16 @@ export async function prepareTask(
   const { target, session, project, out } = context;
   const local = isLocal(target) ? project : undefined;
   const branch = local === undefined ? undefined : requireBranch(local);
-  const own = join(local ?? ".", WORKFLOW);
-  const file = existsSync(own) ? own : assetPath(`examples/workflows/${WORKFLOW}`);
-  // The workflow host checks the program too. Only the user's own copy can have errors to show here.
-  const workflow = file === own ? loadProgram(file, out) : { source: readTextFile(file) };
+  const workflow = chooseWorkflow(local ?? ".", out);
   if (workflow === undefined) return undefined;
   const { named, count } = parseAttempts(given);
   const { files = [] } = given;
-  const requireField = (field: string, action: string): void => {
-    if (readsField(workflow.source, field)) return;
-    const next =
-      "delete it to use the built-in workflow, or move it away, run cotal init and copy your edits to the new one";
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `${file} cannot ${action}: it does not read the input's field ${field}`,
-      next,
-    );
-  };
-  if (follows !== undefined) requireField("earlier", "continue a task");
-  if (count > 1) requireField("coders", "make several attempts");
-  if (files.length > 0) requireField("attachedFiles", "attach files");
-  if (!readsEarlier(workflow.source))
-    out.note(`${file} may be from an earlier release, and so lack evidence and squashing. Delete it to get them.`);
+  if (follows !== undefined) requireFeature(workflow, FEATURES.continue);
+  if (count > 1) requireFeature(workflow, FEATURES.attempts);
+  if (files.length > 0) requireFeature(workflow, FEATURES.attach);
+  if (given.isPartOfPlan === true) requireFeature(workflow, FEATURES.plan);
   const { options = given, earlier, issue } = follows === undefined ? {} : await followUp(context, follows.run, given);
-  if (options.follow === true) requireField("follow", "follow a pull request");
+  if (options.follow === true) requireFeature(workflow, FEATURES.follow);
 
   const chosen = await chooseAgents(
     { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
@@ -142,7 +125,7 @@ export async function prepareTask(
     // Options that the earlier task supplied.
     ...(permissions === given.permissions ? [] : [["permissions", String(permissions)]]),
     ...(destination === undefined ? [] : [["result", destination]]),
-    ...(file === own ? [["workflow", own]] : []),
+    ...(workflow.file === undefined ? [] : [["workflow", workflow.file]]),
   ];
   const lacksSandbox = local !== undefined && process.platform === "linux" && !coder.isSandboxed;
   return { args, plan, branch, lacksSandbox };

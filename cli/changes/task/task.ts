@@ -14,6 +14,7 @@ export type TaskOptions = AgentOptions &
     readonly follow?: boolean;
     readonly attempts?: number | undefined;
     readonly files?: readonly UploadedFile[] | undefined;
+    readonly isPartOfPlan?: boolean;
   };
 /** `project` is where the space's agents work, if that is known. */
 export type Context = {

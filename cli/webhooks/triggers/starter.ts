@@ -18,6 +18,7 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { listIfThere, readIfThere } from "../../../shared/core/files.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
+import { withCurrentBuiltIn } from "../../changes/task/workflow.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { shareConnections } from "./connections.ts";
 import { type Delivery, type Refusal, inputOf } from "./delivery.ts";
@@ -54,6 +55,18 @@ const PENDING: Answer = {
   retryAfter: 30,
 };
 
+/** Starts a task with this version's built-in workflow, and any other trigger with the program that it stores. */
+async function withProgramOf<T>({ isTask, start }: Trigger, startRun: (source: string) => Promise<T>): Promise<T> {
+  const current = isTask ? withCurrentBuiltIn(start.source) : start.source;
+  try {
+    return await startRun(current);
+  } catch (thrown) {
+    // The first delivery of this event may have started its run before the upgrade.
+    if (current !== start.source && isCode(thrown, ErrorCode.Conflict)) return startRun(start.source);
+    throw thrown;
+  }
+}
+
 export function createStarter(target: Target): (trigger: Trigger, delivery: Delivery) => Promise<Answer> {
   const withRuns = shareConnections(target);
   const repeats = new LRUCache<string, Answer>({ max: 10_000, ttl: 60_000 });
@@ -80,10 +93,10 @@ export function createStarter(target: Target): (trigger: Trigger, delivery: Deli
       const message = `the trigger has started its ${trigger.runsPerHour} runs of this hour`;
       return { status: 429, result: "rate-limited", message, retryAfter, cause: message };
     }
-    const args = { ...trigger.start, input: inputOf(trigger, delivery), key };
-    const { runId, created } = await (isNew && issue !== undefined
-      ? startForIssue(runs, issue, args)
-      : runs.start(args));
+    const { runId, created } = await withProgramOf(trigger, (source) => {
+      const args = { ...trigger.start, source, input: inputOf(trigger, delivery), key };
+      return isNew && issue !== undefined ? startForIssue(runs, issue, args) : runs.start(args);
+    });
     const duplicate = { status: 200, result: "duplicate", message: "this delivery has already started a run", runId };
     repeats.set(key, duplicate);
     if (!created) return duplicate;

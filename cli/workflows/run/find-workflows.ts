@@ -3,6 +3,7 @@ import { statSync } from "node:fs";
 import { join, posix } from "node:path";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { listIfThere, tryReadFile } from "../../../shared/core/files.ts";
+import { BUILT_IN_IMPORT } from "../../../shared/workflows/client/built-in.ts";
 import { LIMITS } from "../../../shared/workflows/language/index.ts";
 
 /** `file` is relative to the project. `summary` is the first sentence of its opening comment, or empty. */
@@ -11,8 +12,11 @@ export type WorkflowFile = { readonly file: string; readonly summary: string };
 const FOLDERS = [".", "workflows", ".cotal/workflows"];
 const STEP =
   /\bcotal\.(?:input|output|call|post|exec|diff|land|child)\b|\bawait (?:spawn|participant|checkpoint|sleep|wait|waitUntil|parallel|fanOut|race)\(/;
-/** A workflow's main file exports nothing, and imports no package. */
-const OTHER_PROGRAM = /^export (?!type |\{\s*\})|^import (?!type ).*["'][^."'][^"']*["'];?\s*$|\brequire\(/m;
+/** The line `await doTask({` of the `do.js` that `cotal init` writes. */
+const CALLS_BUILT_IN = /^await doTask\(/m;
+/** A workflow's main file exports at most its version, and imports no package. */
+const OTHER_PROGRAM =
+  /^export (?!type |const doVersion\b|\{\s*\})|^import (?!type ).*["'][^."'][^"']*["'];?\s*$|\brequire\(/m;
 const MAX_SUMMARY_LENGTH = 200;
 
 export function findWorkflows(project: string): WorkflowFile[] {
@@ -22,8 +26,13 @@ export function findWorkflows(project: string): WorkflowFile[] {
   return files.toSorted().flatMap((file) => {
     const stats = statSync(join(project, file), { throwIfNoEntry: false });
     const text = stats?.isFile() === true && stats.size <= LIMITS.sourceBytes ? tryReadFile(join(project, file)) : "";
-    return text !== undefined && STEP.test(text) && !OTHER_PROGRAM.test(text) ? { file, summary: summaryOf(text) } : [];
+    return text !== undefined && isWorkflow(text) ? { file, summary: summaryOf(text) } : [];
   });
+}
+
+function isWorkflow(text: string): boolean {
+  if (CALLS_BUILT_IN.test(text) && text.includes(BUILT_IN_IMPORT)) return true;
+  return STEP.test(text) && !OTHER_PROGRAM.test(text);
 }
 
 function summaryOf(text: string): string {

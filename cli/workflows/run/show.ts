@@ -1,4 +1,5 @@
 /** `cotal run list` and `show`: list workflow runs, and print one run's timeline and result. */
+import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
@@ -150,7 +151,7 @@ function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKey
       .padEnd(BAR_WIDTH, "·");
     const label = withKeys ? oneLine(step.key) : stepLabel(step);
     return [
-      String(step.line ?? ""),
+      placeOf(step),
       label,
       stepState(out, step),
       bar,
@@ -169,4 +170,10 @@ function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKey
   for (const { text } of run.log) out.item({ kind: "log", text }, `log: ${indented(text, 5)}`);
   if (rows.length > 0) out.lines("");
   if (run.usage !== undefined) out.lines(...usageTable(run.usage), "");
+}
+
+/** A step in an imported file has that file's name before its line. */
+function placeOf({ file, line }: RunStep): string {
+  if (line === undefined) return "";
+  return file === undefined ? String(line) : `${oneLine(basename(file))}:${line}`;
 }

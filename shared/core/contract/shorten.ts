@@ -4,6 +4,8 @@
  * Lengths are in UTF-16 code units, like `String.length`. An emoji takes two, and `String.slice` can keep only one of
  * them, which canonical JSON and the workflow journal reject. These functions leave such a character out, and replace
  * any half that was already in the text with U+FFFD, so their result is always valid Unicode.
+ *
+ * The built-in workflows import this file, so it may use only what the workflow language has.
  */
 
 /** Returns at most the first `maxLength` units of `text`. If that is not all of it, `mark` is added after them. */

@@ -5,6 +5,7 @@ import { readTextFile } from "../../core/text-file.ts";
 import { LIMITS } from "../language/limits.ts";
 import { importedPath, pack, unpack } from "../language/syntax/bundle.ts";
 import { importsOf } from "../language/syntax/modules.ts";
+import { STORED_IMPORT, builtInFiles, redirectBuiltInImports } from "./built-in.ts";
 
 /** Other files are never read, so that a mistaken import cannot store a file such as `.env` with a run. */
 const IMPORTABLE = /\.(?:m?[jt]s|json)$/;
@@ -29,21 +30,27 @@ function isFile(path: string): boolean {
 
 /**
  * Returns the `source` and `name` for `Runs.start`, `setSchedule`, `migrate` or `fork`. The source includes the files
- * that the workflow imports by relative paths, so later changes to them do not affect a run. An import that cannot be
- * found is reported when the source is used.
+ * that the workflow imports by relative paths or from "cotal/workflows/do", so later changes to them do not affect a
+ * run. An import that cannot be found is reported when the source is used.
  * @example
  * const { runId } = await runsOf(session).start({ ...readWorkflow("review.js"), input: { task: "Add a test" } });
  */
 export function readWorkflow(path: string): { readonly source: string; readonly name: string } {
-  const main = readTextFile(path);
+  const text = readTextFile(path);
   const name = basename(path);
   // A pipe has no directory, and the stored source of a run already includes its imports.
-  if (!isFile(path) || unpack(main).size > 0) return { source: main, name };
+  if (!isFile(path) || unpack(text).size > 0) return { source: text, name };
+  const main = redirectBuiltInImports(text);
   const mainPath = realpathSync(path);
   const files = new Map<string, File>([[mainPath, { file: "", aliases: [], source: main }]]);
+  const importersOfBuiltIn: string[] = [];
   let size = main.length;
   for (const [importer, { file, source }] of files) {
     for (const specifier of file.endsWith(".json") ? [] : importsOf(source)) {
+      if (specifier === STORED_IMPORT) {
+        importersOfBuiltIn.push(file);
+        continue;
+      }
       // Past the limit, the compiler refuses the source.
       const found = size > LIMITS.sourceBytes ? undefined : findFile(resolve(dirname(importer), specifier));
       if (found === undefined) continue;
@@ -53,7 +60,7 @@ export function readWorkflow(path: string): { readonly source: string; readonly 
         imported = {
           file: relative(dirname(mainPath), real).replaceAll(sep, "/"),
           aliases: [],
-          source: readTextFile(real),
+          source: redirectBuiltInImports(readTextFile(real)),
         };
         files.set(real, imported);
         size += imported.source.length;
@@ -66,5 +73,6 @@ export function readWorkflow(path: string): { readonly source: string; readonly 
   const sections = [...files.values()].flatMap((each) =>
     each.file !== "" ? [each] : each.aliases.length > 0 ? [{ ...each, source: "" }] : [],
   );
-  return { source: pack(main, sections), name };
+  const builtIn = importersOfBuiltIn.length > 0 ? builtInFiles(importersOfBuiltIn) : [];
+  return { source: pack(main, [...sections, ...builtIn]), name };
 }

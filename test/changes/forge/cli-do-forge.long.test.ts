@@ -9,7 +9,7 @@ import { createLocalSpace } from "../../support/spaces/local-space.ts";
 import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 
 const PATIENCE = { timeout: 90_000, interval: 500 };
-const DO = join(import.meta.dirname, "../../../examples/workflows/do.js");
+const DO = join(import.meta.dirname, "../../../workflows/templates/do.js");
 
 test(
   "a task is followed to its merge, and an issue learns of a cancellation and a failure",

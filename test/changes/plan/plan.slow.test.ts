@@ -1,5 +1,5 @@
 /** `cotal do --plan` on a real space. unit/plan.test.ts has the scheduling rules. */
-import { copyFileSync, readFileSync, rmSync } from "node:fs";
+import { writeFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
@@ -9,6 +9,7 @@ import { programFile } from "../../support/programs/programs.ts";
 import { git, writeFiles } from "../../support/changes/repository.ts";
 import { startTerminal } from "../../support/programs/terminal.ts";
 import { scriptedTask, startPlanProject } from "../support/plans.ts";
+import { editedDo } from "../support/released-workflows.ts";
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 120_000 });
 
@@ -73,11 +74,11 @@ test("an integration branch lands only once approved, and a coder that changes n
   expect(readFileSync(join(cwd, "late.txt"), "utf8")).toBe("free\n");
 });
 
-test("a cycle and a released do.js are refused, even with --detach", async () => {
+test("a cycle and an edited do.js of 0.3.0 are refused, even with --detach", async () => {
   await expect(project.start([scriptedTask("a", ["b"]), scriptedTask("b", ["a"])])).rejects.toThrow(
     "cycle: a after b after a",
   );
-  copyFileSync(join(import.meta.dirname, "../support/released-do.txt"), join(project.cwd, "do.js"));
+  writeFileSync(join(project.cwd, "do.js"), editedDo("0.3.0"));
   onTestFinished(() => rmSync(join(project.cwd, "do.js")));
   await expect(project.start([scriptedTask("a")])).rejects.toThrow("do.js cannot run the tasks of a plan");
 });

@@ -87,7 +87,7 @@ test("follow-ups keep the first task, the tests, and even work that a cancelled 
 
 test("a landed task passes on no change, and a workflow that would ignore the follow-up is refused", async () => {
   writeFiles(cwd, { "do.js": "cotal.output(cotal.input.task);" });
-  expect((await cotal("do", "--continue", "More")).err).toContain("does not read the input's field earlier");
+  expect((await cotal("do", "--continue", "More")).err).toContain("cannot continue a task");
   writeFiles(cwd, { "do.js": "cotal.output([cotal.input.earlier, cotal.input.coderName]);" });
   expect((await cotal("do", "--continue", "More", "--json")).items().at(-1)?.["output"]).toEqual([
     { run: expect.any(String), task: "Add a greeting", conversation: expect.stringMatching(/The change landed\.$/) },

@@ -14,6 +14,7 @@ import { programFile } from "../../support/programs/programs.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { type Terminal, startTerminal } from "../../support/programs/terminal.ts";
 import { localSpaceAt } from "../../support/spaces/local-space.ts";
+import { editedDo } from "../support/released-workflows.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
@@ -298,8 +299,8 @@ test("a follow-up continues the attempt that was shown last, after a note has ch
   expect([await next.exitCode(), git(cwd, "diff", "--name-only", "HEAD~")]).toEqual([0, "attempt-2.txt"]);
 });
 
-test("the do.js of the last release still lands a task, and options that it would ignore are refused", async () => {
-  writeFiles(cwd, { "do.js": readFileSync(join(import.meta.dirname, "../support/released-do.txt")) });
+test("an edited do.js of 0.3.0 still lands a task, and options that it would ignore are refused", async () => {
+  writeFiles(cwd, { "do.js": editedDo("0.3.0") });
   onTestFinished(() => rmSync(join(cwd, "do.js")));
   expect((await cotal("do", "x", "--attempts", "2")).err).toContain("cannot make several attempts");
   expect((await cotal("do", "x", "--attach", "do.js")).err).toContain("cannot attach files");

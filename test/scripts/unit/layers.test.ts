@@ -6,7 +6,7 @@ import { memoryTree } from "../../../scripts/check/tree.ts";
 /** Makes each quoted path from the repository's root relative to the file. */
 const source = (file, text) =>
   text.replaceAll(
-    /(?<=")(?:shared|services|launcher|test|scripts|package)[^"]+/g,
+    /(?<=")(?:shared|services|launcher|workflows|test|scripts|package)[^"]+/g,
     (path) => `./${posix.relative(posix.dirname(file), path)}`,
   );
 const problemsIn = (files: Record<string, string>) =>
@@ -39,6 +39,8 @@ describe("the layer check", () => {
       "shared/pools/client.ts",
       `import type { X } from "shared/actions/server/a.ts";`,
     ],
+    ["agents importing changes", "shared/agents/a.ts", `import { x } from "shared/changes/setup/a.ts";`],
+    ["a workflow importing another", "workflows/do.ts", `import { x } from "workflows/do/prompts.ts";`],
     ["a listed exception", "shared/actions/server/facts.ts", `import { x } from "shared/pools/rows.ts";`],
   ])("allows %s", (_what, file, text) => {
     expect(problemsIn({ [file]: text })).toEqual([]);
@@ -52,6 +54,10 @@ describe("the layer check", () => {
       /upwards: shared.actions uses/,
     ],
     ["a later feature's type", "shared/actions/a.ts", `import type { X } from "shared/pools/a.ts";`, /upwards/],
+    ["changes importing agents", "shared/changes/a.ts", `import { x } from "shared/agents/a.ts";`, /upwards/],
+    ["a workflow importing Node", "workflows/do.ts", `import { x } from "node:fs";`, /is a workflow/],
+    ["a workflow importing the library", "workflows/do.ts", `import { x } from "shared/core/a.ts";`, /is a workflow/],
+    ["cli importing a workflow", "cli/a.ts", `import { x } from "workflows/do.ts";`, /upwards/],
     ["a re-export upwards", "shared/core/a.ts", `export * from "shared/sdk/index.ts";`, /upwards/],
     ["a dynamic import upwards", "shared/core/a.ts", `await import("shared/sdk/index.ts");`, /upwards/],
     ["an import type upwards", "shared/core/a.ts", `type X = import("shared/sdk/index.ts").X;`, /upwards/],

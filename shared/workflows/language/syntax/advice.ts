@@ -55,6 +55,8 @@ export const adviceForGlobal = (name: string, standard: boolean): string | undef
   (standard ? NOT_STANDARD.get(name) : undefined) ?? GLOBALS.get(name);
 
 export function adviceForModule(specifier: string): string {
+  if (specifier === "cotal/workflows/do")
+    return "start the file with the CLI, or read it with `readWorkflow`, which includes the built-in workflow";
   if (/^cotal(?:\/|$)/.test(specifier)) return "remove the import; steps such as `spawn` are global";
   if (/^(?:node:)?timers/.test(specifier)) return "remove the import, and write `await sleep(milliseconds)`";
   if (specifier === "p-limit") return "use `fanOut` with its `concurrency` option";

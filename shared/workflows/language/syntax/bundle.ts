@@ -36,15 +36,24 @@ export function pack(main: string, files: readonly BundledFile[]): string {
 
 export const mainSource = (bundle: string): string => bundle.split(HEADER, 1)[0] ?? "";
 
+/** Returns the imported files, as `pack` was given them. */
+export function filesOf(bundle: string): BundledFile[] {
+  const sections = bundle.split(HEADER).slice(1);
+  return sections.flatMap((section) => {
+    const [header = ""] = section.split("\n", 1);
+    const paths = Paths.safeParse(parseJson(header)).data;
+    if (paths === undefined) return [];
+    const [file, ...aliases] = paths;
+    return { file, aliases, source: section.slice(header.length + 1).replace(/^\/\/\|/gm, "") };
+  });
+}
+
 /** Returns the imported files by each of their paths. */
 export function unpack(bundle: string): Map<string, SourceFile> {
   const files = new Map<string, SourceFile>();
-  for (const section of bundle.split(HEADER).slice(1)) {
-    const [header = ""] = section.split("\n", 1);
-    const paths = Paths.safeParse(parseJson(header)).data;
-    if (paths === undefined) continue;
-    const imported = { file: paths[0], source: section.slice(header.length + 1).replace(/^\/\/\|/gm, "") };
-    for (const path of paths) files.set(path, imported);
+  for (const { file, aliases, source } of filesOf(bundle)) {
+    const imported = { file, source };
+    for (const path of [file, ...aliases]) files.set(path, imported);
   }
   return files;
 }

@@ -1,11 +1,12 @@
-/** The scheduling of do-plan.js on a virtual clock. */
-import { readFileSync } from "node:fs";
+/** The scheduling of do-plan.ts on a virtual clock. */
 import { expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/workflows/language/index.ts";
+import { LIMITS, compile } from "../../../../shared/workflows/language/index.ts";
 import { dryRun } from "../../../../shared/workflows/language/simulation/dry-run.ts";
+import { releasedDo } from "../../support/released-workflows.ts";
 
-const program = compile(readWorkflow("examples/workflows/do-plan.js").source, "do-plan.js");
+const BUILT_IN_TASK = readWorkflow("workflows/templates/do.js").source;
+const program = compile(readWorkflow("workflows/do-plan.ts").source, "do-plan.js");
 /** A task's text is its duration in seconds, and then what it does. */
 const TASK = `const { task, partOfPlan: { id } } = cotal.input;
   if (task.includes("asks")) await cotal.signal("events", { id, state: "needs-you" }, { name: "s", to: "parent" });
@@ -44,9 +45,9 @@ test("a task that did not land blocks only its dependents, can be retried, and f
 });
 
 test("a released do.js does not complete a task, but the current one does", async () => {
-  const using = (file: string) => simulate([task("a")], { approve: "end", taskSource: readFileSync(file, "utf8") });
-  expect((await using("test/changes/support/released-do.txt")).error).toContain("do.js ignored the plan");
-  expect((await using("examples/workflows/do.js")).error).toBeUndefined();
+  const using = (taskSource: string) => simulate([task("a")], { approve: "end", taskSource });
+  expect((await using(releasedDo("0.3.0"))).error).toContain("do.js ignored the plan");
+  expect((await using(BUILT_IN_TASK)).error).toBeUndefined();
 });
 
 test("a note at the end becomes a task, and a declined integration branch does not land", async () => {
@@ -94,6 +95,9 @@ test("the largest plan stays within a run's limits", { timeout: 120_000 }, async
     "id });",
     'id, summary: "s".repeat(4000) });',
   );
-  const { state, error } = await simulate(tasks, { jobs: 16, taskSource: `${taskSource}//${"x".repeat(30_000)}` });
+  const padding = "x".repeat(JSON.stringify(BUILT_IN_TASK).length);
+  const input = { jobs: 16, taskSource: `${taskSource}//${padding}` };
+  expect(150_000 + JSON.stringify(input).length).toBeLessThan(LIMITS.valueBytes);
+  const { state, error } = await simulate(tasks, input);
   expect([state, error]).toEqual(["completed", undefined]);
 });

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { reportEnd } from "../../../../cli/changes/commands/do.ts";
 import { conversationOf } from "../../../../cli/changes/task/conversation.ts";
-import { optionsOf, readsEarlier } from "../../../../cli/changes/task/earlier.ts";
+import { optionsOf } from "../../../../cli/changes/task/earlier.ts";
 import { baseDescriber, stepDetail } from "../../../../cli/workflows/run/progress.ts";
 import { changeWith, stepsOf } from "../../support/changes.ts";
 
@@ -23,11 +23,6 @@ test("the conversation has every speaker in order, and is marked if it is cut", 
   // The limit of 30,000 falls inside an emoji, which is left out.
   expect([long.length, long.isWellFormed()]).toEqual([29_999, true]);
   expect(long).toMatch(/^\[Earlier text is left out[^]*End$/);
-});
-
-test("a workflow knows follow-ups only if its code names the field", () => {
-  expect(readsEarlier("// earlier\nlog(`[earlier text omitted]`);")).toBe(false);
-  expect(readsEarlier("const { task, earlier = {} } = cotal.input;")).toBe(true);
 });
 
 test("earlier options apply unless they are given again, and a sandbox is never dropped", () => {

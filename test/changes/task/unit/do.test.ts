@@ -125,7 +125,7 @@ test.each<[string, object, object]>([
   ["a pull request", { land: notLanded("pull-request") }, { state: "completed", output: { landed: false } }],
   ["a deleted branch", { land: notLanded("no-base"), decide: { result: { approved: false } } }, { state: "failed" }],
 ])("the workflow handles %s", async (_title, script, result) => {
-  const file = join(import.meta.dirname, "../../../../examples/workflows/do.js");
+  const file = join(import.meta.dirname, "../../../../workflows/templates/do.js");
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script"];
   expect((await runCommand([...args, JSON.stringify(script)])).items().at(-1)).toMatchObject(result);
 });
@@ -146,7 +146,7 @@ test.each([
     { error: { message: expect.stringMatching(/1 \(a\) failed: no quota\n.*2 \(b\) failed/) } },
   ],
 ])("the workflow handles the failure of %s attempt", async (_title, script, result) => {
-  const file = join(import.meta.dirname, "../../../../examples/workflows/do.js");
+  const file = join(import.meta.dirname, "../../../../workflows/templates/do.js");
   const input = JSON.stringify({ task: "Fix it", coders: ["a", "b"].map((coder) => ({ coder, coderName: coder })) });
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script"];
   expect((await runCommand([...args, JSON.stringify(script)])).items().at(-1)).toMatchObject(result);
@@ -158,7 +158,7 @@ test.each([
   [["reviewer"], 1],
   [["coder", "reviewer"], 0],
 ])("the coder and the reviewer start together, and if %j cannot, %d are stopped", async (failing, stopped) => {
-  const file = join(import.meta.dirname, "../../../../examples/workflows/do.js");
+  const file = join(import.meta.dirname, "../../../../workflows/templates/do.js");
   const script = Object.fromEntries(failing.map((name) => [name, { error: `${name} has no login` }]));
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script"];
   const items = (await runCommand([...args, JSON.stringify(script)])).items();
@@ -241,7 +241,7 @@ test.each<[string, object, string, Record<string, number>]>([
   ["a closed pull request", { feedback: news("closed") }, "the pull request was closed", { code: 1 }],
   ["a refusal at the start", { repository: { error: "no token" } }, "no token", { code: 0 }],
 ])("a followed task handles %s, and tells its issue", async (_title, script, outcome, counts) => {
-  const file = join(import.meta.dirname, "../../../../examples/workflows/do.js");
+  const file = join(import.meta.dirname, "../../../../workflows/templates/do.js");
   const input = JSON.stringify({ task: "Fix it", pr: true, follow: true, issue: { number: 1, title: "Bug" } });
   const args = ["run", "simulate", file, "--defaults", "--json", "--input", input, "--script"];
   const items = (await runCommand([...args, JSON.stringify(script)])).items();

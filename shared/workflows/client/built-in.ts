@@ -1,0 +1,50 @@
+/**
+ * Lets a workflow import the built-in workflow of `cotal do`, as "cotal/workflows/do".
+ *
+ * A run stores that workflow's files like any other imports, so an upgrade never changes a run that has started. The
+ * stored import is a relative path, so hosts of earlier releases can run it too.
+ */
+import { readFileSync, readdirSync } from "node:fs";
+import { shippedFile } from "../../core/shipped-files.ts";
+import { type BundledFile, importedPath } from "../language/syntax/bundle.ts";
+import { parseProgram } from "../language/syntax/parse.ts";
+
+export const BUILT_IN_IMPORT = "cotal/workflows/do";
+
+/** Where the built-in files appear in a stored source, so that they cannot be confused with the user's. */
+const STORED_FOLDER = "node_modules/cotal/";
+const ENTRY = "workflows/do.ts";
+/** The entry imports only these. Listing them saves parsing each one to find its imports. */
+const IMPORTED_FOLDERS = ["workflows/do", "workflows/lib"];
+const IMPORTED_FILES = ["shared/core/contract/shorten.ts"];
+
+export const STORED_ENTRY = STORED_FOLDER + ENTRY;
+export const STORED_IMPORT = `./${STORED_ENTRY}`;
+
+export const isBuiltInFile = (storedPath: string): boolean => storedPath.startsWith(STORED_FOLDER);
+
+/** Replaces each import of the built-in workflow with `STORED_IMPORT`. Line numbers stay the same. */
+export function redirectBuiltInImports(source: string): string {
+  if (!source.includes(BUILT_IN_IMPORT)) return source;
+  const statements = parseProgram(source, [])?.body ?? [];
+  const specifiers = statements.flatMap((node) => ("source" in node && node.source ? [node.source] : []));
+  return specifiers
+    .filter(({ value }) => value === BUILT_IN_IMPORT)
+    .reduceRight((text, { start, end }) => `${text.slice(0, start)}"${STORED_IMPORT}"${text.slice(end)}`, source);
+}
+
+/** Returns the files of the built-in workflow. `importers` are the stored paths of the files that import it. */
+export function builtInFiles(importers: readonly string[]): BundledFile[] {
+  const inFolders = IMPORTED_FOLDERS.flatMap((folder) =>
+    readdirSync(shippedFile(folder))
+      .toSorted()
+      .map((name) => `${folder}/${name}`),
+  );
+  const entryAliases = new Set(importers.map((importer) => importedPath(importer, STORED_IMPORT)));
+  entryAliases.delete(STORED_ENTRY);
+  return [ENTRY, ...inFolders, ...IMPORTED_FILES].map((path) => ({
+    file: STORED_FOLDER + path,
+    aliases: path === ENTRY ? [...entryAliases] : [],
+    source: readFileSync(shippedFile(path), "utf8"),
+  }));
+}

@@ -1,0 +1,126 @@
+/** Which workflow a task runs, and the options of the built-in one. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { chooseWorkflow, withCurrentBuiltIn } from "../../../../cli/changes/task/workflow.ts";
+import { createOutput } from "../../../../cli/core/output/output.ts";
+import { findWorkflows } from "../../../../cli/workflows/run/find-workflows.ts";
+import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
+import { check, compile, dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
+import { type Files, writeFiles } from "../../../support/changes/repository.ts";
+import { editedDo, releasedDo } from "../../support/released-workflows.ts";
+
+const TEMPLATE = readFileSync("workflows/templates/do.js", "utf8");
+const BUILT_IN = readWorkflow("workflows/templates/do.js").source;
+const withOptions = (options: string) => `import { doTask } from "cotal/workflows/do";\nawait doTask(${options});\n`;
+
+function projectWith(files: Files): string {
+  const directory = mkdtempSync(join(tmpdir(), "cotal-workflow-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  writeFiles(directory, files);
+  return directory;
+}
+
+function choose(files: Files) {
+  const notes: string[] = [];
+  const out = { ...createOutput(true), note: (...lines: string[]) => void notes.push(...lines) };
+  const workflow = chooseWorkflow(projectWith(files), out);
+  return { source: workflow.source, missing: workflow.missing.map(({ name }) => name), notes };
+}
+
+async function simulate(doJs: string, script = {}, files: Files = {}) {
+  const { source } = readWorkflow(join(projectWith({ "do.js": doJs, ...files }), "do.js"));
+  const options = { input: { task: "Fix it" }, script: parseScript(script), defaults: true };
+  const { result, steps } = await dryRun(compile(source), options);
+  const prompts = (name: string) => steps.filter(({ entry }) => entry.name === name).map(({ input }) => input.prompt);
+  return { result, prompts, names: steps.map(({ entry }) => entry.name).join(" ") };
+}
+
+test("the built-in workflows compile without a warning", () => {
+  expect([...check(BUILT_IN), ...check(readWorkflow("workflows/do-plan.ts").source)]).toEqual([]);
+});
+
+test("without a do.js, and with the one that init writes, the built-in workflow runs", () => {
+  expect(choose({})).toEqual({ source: BUILT_IN, missing: [], notes: [] });
+  expect(choose({ "do.js": TEMPLATE })).toEqual({ source: BUILT_IN, missing: [], notes: [] });
+  expect(findWorkflows(projectWith({ "do.js": TEMPLATE }))).toMatchObject([{ file: "do.js" }]);
+});
+
+test.each(["0.3.0", "0.4.0"] as const)("an unedited copy from %s is recognised, however it was saved", (version) => {
+  const text = releasedDo(version);
+  const savedOnWindows = `\uFEFF${text.replaceAll("\n", "\r\n")}`;
+  const formatted = `// Copyright\n${text.replaceAll(/^ {2}/gm, "\t").replace('= "coder"', "= 'coder'")}`;
+  for (const saved of [text, savedOnWindows, formatted]) {
+    const notes = [expect.stringContaining(`an unedited copy from Cotal ${version}`)];
+    expect(choose({ "do.js": saved })).toEqual({ source: BUILT_IN, missing: [], notes });
+  }
+});
+
+test("an edited copy runs as it is, with one line about what it lacks", () => {
+  const older = choose({ "do.js": editedDo("0.3.0") });
+  expect(older.source).toBe(editedDo("0.3.0"));
+  expect(older.notes).toEqual([expect.stringMatching(/lacks --continue, --attempts, .*--plan.* and later fixes\./)]);
+  const newer = choose({ "do.js": editedDo("0.4.0") });
+  expect(newer.source).toBe(editedDo("0.4.0"));
+  expect(newer.missing).not.toContain("--plan");
+  expect(newer.notes).toEqual([expect.stringContaining("later fixes")]);
+});
+
+test("a declared version decides what a workflow has, and without one the names in its code do", () => {
+  const lacksContinue = (source: string) => choose({ "do.js": source }).missing.includes("--continue");
+  expect(lacksContinue("// earlier\nlog(`[earlier text omitted]`);")).toBe(true);
+  expect(lacksContinue("const { earlier } = cotal.input;")).toBe(false);
+  expect(lacksContinue('log(cotal.input["earlier"]);')).toBe(false);
+  expect(lacksContinue("export const doVersion = 1;\nlog(cotal.input.earlier);")).toBe(true);
+  expect(lacksContinue("export const doVersion = 2;\nlog(cotal.input);")).toBe(false);
+  expect(() => lacksContinue('export const doVersion = "2";')).toThrow("not a whole number");
+});
+
+test("a stored task gets the current built-in workflow, and keeps what the user wrote", () => {
+  const files = { "do.js": 'import "./lib/own.js";', "lib/own.js": withOptions("{ rounds: 2 }") };
+  const current = readWorkflow(join(projectWith(files), "do.js")).source;
+  const outdated = current.replace("Land this change?", "An earlier question");
+  expect(check(current)).toEqual([]);
+  expect(outdated).not.toBe(current);
+  expect(withCurrentBuiltIn(outdated)).toBe(current);
+  expect(withCurrentBuiltIn(releasedDo("0.4.0"))).toBe(BUILT_IN);
+  expect(withCurrentBuiltIn(editedDo("0.4.0"))).toBe(editedDo("0.4.0"));
+});
+
+test("the options that init's do.js shows all work once they are uncommented", async () => {
+  const uncommented = TEMPLATE.replaceAll(/^( +)\/\/ (?![A-Z])/gm, "$1");
+  const lint = [{ result: { ok: false, exitCode: 1, stdout: "a.js: unused", stderr: "" } }, { result: { ok: true } }];
+  const { result, prompts, names } = await simulate(uncommented, { lint });
+  expect(result).toMatchObject({ state: "completed", output: { landed: true, rounds: 2 } });
+  expect(prompts("code")).toEqual([
+    expect.stringMatching(/^Fix it\n[^]*\n\nFollow the conventions in docs\/STYLE.txt\.$/),
+    expect.stringMatching(/own step objects:\n\nThe linter fails:\na.js: unused$/),
+  ]);
+  expect(prompts("review")[0]).toMatch(/^Review a change[^]*Refuse any change to the public API\.$/);
+  expect(names).toMatch(/review restore lint restore code .* review restore lint restore accept land$/);
+});
+
+test("the option rounds sets when the user is asked, and each prompt can be edited", async () => {
+  const options = '{ rounds: 2, prompts: { revision: "Be careful.", commitMessage: (_, { task }) => `Name ${task}` } }';
+  const script = { review: { result: { approved: false, feedback: "No." } }, decide: { result: { approved: false } } };
+  const { result, prompts } = await simulate(withOptions(options), script);
+  expect(result.error.message).toContain("after 2 rounds, the reviewer asks for changes");
+  expect(prompts("code")).toEqual([expect.any(String), expect.stringMatching(/No\.\n\nBe careful\.$/)]);
+  expect(prompts("message")).toEqual(["Name Fix it", "Name Fix it"]);
+});
+
+test.each([
+  ["{ round: 2 }", "unknown option round"],
+  ["{ rounds: 0 }", "at least 1"],
+  ['{ prompts: { reviwer: "x" } }', "unknown prompt reviwer"],
+  ['{ prompts: "x" }', "must be a record"],
+  ["{ prompts: { coder: () => {} } }", "the prompt coder in do.js must return text"],
+  ["{ prompts: { commitMessage: () => 1 } }", "the prompt commitMessage in do.js must return text"],
+  ["{ beforeQuestion: () => false }", "must return text to object"],
+  ['{ beforeQuestion: () => { throw new Error("no licence"); } }', "no licence"],
+])("with the options %s, the run fails and nothing lands", async (options, message) => {
+  const { result, names } = await simulate(withOptions(options));
+  expect(result.error.message).toContain(message);
+  expect(names).not.toContain("land");
+});

@@ -1,0 +1,71 @@
+/**
+ * The workflow of `cotal do`: prepare, code, test, review, ask, land. A project's `do.js` imports `doTask` from
+ * "cotal/workflows/do". The text that agents get is in `do/prompts.ts`.
+ *
+ * Step names are public: scripts answer checkpoints and simulate steps by name.
+ */
+import { startAgents, stopAgents } from "./do/agents.ts";
+import { chooseAmongAttempts } from "./do/attempts.ts";
+import { code, commitAndTest } from "./do/coding.ts";
+import { type Options, readTask } from "./do/input.ts";
+import { reportToIssue } from "./do/issue.ts";
+import type { Delivery, Job, Next, Outcome, RoundStart } from "./do/job.ts";
+import { askToLand, land } from "./do/landing.ts";
+import { outputForPlan } from "./do/part-of-plan.ts";
+import { prepare } from "./do/prepare.ts";
+import { followPullRequest, unchangedPullRequest } from "./do/pull-request.ts";
+import { objectionOf, reviewChange, runOwnStep } from "./do/review.ts";
+import { handleSetback } from "./do/setbacks.ts";
+
+export type { Options };
+
+/** Takes the task in `cotal.input` to a landed commit or a pull request. Fails the run if it gets to neither. */
+export async function doTask(options: Options = {}): Promise<void> {
+  const task = readTask(options);
+  const issueReport = reportToIssue(task);
+  const base = await prepare(task);
+  const running: Cotal.Agent[] = [];
+  try {
+    const start = task.coders.length === 1 ? startAgents : chooseAmongAttempts;
+    const { job, firstRound } = await start(task, base, running);
+    const delivery = await repeatRounds(job, firstRound);
+    const isFollowed = task.follow && delivery.result.reason === "pull-request";
+    const result = isFollowed ? await followPullRequest(job, delivery, issueReport, repeatRounds) : delivery.result;
+    issueReport.result = result;
+    cotal.output({ ...result, ...outputForPlan(job), rounds: job.rounds });
+  } catch (error) {
+    issueReport.error = error;
+    await stopAgents(running);
+    throw error;
+  }
+}
+
+/** Takes rounds until the change has landed or been pushed. */
+async function repeatRounds(job: Job, firstRound: RoundStart): Promise<Delivery> {
+  let next: Next = firstRound;
+  while (next.kind !== "delivered") {
+    const outcome = await takeRound(job, next);
+    next = outcome.kind === "setback" ? await handleSetback(job, outcome) : outcome;
+  }
+  return next;
+}
+
+/** Goes as far towards landing as the work gets. The first stage that objects ends the round with a setback. */
+async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
+  if (start.kind === "code") await code(job, start.prompt);
+
+  const tested = start.kind === "review" ? start.tested : await commitAndTest(job, job.work, start.commitMessage);
+  const unchanged = unchangedPullRequest(job, tested);
+  if (unchanged !== undefined) return unchanged;
+  if (tested.kind === "setback") return tested;
+  const { change } = tested;
+
+  const review = await reviewChange(job, change);
+  const objection = objectionOf(review, change) ?? (await runOwnStep(job, change));
+  if (objection !== undefined) return objection;
+
+  const refusal = await askToLand(job, change, review);
+  if (refusal !== undefined) return refusal;
+
+  return land(job, change, { review });
+}

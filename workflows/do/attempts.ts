@@ -1,0 +1,174 @@
+/** Gives a task to several coders at once, each in its own worktree, and lets the user pick one result. */
+import { asStepError } from "../lib/errors.ts";
+import { endOf } from "../lib/text.ts";
+import { type Change, removeWorktree } from "../lib/worktrees.ts";
+import { type Started, coderAt, spawnCoder, spawnReviewer } from "./agents.ts";
+import { commitAndTest, takeTurn } from "./coding.ts";
+import { type Task, worktreeOf } from "./input.ts";
+import { type Tested, type Work, type Workplace, newJob, recordWork } from "./job.ts";
+import { prepareCoder } from "./prepare.ts";
+import { notePrompt, revisionPrompt } from "./prompts.ts";
+import { answerOf } from "./questions.ts";
+
+/** One coder's progress. It is the result of a branch, so it is plain JSON. */
+type Attempt = {
+  readonly index: number;
+  /** Null if the coder did not start. */
+  readonly coder: Cotal.Agent | null;
+  readonly rounds: number;
+  readonly lastRound: { readonly work: Work; readonly tested: Tested } | null;
+  /** The error that ended the attempt. */
+  readonly failure: string | null;
+};
+
+/** An attempt that has a commit to show. */
+type Candidate = {
+  readonly attempt: Attempt;
+  readonly coder: Cotal.Agent;
+  readonly work: Work;
+  readonly tested: Tested;
+  readonly change: Change;
+};
+
+const PICK = "pick this attempt";
+const VIEW_NEXT = "view the next";
+const STATUSES_BEST_FIRST: readonly (Cotal.CheckStatus | undefined)[] = [
+  "passed",
+  "flaky",
+  "unconfirmed",
+  "failed",
+  "cannot-run",
+];
+
+/** Runs the attempts, and starts the reviewer for the one that is picked. `running` lists the agents that are alive. */
+export async function chooseAmongAttempts(task: Task, base: Change, running: Cotal.Agent[]): Promise<Started> {
+  const attempts = await fanOut(range(task.coders.length), (index) => startAttempt(task, base, index), {
+    name: "attempts",
+    key: (index) => worktreeOf(task, index),
+  });
+  running.push(...attempts.flatMap(({ coder }) => coder ?? []));
+
+  const { attempt, coder, work, tested } = await pickAttempt(task, base, attempts);
+  for (const other of attempts.filter(({ index }) => index !== attempt.index)) await removeAttempt(task, base, other);
+  running.splice(0, running.length, coder);
+
+  const workplace = workplaceOf(task, base, attempt.index, coder);
+  const reviewer = await spawnReviewer(task, workplace.worktree);
+  running.push(reviewer);
+  const job = newJob(workplace, reviewer, attempt.rounds);
+  recordWork(job, work);
+  return { job, firstRound: { kind: "review", tested } };
+}
+
+function workplaceOf(task: Task, base: Change, index: number, coder: Cotal.Agent): Workplace {
+  return { task, base, worktree: worktreeOf(task, index), coder, coderName: coderAt(task, index).coderName };
+}
+
+/** The failure of one attempt does not stop the others. */
+function failed(attempt: Attempt, error: unknown): Attempt {
+  return { ...attempt, failure: endOf(asStepError(error).message, 200) };
+}
+
+async function startAttempt(task: Task, base: Change, index: number): Promise<Attempt> {
+  const attempt: Attempt = { index, coder: null, rounds: 0, lastRound: null, failure: null };
+  const persona = coderAt(task, index).coder;
+  try {
+    const prompt = await prepareCoder(task, base, index, persona);
+    const coder = await spawnCoder(persona, worktreeOf(task, index));
+    return await continueAttempt(workplaceOf(task, base, index, coder), { ...attempt, coder }, prompt);
+  } catch (error) {
+    return failed(attempt, error);
+  }
+}
+
+/** Lets a coder work until its change is ready, needs the user or stops changing, or until it has no rounds left. */
+async function continueAttempt(place: Workplace, start: Attempt, firstPrompt: string): Promise<Attempt> {
+  let attempt = start;
+  let prompt = firstPrompt;
+  try {
+    for (let round = 1; round <= place.task.maxRounds; round += 1) {
+      const work = await takeTurn(place, prompt, attempt.rounds === 0);
+      const tested = await commitAndTest(place, work);
+      const previous = attempt.lastRound?.tested;
+      const isStuck = previous !== undefined && tested.change?.evidence.tree === previous.change?.evidence.tree;
+      attempt = { ...attempt, rounds: attempt.rounds + 1, lastRound: { work, tested } };
+      if (tested.kind === "ready" || tested.needsUser || isStuck) break;
+      prompt = revisionPrompt(place.task, tested.problem, tested.output);
+    }
+    return attempt;
+  } catch (error) {
+    return failed(attempt, error);
+  }
+}
+
+function candidateOf(attempt: Attempt): Candidate | undefined {
+  const { coder, lastRound, failure } = attempt;
+  if (failure !== null || coder === null || lastRound === null || lastRound.tested.change === null) return undefined;
+  return { attempt, coder, ...lastRound, change: lastRound.tested.change };
+}
+
+/** Only what Cotal observed counts. Lower is better, and the first difference decides. */
+function scoresOf({ tested, change }: Candidate): number[] {
+  const { tests, findings } = change.evidence;
+  return [
+    Number(change.files.length === 0),
+    Number(tested.kind === "setback"),
+    STATUSES_BEST_FIRST.indexOf(tests?.after?.status),
+    findings.length,
+    Number(tests?.changedTests !== "fail"),
+    change.added + change.removed,
+  ];
+}
+
+function compareCandidates(first: Candidate, second: Candidate): number {
+  const secondScores = scoresOf(second);
+  const differences = scoresOf(first).map((score, position) => score - (secondScores[position] ?? 0));
+  return differences.find((difference) => difference !== 0) ?? 0;
+}
+
+function describeAttempt(task: Task, attempt: Attempt): string {
+  const name = `Attempt ${attempt.index + 1} (${coderAt(task, attempt.index).coderName})`;
+  const candidate = candidateOf(attempt);
+  if (candidate === undefined) {
+    const tested = attempt.lastRound?.tested;
+    return `${name} failed: ${attempt.failure ?? endOf(tested?.kind === "setback" ? tested.output : "", 200)}`;
+  }
+  const { tested, change } = candidate;
+  const { tests, findings } = change.evidence;
+  const result = tested.kind === "setback" ? tested.problem : `tests ${tests?.after?.status ?? "not run"}`;
+  return `${name}: ${result}; +${change.added} -${change.removed} lines; warnings: ${findings.length}`;
+}
+
+/** Shows the attempts, best first, until the user picks one. A note goes to the coder of the one that is shown. */
+async function pickAttempt(task: Task, base: Change, attempts: readonly Attempt[]): Promise<Candidate> {
+  const ranked = attempts.flatMap((attempt) => candidateOf(attempt) ?? []).toSorted(compareCandidates);
+  const unusable = attempts.filter((attempt) => candidateOf(attempt) === undefined);
+  const inOrder = [...ranked.map(({ attempt }) => attempt), ...unusable];
+  const list = inOrder.map((attempt) => describeAttempt(task, attempt)).join("\n");
+  assert(ranked.length > 0, `no attempt succeeded.\n${list}`);
+  const choices = ranked.length > 1 ? [PICK, VIEW_NEXT] : [PICK];
+
+  while (true) {
+    for (const shown of ranked) {
+      const { index } = shown.attempt;
+      const question = `Pick attempt ${index + 1}, and remove the others? From best to worst:\n${list}`;
+      const decision = await checkpoint("pick", question, { change: shown.change, choices });
+      const { approved, choice, note } = answerOf(decision);
+      if (approved && choice === VIEW_NEXT) continue;
+      if (approved) return shown;
+      assert(note !== null, "you picked no attempt");
+      const workplace = workplaceOf(task, base, index, shown.coder);
+      const revised = await continueAttempt(workplace, shown.attempt, notePrompt(task, note));
+      return pickAttempt(task, base, attempts.with(index, revised));
+    }
+  }
+}
+
+async function removeAttempt(task: Task, base: Change, { index, coder }: Attempt): Promise<void> {
+  if (coder !== null) await cotal.despawn(coder);
+  try {
+    await removeWorktree(worktreeOf(task, index), base.run);
+  } catch (error) {
+    log(`Attempt ${index + 1} was not removed: ${asStepError(error).message}`);
+  }
+}

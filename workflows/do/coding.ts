@@ -1,0 +1,90 @@
+/** The stages "code" and "test": the coder's turn, the commit through the repository's hooks, and the tests. */
+import { asStepError } from "../lib/errors.ts";
+import { type Change, commitAsOne, testChange } from "../lib/worktrees.ts";
+import { objectionTo } from "./evidence.ts";
+import {
+  type Job,
+  type Setback,
+  type Tested,
+  type Work,
+  type Workplace,
+  recordWork,
+  setback,
+  setbackForUser,
+  summaryOf,
+} from "./job.ts";
+import { commitMessagePrompt } from "./prompts.ts";
+
+/** How often the coder writes the commit message before the user is asked about the hook that refuses it. */
+const MAX_MESSAGES = 3;
+const MAX_MESSAGE_LENGTH = 10_000;
+/** A last paragraph of lines such as "Signed-off-by: Ada <ada@example.com>". */
+const ENDS_WITH_TRAILERS = /\n\n(?:[\w-]+: .+\n?)+$/;
+
+/** Gives the job's coder a turn, which uses up one of its rounds. */
+export async function code(job: Job, prompt: string): Promise<void> {
+  job.rounds += 1;
+  job.roundsLeft -= 1;
+  recordWork(job, await takeTurn(job, prompt, job.rounds === 1));
+}
+
+export function takeTurn({ task, coder }: Workplace, prompt: string, isFirst: boolean): Promise<Work> {
+  const files = isFirst && task.attachedFiles.length > 0 ? task.attachedFiles : undefined;
+  return turn(coder, { name: "code", prompt, files });
+}
+
+/** Commits and tests the work of a turn. Without `commitMessage`, the coder writes one. */
+export async function commitAndTest(
+  place: Workplace & Partial<Pick<Job, "pullRequest">>,
+  work: Work,
+  commitMessage?: string,
+): Promise<Tested> {
+  const committed = await commit(place, commitMessage);
+  if (committed.kind === "setback") return committed;
+  let { change } = committed;
+  if (change.files.length > 0) change = await testChange(place.worktree, change, place.task.check);
+  if (work.status !== "done") {
+    return setbackForUser(`the coder did not finish (${work.status})`, summaryOf(work), change);
+  }
+  if (change.files.length === 0) return setbackForUser("the coder changed nothing", summaryOf(work), change);
+  const passedInPullRequest = place.pullRequest?.pushed.result.tests === "passed";
+  return objectionTo(change, place.task, passedInPullRequest) ?? { kind: "ready", change };
+}
+
+/** Makes all the work one commit. The coder rewrites a message that a hook refuses. */
+async function commit(
+  place: Workplace,
+  firstMessage: string | undefined,
+): Promise<{ kind: "committed"; change: Change } | Setback> {
+  let message = firstMessage || (await writeMessage(place, null));
+  for (let attempt = 1; ; attempt += 1) {
+    let change: Change;
+    try {
+      change = await commitAsOne(place.worktree, message);
+    } catch (error) {
+      return setback("the work cannot be committed", asStepError(error).message);
+    }
+    const { refusal } = change.evidence;
+    const isFinal = refusal?.of !== "message" || refusal.cannotRun || attempt === MAX_MESSAGES;
+    if (isFinal) return { kind: "committed", change };
+    message = await writeMessage(place, refusal.output);
+  }
+}
+
+async function writeMessage({ task, base, coder, coderName }: Workplace, refusal: string | null): Promise<string> {
+  const prompt = commitMessagePrompt(task, base, refusal);
+  let written = "";
+  try {
+    const answer = await ask(coder, { name: "message", prompt, schema: { commitMessage: "string" }, attempts: 2 });
+    written = answer.commitMessage.trim();
+  } catch (error) {
+    log(`The coder wrote no commit message, so the task is used: ${asStepError(error).message}`);
+  }
+  const isUsable = written !== "" && written.length <= MAX_MESSAGE_LENGTH;
+  return withTrailer(isUsable ? written : task.commitMessage, `Assisted-by: ${coderName}`);
+}
+
+function withTrailer(message: string, trailer: string): string {
+  if (message.endsWith(trailer)) return message;
+  return `${message}${ENDS_WITH_TRAILERS.test(message) ? "\n" : "\n\n"}${trailer}`;
+}

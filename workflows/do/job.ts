@@ -1,0 +1,104 @@
+/** The state of a task while its agents work, and what the stages of a round return. */
+import { endOf } from "../lib/text.ts";
+import type { Change } from "../lib/worktrees.ts";
+import type { Task } from "./input.ts";
+
+const MAX_SUMMARY_LENGTH = 4000;
+
+/** A coder in its worktree. */
+export type Workplace = {
+  readonly task: Task;
+  /** The commit that the task started from, with the result of its tests. */
+  readonly base: Change;
+  readonly worktree: string;
+  readonly coder: Cotal.Agent;
+  readonly coderName: string;
+};
+
+/** How a turn of the coder ended. */
+export type Work = Pick<Cotal.TurnResult, "status" | "note">;
+
+/** A task whose coder and reviewer have started. */
+export type Job = Workplace & {
+  readonly reviewer: Cotal.Agent;
+  /** The coder's latest turn. */
+  work: Work;
+  /** The summaries of all its turns, because a later turn usually describes only its correction. */
+  summary: string;
+  /** How many turns the coder has had, and how many more it gets before the user is asked. */
+  rounds: number;
+  roundsLeft: number;
+  /** Identifies the files or the output of the last setback, to notice a round that changes nothing. */
+  lastSetback: string | null;
+  /** Set once the run follows its pull request: what was last pushed, and all the feedback so far. */
+  pullRequest: { pushed: Delivery; feedback: string } | null;
+};
+
+/** Why a round ended before its change was delivered. It can be a branch's result, so no field is `undefined`. */
+export type Setback = {
+  readonly kind: "setback";
+  /** Completes "because", as in "the tests fail". */
+  readonly problem: string;
+  /** The details, such as the output of the tests. */
+  readonly output: string;
+  readonly change: Change | null;
+  /** True if the coder cannot remove the problem. */
+  readonly needsUser: boolean;
+  /** What the user has already written to the coder about it. */
+  readonly note: string | null;
+};
+
+/** Committed work that passed the hooks and the tests, or else the setback. */
+export type Tested = { readonly kind: "ready"; readonly change: Change } | Setback;
+
+/** The run's output. `tests` is null if none were run. */
+export type Result = Omit<Cotal.LandResult, "tests"> & {
+  readonly merged?: true;
+  readonly tested: boolean;
+  readonly tests: Cotal.CheckStatus | null;
+};
+
+/** A change that has landed or been pushed. */
+export type Delivery = { readonly kind: "delivered"; readonly result: Result; readonly change: Change };
+
+export type Outcome = Delivery | Setback;
+
+/** The stage at which a round begins. A retry tests the same work again, and a picked attempt is already tested. */
+export type RoundStart =
+  | { readonly kind: "code"; readonly prompt: string; readonly commitMessage?: undefined }
+  | { readonly kind: "test"; readonly commitMessage: string | undefined }
+  | { readonly kind: "review"; readonly tested: Tested };
+
+export type Next = RoundStart | Delivery;
+
+/** A setback that goes back to the coder. */
+export function setback(problem: string, output: string, change: Change | null = null): Setback {
+  return { kind: "setback", problem, output, change, needsUser: false, note: null };
+}
+
+/** A setback that the user is asked about. */
+export function setbackForUser(problem: string, output: string, change: Change | null): Setback {
+  return { ...setback(problem, output, change), needsUser: true };
+}
+
+export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: number): Job {
+  return {
+    ...workplace,
+    reviewer,
+    work: { status: "done" },
+    summary: "",
+    rounds,
+    roundsLeft: workplace.task.maxRounds,
+    lastSetback: null,
+    pullRequest: null,
+  };
+}
+
+export function recordWork(job: Job, work: Work): void {
+  job.work = work;
+  job.summary = endOf(`${job.summary}\n\n${summaryOf(work)}`.trim(), MAX_SUMMARY_LENGTH);
+}
+
+export function summaryOf(work: Work): string {
+  return endOf(work.note ?? "(no summary)", MAX_SUMMARY_LENGTH);
+}

@@ -1,0 +1,97 @@
+/** The stages "ask" and "land". */
+import { asStepError } from "../lib/errors.ts";
+import type { Change } from "../lib/worktrees.ts";
+import { hasWorkingTests, mayHaveSecret } from "./evidence.ts";
+import { PullRequestEnded } from "./forge.ts";
+import { type Delivery, type Job, type Outcome, type Setback, setback, summaryOf } from "./job.ts";
+import { askAboutSetback, askUser } from "./questions.ts";
+import { rebase } from "./rebase.ts";
+
+/** What allows a change to land: the reviewer's verdict, or the user's choice to land it despite a setback. */
+type Permission = { readonly review: Cotal.Verdict } | { readonly isAnyway: true };
+/** The result of the step `land`, or its error. */
+type LandAttempt = Omit<Cotal.LandResult, "reason"> & {
+  readonly reason?: Cotal.LandResult["reason"] | "unsigned" | "error";
+};
+
+/** Returns nothing if the change may land. Fails the run if the user declines it without a note. */
+export async function askToLand(job: Job, change: Change, review: Cotal.Verdict): Promise<Setback | undefined> {
+  // A secret cannot wait for that decision: it would be pushed, or stay in the history after a later task removed it.
+  if (isDecidedLater(job) && !mayHaveSecret(change)) return undefined;
+  const { approved, note } = await askUser(job, "accept", questionFor(job), { change, review });
+  if (approved) return undefined;
+  assert(note !== null, "you declined the change");
+  return { ...setback("the change was declined with a note", ""), note };
+}
+
+/** People review an update in its pull request, and a task on an integration branch with the rest of its plan. */
+function isDecidedLater({ task, pullRequest }: Job): boolean {
+  return pullRequest !== null || (task.partOfPlan?.integrationBranch ?? null) !== null;
+}
+
+function questionFor({ task, pullRequest }: Job): string {
+  if (!task.pr) return "Land this change?";
+  return pullRequest === null ? "Open a pull request for this change?" : "Update the pull request with this change?";
+}
+
+/** Lands or pushes a change. Asks the user about an obstacle that the coder cannot remove, such as a locked key. */
+export async function land(job: Job, change: Change, permission: Permission): Promise<Outcome> {
+  let isSigned = true;
+  while (true) {
+    const attempt = await tryToLand(job, change, permission, isSigned);
+    const { reason, detail = "", conflicts = [] } = attempt;
+    if (attempt.ended === true && job.pullRequest !== null) throw new PullRequestEnded(detail);
+    if (attempt.hook !== undefined) return setback("a Git hook refuses the push", detail, change);
+    if (attempt.landed || reason === "pull-request" || attempt.pushed !== undefined) {
+      return deliveryOf(attempt as Cotal.LandResult, change);
+    }
+    if (reason === "conflict" || reason === "check-failed") {
+      return setback("the change does not work with newer commits", `${detail}\n${await rebase(job)}`);
+    }
+    assert(reason !== "no-changes", detail);
+
+    const canLandUnsigned = reason === "unsigned";
+    const problem = canLandUnsigned ? "the commit can only land unsigned" : "landing failed";
+    const obstacle = setback(problem, [detail, ...conflicts].join("\n"), change);
+    const decision = await askAboutSetback(job, obstacle, canLandUnsigned);
+    if (decision.kind === "note") return { ...setback("landing failed", detail), note: decision.note };
+    if (decision.kind === "land-anyway") isSigned = false;
+  }
+}
+
+async function tryToLand(job: Job, change: Change, permission: Permission, isSigned: boolean): Promise<LandAttempt> {
+  const { task } = job;
+  // Tests that already fail cannot be required to pass after a rebase.
+  const isChecked = "review" in permission || hasWorkingTests(change);
+  const destination = task.pr
+    ? { via: "pr" as const, pullRequest: describePullRequest(job, permission) }
+    : { check: isChecked ? (task.check ?? undefined) : undefined };
+  try {
+    return await cotal.land(change, {
+      name: "land",
+      squash: true,
+      author: task.author ?? undefined,
+      ...destination,
+      target: task.partOfPlan?.integrationBranch ?? undefined,
+      sign: isSigned ? undefined : false,
+    });
+  } catch (thrown) {
+    const { kind, message } = asStepError(thrown);
+    return { landed: false, reason: kind === "unauthenticated" ? "unsigned" : "error", detail: message };
+  }
+}
+
+function describePullRequest({ task, work, pullRequest }: Job, permission: Permission): Cotal.PullRequestOptions {
+  const description =
+    "review" in permission
+      ? { summary: work.note ? summaryOf(work) : "", review: permission.review }
+      : { summary: summaryOf(work) };
+  const closedIssue = task.issue === null ? {} : { issue: task.issue };
+  return { ...description, ...closedIssue, updateOnly: pullRequest !== null };
+}
+
+function deliveryOf(result: Cotal.LandResult, change: Change): Delivery {
+  // If landing had to rebase the change, it ran the tests again, and that result counts.
+  const tests = result.tests ?? change.evidence.tests?.after?.status ?? null;
+  return { kind: "delivered", result: { ...result, tested: tests !== null, tests }, change };
+}

@@ -1,0 +1,32 @@
+/** The stage "prepare". No agent is paid until the change is known to have a way out, and the tests are known to run. */
+import { endOf } from "../lib/text.ts";
+import { type Change, prepareAndTestBase, prepareWorktree, takeOverChange } from "../lib/worktrees.ts";
+import { type Task, routeOf, worktreeOf } from "./input.ts";
+import { reportToPlan } from "./part-of-plan.ts";
+import { firstPrompt } from "./prompts.ts";
+
+/** Creates the first coder's worktree. Returns the commit that it starts from, with the result of the tests there. */
+export async function prepare(task: Task): Promise<Change> {
+  await reportToPlan(task, "working");
+  if (task.pr) await assertCanOpenPullRequest(task);
+  const origin = task.partOfPlan === null ? routeOf(task) : { from: task.partOfPlan.from };
+  const base = await prepareAndTestBase(worktreeOf(task, 0), task.coder, origin, task.check);
+  const before = base.evidence.tests?.before;
+  if (before?.status === "cannot-run") {
+    assert(false, `the tests cannot run (${task.checkLabel}): ${before.reason}\n${endOf(before.output, 500)}`);
+  }
+  return base;
+}
+
+async function assertCanOpenPullRequest({ follow, coder }: Task): Promise<void> {
+  await cotal.call("manager", "repository", { via: "pr", follow, persona: coder }, { name: "repository" });
+}
+
+/** Gives one of the task's coders its worktree, with the work of the earlier task. Returns its first prompt. */
+export async function prepareCoder(task: Task, base: Change, index: number, persona: string): Promise<string> {
+  const worktree = worktreeOf(task, index);
+  // `prepare` has created the first worktree.
+  if (index > 0) await prepareWorktree(worktree, persona, routeOf(task));
+  const conflicts = task.earlier.change === undefined ? [] : await takeOverChange(worktree, task.earlier.change);
+  return firstPrompt(task, base, conflicts);
+}

@@ -1,0 +1,55 @@
+/** Decides what follows a setback. What the coder can fix goes back to it, and the user is asked about the rest. */
+import { endOf } from "../lib/text.ts";
+import type { Job, Next, RoundStart, Setback } from "./job.ts";
+import { land } from "./landing.ts";
+import { retryPrompt, revisionPrompt } from "./prompts.ts";
+import { askAboutSetback } from "./questions.ts";
+import { rebase } from "./rebase.ts";
+
+/** Returns the next round, or the delivery if the user lands the change anyway. Fails the run if the user stops it. */
+export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
+  const { problem, output, change, needsUser, note } = setback;
+  const state = change?.evidence.tree ?? output;
+  const isStuck = state === job.lastSetback;
+  job.lastSetback = state;
+
+  if (note !== null) return reviseWithNote(job, setback, note);
+  if (!needsUser && !isStuck && job.roundsLeft > 0) {
+    log(`Back to the coder, because ${problem}.`);
+    return { kind: "code", prompt: revisionPrompt(job.task, problem, output) };
+  }
+
+  const hasWork = change !== null && change.files.length > 0;
+  const decision = await askAboutSetback(job, needsUser ? setback : whyCoderGaveUp(job, setback, isStuck), hasWork);
+  if (decision.kind === "note") return reviseWithNote(job, setback, decision.note);
+  if (decision.kind === "retry" || change === null) return retry(job, setback);
+  const outcome = await land(job, change, { isAnyway: true });
+  return outcome.kind === "setback" ? handleSetback(job, outcome) : outcome;
+}
+
+/** Adds why the user is asked about something that is normally the coder's to fix. */
+function whyCoderGaveUp(job: Job, setback: Setback, isStuck: boolean): Setback {
+  const { problem, output } = setback;
+  if (!isStuck) return { ...setback, problem: `after ${job.rounds} rounds, ${problem}` };
+  return {
+    ...setback,
+    problem: `the last round changed nothing, and ${problem}`,
+    output: `${output}\n\nThe coder says: ${endOf(job.work.note ?? "", 500)}`,
+  };
+}
+
+function reviseWithNote(job: Job, { problem, output }: Setback, note: string): RoundStart {
+  job.roundsLeft = job.task.maxRounds;
+  return { kind: "code", prompt: revisionPrompt(job.task, problem, output, note) };
+}
+
+/** Tests the same work again, unless the coder has something to do first. */
+async function retry(job: Job, { change }: Setback): Promise<RoundStart> {
+  job.lastSetback = null;
+  job.roundsLeft = job.task.maxRounds;
+  // The user may have committed a fix meanwhile.
+  const afterRebase = change === null ? "" : await rebase(job);
+  const needsCoder = afterRebase !== "" || job.work.status !== "done" || change?.files.length === 0;
+  if (needsCoder) return { kind: "code", prompt: retryPrompt(job.task, afterRebase) };
+  return { kind: "test", commitMessage: change?.evidence.message };
+}

@@ -1,0 +1,26 @@
+/** Shortens and joins text for prompts and questions. */
+import { keepEnd, keepStart } from "../../shared/core/contract/shorten.ts";
+
+/** What is left of a line that was cut, such as "ror: expected 2\n". A longer rest is worth keeping. */
+const PARTIAL_FIRST_LINE = /^.{0,100}\n/;
+
+/** Keeps the start of a text, and marks the cut. */
+export function startOf(text: string, length: number): string {
+  return keepStart(text, length, "…");
+}
+
+/** Keeps the last lines of a text, and marks the cut. */
+export function endOf(text: string, length: number): string {
+  const end = keepEnd(text, length);
+  return text.length <= length ? end : `[earlier text omitted]\n${end.replace(PARTIAL_FIRST_LINE, "")}`;
+}
+
+/** Returns the first line of a text, or as much of it as fits. */
+export function firstLineOf(text: string, maxLength = Infinity): string {
+  return keepStart(text.split("\n")[0] ?? "", maxLength);
+}
+
+/** Joins the parts that are not empty, with a blank line between them. */
+export function paragraphs(...parts: readonly string[]): string {
+  return parts.filter((part) => part !== "").join("\n\n");
+}

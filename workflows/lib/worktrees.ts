@@ -1,0 +1,63 @@
+/** The steps that work on a Git worktree. `cotal.diff` does several jobs, depending on its options: each has a name here. */
+
+/** `cotal.diff` returns evidence whenever it gets an option other than a message, as it does in this file. */
+export type Change = Cotal.Change & { readonly evidence: Cotal.Evidence };
+export type ChangeRef = Pick<Cotal.Change, "worktree" | "run" | "base" | "commit">;
+
+type DiffOptions = Parameters<typeof cotal.diff>[1];
+/** Where a new worktree starts: from the remote's branch (`via`), from another worktree, or else from the workspace. */
+export type Origin = Pick<DiffOptions, "via" | "from">;
+/** The name of the command that runs the tests, or null if there is none. */
+export type Check = string | null;
+
+async function diff(worktree: string, options: DiffOptions): Promise<Change> {
+  return (await cotal.diff(worktree, options)) as Change;
+}
+
+/** Creates a worktree with its dependencies, for an agent with this persona. */
+export async function prepareWorktree(worktree: string, persona: string, origin: Origin): Promise<void> {
+  await diff(worktree, { name: "prepare", persona, ...origin });
+}
+
+/** Creates a worktree with its dependencies, and tests the commit that it starts from. */
+export function prepareAndTestBase(worktree: string, persona: string, origin: Origin, check: Check): Promise<Change> {
+  return diff(worktree, { name: "base", persona, ...origin, check: check ?? undefined });
+}
+
+/** Commits all the work as one commit, through the repository's hooks. */
+export function commitAsOne(worktree: string, message: string): Promise<Change> {
+  return diff(worktree, { name: "change", message, squash: true });
+}
+
+/** Tests exactly this change, whatever has been written to its worktree since. */
+export function testChange(worktree: string, change: Change, check: Check): Promise<Change> {
+  return diff(worktree, { name: "test", reset: change, check: check ?? undefined });
+}
+
+/** Tests all the commits that have collected on a worktree's branch. */
+export function testBranch(worktree: string, persona: string, check: Check): Promise<Change> {
+  return diff(worktree, { name: "result", persona, check: check ?? undefined });
+}
+
+/** Discards whatever has been written to a worktree since this change. */
+export async function discardLaterEdits(worktree: string, change: Change): Promise<void> {
+  await diff(worktree, { name: "restore", reset: change });
+}
+
+/** Moves the work onto the newest commit of its target. Returns the paths that conflict. */
+export async function rebaseWork(worktree: string): Promise<readonly string[]> {
+  const { evidence } = await diff(worktree, { name: "rebase", rebase: true });
+  return evidence.conflicts ?? [];
+}
+
+/** Puts a change from another worktree on the newest commit of this one's target. Returns the paths that conflict. */
+export async function takeOverChange(worktree: string, change: ChangeRef): Promise<readonly string[]> {
+  const { evidence } = await diff(worktree, { name: "rebase", rebase: true, reset: change });
+  return evidence.conflicts ?? [];
+}
+
+/** Deletes a worktree and its branch. `runId` is the run that created it. */
+export async function removeWorktree(worktree: string, runId: string | undefined): Promise<void> {
+  const args = runId === undefined ? { worktree } : { worktree, run: runId };
+  await cotal.call("manager", "worktree-remove", args, { name: "remove" });
+}

@@ -1,0 +1,51 @@
+/** Reads the input of a plan's run, which `cotal do --plan` writes. */
+import type { Check } from "../lib/worktrees.ts";
+
+export type Input = {
+  readonly goal: string;
+  /** Unchecked tasks from a file or from issues. If null, the planner writes them. */
+  readonly givenTasks: readonly unknown[] | null;
+  readonly planner: string;
+  /** The program that each task runs, and the part of its input that all tasks share. */
+  readonly taskSource: string;
+  readonly taskInput: object;
+  readonly coder: string;
+  readonly check: Check;
+  /** How many tasks work at once. */
+  readonly jobs: number;
+  readonly pr: boolean;
+  /** The option that makes a step use the remote's branch, if the plan opens a pull request. */
+  readonly route: { via?: "pr" };
+  /** Whether tasks land on an integration branch, about which the user decides once. */
+  readonly isIntegrated: boolean;
+  readonly commitPrefix: string;
+};
+
+type Given = Partial<Pick<Input, "planner" | "jobs" | "pr" | "commitPrefix">> & {
+  task?: unknown;
+  tasks?: readonly unknown[] | null;
+  taskSource?: unknown;
+  taskInput?: Partial<Pick<Input, "coder" | "check">>;
+  approve?: "each" | "end";
+};
+
+export function readInput(): Input {
+  const given = (cotal.input ?? {}) as Given;
+  const { task: goal, taskSource, taskInput = {}, pr = false } = given;
+  assert(typeof goal === "string" && typeof taskSource === "string", "start this workflow with cotal do --plan");
+  const { coder = "coder", check = "test" } = taskInput;
+  return {
+    goal,
+    givenTasks: given.tasks ?? null,
+    planner: given.planner ?? "planner",
+    taskSource,
+    taskInput,
+    coder,
+    check,
+    jobs: given.jobs ?? 3,
+    pr,
+    route: pr ? { via: "pr" } : {},
+    isIntegrated: pr || given.approve === "end",
+    commitPrefix: given.commitPrefix ?? "",
+  };
+}
