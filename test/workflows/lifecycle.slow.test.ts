@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { pruneRuns } from "../../services/workflow/commands/prune.ts";
-import { findLoss } from "../../services/workflow/effects/lost-posts.ts";
+import { findLoss } from "../../services/workflow/effects/wait/lost-posts.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { compile, dryRun } from "../../shared/workflows/language/index.ts";

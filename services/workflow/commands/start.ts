@@ -34,7 +34,7 @@ import {
 import type { ForkArgs, StartRequest, Started } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { RUN_ID_LENGTH, assertCapacity, createRun } from "../driver/create.ts";
-import { inheritedPosts } from "../effects/post-cursors.ts";
+import { inheritedPosts } from "../effects/wait/post-cursors.ts";
 import { chainOf, latestRun, summariseChain } from "../store/chains.ts";
 import { readRunState } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";

@@ -22,7 +22,7 @@ import {
   workflowKey,
 } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { lastPost } from "../effects/post-cursors.ts";
+import { lastPost } from "../effects/wait/post-cursors.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { admitRun, checkAdmission } from "./admission.ts";

@@ -4,30 +4,30 @@
  * Invariant: a wait's start position and deadline are recorded with its pending step, and its result depends only on
  * the journal and on stored messages. It is therefore the same whenever, and on whichever host, the run is loaded.
  */
-import { areConcurrent } from "../../../shared/workflows/language/engine/journal.ts";
+import { areConcurrent } from "../../../../shared/workflows/language/engine/journal.ts";
 import { z } from "zod";
-import { watchRows } from "../store/store.ts";
-import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
-import { LIMITS } from "../../../shared/workflows/language/limits.ts";
-import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";
-import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
-import { concreteChannel } from "../../../shared/core/contract/channels.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
-import { NameRow, nameKey } from "../../../shared/agents/rows.ts";
-import { runActor } from "../../../shared/identity/rows/runs.ts";
-import type { Wake, Watch } from "../../../shared/workflows/rows/runs.ts";
-import { type ChannelAccess, checkAdmission } from "../driver/admission.ts";
-import { chainOf } from "../store/chains.ts";
-import { nextMatch, textOf } from "../store/watcher.ts";
-import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
-import { ignoreRejection } from "./failures.ts";
+import { watchRows } from "../../store/store.ts";
+import { type StoredEntry, leaderLast } from "../../../../shared/core/broker/storage/leader.ts";
+import { LIMITS } from "../../../../shared/workflows/language/limits.ts";
+import type { EffectOutcome, EffectRequest } from "../../../../shared/workflows/language/types.ts";
+import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
+import { concreteChannel } from "../../../../shared/core/contract/channels.ts";
+import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
+import { type CotalMessage, readDelivery } from "../../../../shared/messaging/contract/message.ts";
+import { NameRow, nameKey } from "../../../../shared/agents/rows.ts";
+import { runActor } from "../../../../shared/identity/rows/runs.ts";
+import type { Wake, Watch } from "../../../../shared/workflows/rows/runs.ts";
+import { type ChannelAccess, checkAdmission } from "../../driver/admission.ts";
+import { chainOf } from "../../store/chains.ts";
+import { nextMatch, textOf } from "../../store/watcher.ts";
+import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "../effect.ts";
+import { ignoreRejection } from "../failures.ts";
 import { type Loss, findLoss } from "./lost-posts.ts";
 import { branchCursor, inheritedPosts, isTaken, lastPost, lastSeenAt, parentOf, queueCursor } from "./post-cursors.ts";
-import { channelDenied } from "./post.ts";
+import { channelDenied } from "../post.ts";
 
 /**
  * Recorded as the `external` of a wait, turn or ask. `after` is the chat stream's sequence after which posts count.

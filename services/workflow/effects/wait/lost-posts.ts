@@ -2,13 +2,13 @@
  * Detects that the chat stream's history limits may have removed posts that a wait with `since: "start"` has not seen.
  * The broker keeps no record of what it removed, so this looks for a sender whose remaining posts are all new.
  */
-import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
-import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { limitsOf } from "../../../shared/core/broker/streams/limits.ts";
-import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
-import type { Watch } from "../../../shared/workflows/rows/runs.ts";
-import type { Store } from "../store/store.ts";
+import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
+import { type StoredEntry, leaderNext } from "../../../../shared/core/broker/storage/leader.ts";
+import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
+import { limitsOf } from "../../../../shared/core/broker/streams/limits.ts";
+import { subjectCounts } from "../../../../shared/core/broker/streams/subject-counts.ts";
+import type { Watch } from "../../../../shared/workflows/rows/runs.ts";
+import type { Store } from "../../store/store.ts";
 
 const CONCURRENT_READS = 8;
 

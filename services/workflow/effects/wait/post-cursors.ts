@@ -2,17 +2,17 @@
  * Works out which posts a `wait` may return. Everything here follows from the journal, where each wait records the
  * sequence of the post that it matched, so no other step has to read the chat stream's position.
  */
-import { areConcurrent, isWithin } from "../../../shared/workflows/language/engine/journal.ts";
-import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
-import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { type JournalEntry, keyOf } from "../../../shared/workflows/language/index.ts";
-import { isObject } from "../../../shared/core/contract/json.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { readDelivery } from "../../../shared/messaging/contract/message.ts";
-import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
-import type { Store } from "../store/store.ts";
-import type { EffectContext } from "./effect.ts";
+import { areConcurrent, isWithin } from "../../../../shared/workflows/language/engine/journal.ts";
+import { type StoredEntry, leaderNext } from "../../../../shared/core/broker/storage/leader.ts";
+import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
+import { type JournalEntry, keyOf } from "../../../../shared/workflows/language/index.ts";
+import { isObject } from "../../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
+import { readDelivery } from "../../../../shared/messaging/contract/message.ts";
+import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../../shared/workflows/rows/runs.ts";
+import type { Store } from "../../store/store.ts";
+import type { EffectContext } from "../effect.ts";
 
 /** `queue` identifies the event of a wait with `since: "start"`. */
 type WaitRecord = Omit<Cursor, "skip"> & { readonly queue?: string; readonly matched?: number };
