@@ -35,7 +35,7 @@ import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal,
 import { RecordedNotices, markConsumed, noticesFor } from "./notices.ts";
 import { participantNamed, peekParticipant, promptParticipant, recordedParticipant } from "./participant.ts";
 import { channelDenied } from "./post.ts";
-import { chatPosition } from "./wait/wait.ts";
+import { chatPosition } from "./wait/start-position.ts";
 import { adoptWorktree } from "./workspace.ts";
 
 const endpoint = EndpointName.Manager;

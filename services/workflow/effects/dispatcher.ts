@@ -33,7 +33,8 @@ import { participant } from "./participant.ts";
 import { post } from "./post.ts";
 import { receive, signal } from "./signals.ts";
 import { turnWait } from "./turn-wait.ts";
-import { sleep, wait } from "./wait/wait.ts";
+import { sleep } from "./sleep.ts";
+import { wait } from "./wait/wait.ts";
 import { diff, exec, land } from "./workspace.ts";
 
 const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {

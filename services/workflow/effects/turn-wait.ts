@@ -6,7 +6,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { readGoal } from "./goals.ts";
 import { recordedParticipant } from "./participant.ts";
-import { chatPosition } from "./wait/wait.ts";
+import { chatPosition } from "./wait/start-position.ts";
 
 const RECHECK_MS = 100;
 

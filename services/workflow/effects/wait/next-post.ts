@@ -1,0 +1,117 @@
+/** `wait(message(…))` and `wait(replied(…))`: finds the first post that the wait may return. */
+import type { StoredEntry } from "../../../../shared/core/broker/storage/leader.ts";
+import { type CotalMessage, readDelivery } from "../../../../shared/messaging/contract/message.ts";
+import { runActor } from "../../../../shared/identity/rows/runs.ts";
+import { areConcurrent } from "../../../../shared/workflows/language/engine/journal.ts";
+import type { Watch } from "../../../../shared/workflows/rows/runs.ts";
+import { type ChannelAccess, checkAdmission } from "../../driver/admission.ts";
+import { chainOf } from "../../store/chains.ts";
+import { nextMatch, textOf } from "../../store/watcher.ts";
+import type { EffectContext } from "../effect.ts";
+import { type Loss, findLoss } from "./lost-posts.ts";
+import { claimPost } from "./post-claims.ts";
+import { inheritedPosts, parentOf } from "./post-cursors.ts";
+import { watchFor } from "./post-watch.ts";
+import { type Observation, Position, type WaitRequest, type WaitResult } from "./types.ts";
+
+type FoundPost = { readonly seq: number; readonly result: WaitResult };
+
+/** A run posts under the display name `run-ID`. */
+const RUN_NAME_PREFIX = /^run-/;
+
+export async function observePost(
+  run: EffectContext,
+  request: WaitRequest,
+  access: ChannelAccess,
+): Promise<Observation> {
+  const { after, checked, loss: lossAtStart } = Position.parse(request.external);
+  const watch = watchFor(run, request.input.event, after, access);
+  if (lossAtStart !== undefined) return { kind: "lost", loss: lossAtStart };
+
+  const post = await findPost(run, request, watch, access);
+  if (post === undefined) return { kind: "not-yet", wake: { watches: [watch] } };
+
+  // A wait with `since: "start"` must not skip over posts that were removed before it could read them.
+  if (checked !== undefined && post.seq > checked + 1) {
+    // Posts that lack the text may have come and gone while the wait was watching, which is no loss.
+    const wasWatchingForText = watch.post?.contains !== undefined && post.result.at > request.startedAt;
+    const loss = wasWatchingForText ? undefined : await lossAfter(run, request, checked);
+    if (loss !== undefined) return { kind: "lost", loss };
+  }
+  return { kind: "happened", result: post.result, matched: post.seq };
+}
+
+/** Moves `watch.after` past each post that it reads, so that a post which does not count cannot wake the run again. */
+async function findPost(
+  run: EffectContext,
+  request: WaitRequest,
+  watch: Watch,
+  access: ChannelAccess,
+): Promise<FoundPost | undefined> {
+  const { skip, queue } = Position.parse(request.external);
+  for (;;) {
+    const entry = await nextMatch(run.host.store.nc, watch);
+    if (entry === undefined) return undefined;
+    watch.after = entry.seq;
+
+    const read = readDelivery(entry.subject, entry.data);
+    if (!read.ok || !access.mayRead(read.delivery.target)) continue;
+    const { subject, target: channel, message } = read.delivery;
+
+    // A wait without `skip` belongs to an older run, which also received its own posts.
+    if (skip !== undefined) {
+      if (skip.includes(entry.seq)) continue;
+      if (await isOwnPost(run, request, subject.actor, message)) continue;
+    }
+    // A post after the deadline only shows that this wait has timed out, so it stays free for another.
+    const isInTime = entry.timeMs <= (request.dueAt ?? Infinity);
+    if (queue !== undefined && isInTime && !claimPost(run, request.requestId, queue, entry.seq)) continue;
+
+    const from = subject.owner === run.admission.identity.owner ? subject.actor : subject.sender;
+    return { seq: entry.seq, result: { from, text: textOf(message).toWellFormed(), channel, at: entry.timeMs } };
+  }
+}
+
+/**
+ * Checks whether posts after the sequence `checked` may be gone, from a sender whose posts the wait can return.
+ * `seenAt` is the time of that position, as in `findLoss`.
+ */
+export async function lossAfter(
+  run: EffectContext,
+  request: WaitRequest,
+  checked: number,
+  seenAt?: number,
+): Promise<Loss | undefined> {
+  const access = await checkAdmission(run.host.store, run.admission);
+  const watch = watchFor(run, request.input.event, checked, access);
+  const awaitedSender = watch.post?.from;
+  const isFromCountedSender = async ({ subject, data }: StoredEntry): Promise<boolean> => {
+    const read = readDelivery(subject, data);
+    // An unreadable post says nothing about the sender's earlier ones.
+    if (!read.ok) return true;
+    const { from, target, message } = read.delivery;
+    if (awaitedSender !== undefined && from !== awaitedSender) return false;
+    if (!access.mayRead(target)) return false;
+    return !(await isOwnPost(run, request, read.delivery.subject.actor, message));
+  };
+  return findLoss(run.host.store, watch, isFromCountedSender, seenAt);
+}
+
+/** Whether the run made the post, other than in a concurrent branch, or a run that it continues or forks did. */
+async function isOwnPost(
+  { host, row, entries }: EffectContext,
+  request: WaitRequest,
+  senderActor: string,
+  message: CotalMessage,
+): Promise<boolean> {
+  // The name is only a claim, but the broker has checked the actor.
+  const senderRunId = message.from.name.replace(RUN_NAME_PREFIX, "");
+  if (senderActor !== runActor(senderRunId)) return false;
+
+  if (senderRunId === row.runId) {
+    const postingStep = entries.findLast(({ requestId }) => requestId === message.id);
+    return !areConcurrent(parentOf(request.key), postingStep?.scope ?? "");
+  }
+  const { chains: inheritedChains } = await inheritedPosts(host.store, row);
+  return [chainOf(row.runId), ...inheritedChains].includes(chainOf(senderRunId));
+}

@@ -1,0 +1,48 @@
+/** Decides which posts count for a new `wait`. The result is a `Position`, which is recorded with its pending step. */
+import { type Json, canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
+import type { EffectContext } from "../effect.ts";
+import { ignoreRejection } from "../failures.ts";
+import { lossAfter } from "./next-post.ts";
+import { branchCursor, lastPost, lastSeenAt, parentOf, queueCursor } from "./post-cursors.ts";
+import { Position, type WaitRequest } from "./types.ts";
+
+const QUEUE_ID_LENGTH = 16;
+
+/** The sequence of the newest post. */
+export const chatPosition = ({ host }: EffectContext): Promise<number> => lastPost(host.store);
+
+export async function startPosition(run: EffectContext, request: WaitRequest): Promise<Json> {
+  const { event, since } = request.input;
+  if (event.event === "idle" || event.event === "down") return { after: await chatPosition(run) };
+
+  // The position follows from the earlier steps, so they must all be in the journal.
+  const journal = await run.journal();
+  await journal.flush();
+  return since === "start" ? positionInQueue(run, request) : positionInBranch(run, request);
+}
+
+/** With `since: "start"`, a wait gets the oldest post that no wait for the same event has returned. */
+async function positionInQueue(run: EffectContext, request: WaitRequest): Promise<Json> {
+  const queue = canonicalDigest(request.input.event).slice(-QUEUE_ID_LENGTH);
+  const { after, skip, checked = after } = await queueCursor(run, queue);
+  // A refusal fails the step when it is performed.
+  const loss = await lossAfter(run, request, checked, lastSeenAt(run, queue)).catch(ignoreRejection);
+  return { queue, after, skip, checked, ...(loss && { loss }) };
+}
+
+/** An ordinary wait counts posts from the previous step of its branch. */
+async function positionInBranch(run: EffectContext, { key, input: { event } }: WaitRequest): Promise<Json> {
+  const awaited = "agent" in event ? { agent: event.agent } : undefined;
+  // An agent usually replies during its turn, so the first wait after a turn counts from that turn's start.
+  const turnStart = awaited && startOfUnawaitedTurn(run, awaited.agent);
+  // Before revision 1, a wait saw only later posts.
+  if (!run.row.revision) return { ...awaited, after: turnStart ?? (await chatPosition(run)) };
+  return { ...awaited, ...(await branchCursor(run, parentOf(key), turnStart)) };
+}
+
+/** The position at which the agent's latest turn or ask began, unless the run has waited for its reply since. */
+function startOfUnawaitedTurn({ entries }: EffectContext, agent: string): number | undefined {
+  const latest = entries.findLast(({ external }) => Position.safeParse(external).data?.agent === agent);
+  if (latest === undefined || latest.kind === "wait") return undefined;
+  return Position.parse(latest.external).after;
+}
