@@ -1,11 +1,13 @@
-/** Projects, changes, budgets, triggers and limits that the third release left behind continue in this version. */
+/** Projects, changes, plans, budgets, triggers and limits that a release left behind continue in this version. */
 import { once } from "node:events";
 import { globSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { type Item, matching, withDaemons } from "../support/programs/cli.ts";
+import { PLANNED_PERSONA } from "../support/agents/coding-agent.ts";
 import { commitFiles, createRepository, git } from "../support/changes/repository.ts";
 import { deliverAsGitHub, issueOpened } from "../webhooks/support/webhooks.ts";
+import { expectPlanCompletes, leavePlanWaiting } from "./plan.ts";
 import {
   CHECKOUT,
   type Cli,
@@ -13,13 +15,15 @@ import {
   THIRD_RELEASE,
   approvalFrom,
   cliAt,
-  hasRelease,
+  follow,
   installRelease,
   last,
   scratchDirectory,
+  start,
 } from "./release.ts";
 
 const FILES = {
+  ...PLANNED_PERSONA,
   // In language 1, the result of `race` has other fields.
   "standard.js": "cotal.output(keys(await race({ x: () => 1 })));",
   "echo.js": "cotal.output(cotal.input);",
@@ -31,9 +35,11 @@ const BUDGET = { limits: [{ measure: "timeMs", limit: 3_600_000 }] };
 const WITH_OPTIONS = { output: ["index", "value"], budget: BUDGET };
 const DAEMONS = withDaemons("manager", "workflow");
 
-const start = async (cli: Cli, ...args: string[]) => String((await last(cli, ...args, "--detach"))?.["runId"]);
-const follow = (cli: Cli, runId: unknown) => last(cli, "run", "show", String(runId), "--follow");
-const worktreeFiles = (cli: Cli) => globSync(".cotal/worktrees/*/SCRIPTED.md", { cwd: cli.project });
+/** The third release has its worktrees in the project, and later ones in the home directory. */
+const worktreeFiles = (cli: Cli) => [
+  ...globSync(".cotal/worktrees/*/SCRIPTED.md", { cwd: cli.project }),
+  ...globSync(".local/share/cotal/worktrees/*/*/SCRIPTED.md", { cwd: cli.home }),
+];
 const setSchedule = (cli: Cli, name: string, cron: string) =>
   cli.json("run", "schedule", "set", "standard.js", "--name", name, "--cron", cron, ...OPTIONS);
 
@@ -104,50 +110,52 @@ async function expectTriggerStarts(cli: Cli) {
   await listener;
 }
 
-test.runIf(hasRelease)(
-  `the work in a project of ${THIRD_RELEASE} continues, and its CLI still works`,
-  async () => {
-    const home = scratchDirectory();
-    const release = await installRelease(THIRD_RELEASE);
-    const [released, upgraded] = [cliAt(release, home), cliAt(CHECKOUT, home)];
-    createRepository(released.project, FILES);
-    await released.up(DAEMONS);
-    const stored = await populate(released, home);
-    // The released host serves this CLI, unless a request has an argument that was added since.
-    expect(await last(upgraded, "run", "start", "echo.js", "--input", "7")).toMatchObject({ output: 7 });
-    expect(await upgraded.run("run", "start", "standard.js", ...OPTIONS)).toMatchObject({
-      exitCode: 1,
-      stderr: matching(/upgrade the daemon, or omit language, budget/),
-    });
-    const keyed = ["run", "start", "standard.js", "--key", "once", ...OPTIONS];
-    const keyedRun = await start(released, ...keyed);
-    const submit = ["submit", "manager", "diff", "--id", "once", "--args", '{"worktree":"other"}'];
-    const goal = await last(released, ...submit);
-    await released.json("down");
+/** An older host serves this CLI, unless a request has an argument that was added since. */
+async function expectNewArgumentsRefused(cli: Cli) {
+  expect(await cli.run("run", "start", "standard.js", ...OPTIONS)).toMatchObject({
+    exitCode: 1,
+    stderr: matching(/upgrade the daemon, or omit language, budget/),
+  });
+}
 
-    // An upgrade removes the old programs, so no stored path to them may be needed.
-    const moved = join(scratchDirectory(), "release");
-    renameSync(release.root, moved);
-    const upgradedAt = Date.now();
-    await upgraded.up(DAEMONS);
-    expect(await listings(upgraded)).toMatchObject(stored.listings);
-    expect(await start(upgraded, ...keyed)).toBe(keyedRun);
-    expect(await last(upgraded, ...submit)).toMatchObject({ state: "succeeded", data: goal?.["data"] });
-    await setSchedule(upgraded, "current", "*/5 * * * * *");
-    await Promise.all([
-      expectChangeLands(upgraded, stored),
-      expectBudgetApplies(upgraded, stored),
-      expectTriggerStarts(upgraded),
-    ]);
-    for (const name of ["released", "current"]) await expectTicks(upgraded, name, upgradedAt);
+export async function expectProjectContinues(commit: string) {
+  const home = scratchDirectory();
+  const release = await installRelease(commit);
+  const [released, upgraded] = [cliAt(release, home), cliAt(CHECKOUT, home)];
+  createRepository(released.project, FILES);
+  await released.up(DAEMONS);
+  const stored = await populate(released, home);
+  const plan = commit === THIRD_RELEASE ? undefined : await leavePlanWaiting(released);
+  expect(await last(upgraded, "run", "start", "echo.js", "--input", "7")).toMatchObject({ output: 7 });
+  if (commit === THIRD_RELEASE) await expectNewArgumentsRefused(upgraded);
+  const keyed = ["run", "start", "standard.js", "--key", "once", ...OPTIONS];
+  const keyedRun = await start(released, ...keyed);
+  const submit = ["submit", "manager", "diff", "--id", "once", "--args", '{"worktree":"other"}'];
+  const goal = await last(released, ...submit);
+  await released.json("down");
 
-    renameSync(moved, release.root);
-    const runId = await start(released, "run", "start", "standard.js", ...OPTIONS);
-    expect(await follow(released, runId)).toMatchObject(WITH_OPTIONS);
-    expect(await setSchedule(released, "yearly", "0 0 1 1 *")).toMatchObject([{ budget: { timeMs: 3_600_000 } }]);
-    expect(await last(released, "submit", "manager", "diff", "--args", '{"worktree":"other"}')).toMatchObject({
-      state: "succeeded",
-    });
-  },
-  900_000,
-);
+  // An upgrade removes the old programs, so no stored path to them may be needed.
+  const moved = join(scratchDirectory(), "release");
+  renameSync(release.root, moved);
+  const upgradedAt = Date.now();
+  await upgraded.up(DAEMONS);
+  expect(await listings(upgraded)).toMatchObject(stored.listings);
+  expect(await start(upgraded, ...keyed)).toBe(keyedRun);
+  expect(await last(upgraded, ...submit)).toMatchObject({ state: "succeeded", data: goal?.["data"] });
+  await setSchedule(upgraded, "current", "*/5 * * * * *");
+  await Promise.all([
+    expectChangeLands(upgraded, stored),
+    expectBudgetApplies(upgraded, stored),
+    expectTriggerStarts(upgraded),
+  ]);
+  for (const name of ["released", "current"]) await expectTicks(upgraded, name, upgradedAt);
+  if (plan !== undefined) await expectPlanCompletes(upgraded, plan);
+
+  renameSync(moved, release.root);
+  const runId = await start(released, "run", "start", "standard.js", ...OPTIONS);
+  expect(await follow(released, runId)).toMatchObject(WITH_OPTIONS);
+  expect(await setSchedule(released, "yearly", "0 0 1 1 *")).toMatchObject([{ budget: { timeMs: 3_600_000 } }]);
+  expect(await last(released, "submit", "manager", "diff", "--args", '{"worktree":"other"}')).toMatchObject({
+    state: "succeeded",
+  });
+}

@@ -14,7 +14,9 @@ export const FIRST_RELEASE = "fa777b2";
 export const SECOND_RELEASE = "3b646858";
 /** Adds projects, changes, budgets, triggers and retention. */
 export const THIRD_RELEASE = "c66fca15";
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE];
+/** Adds plans, evidence and forges. */
+export const FOURTH_RELEASE = "1fd6b643";
+export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */
 export type Version = { readonly root: string; readonly program: string };
@@ -49,11 +51,14 @@ export async function installRelease(commit: string): Promise<Version> {
   return { root, program: join(root, "dist", "cli", "main.js") };
 }
 
-/** A version's CLI as a user runs it: in a project directory, with the default state directory under `home`. */
-export function cliAt(version: Version, home: string, project = join(home, "project")) {
+/**
+ * A version's CLI as a user runs it: in a project directory, with the default state directory under `home`. `settings`
+ * are environment variables.
+ */
+export function cliAt(version: Version, home: string, project = join(home, "project"), settings = {}) {
   mkdirSync(project, { recursive: true });
   // Each process would otherwise parse the machine's certificates.
-  const env = { HOME: home, XDG_STATE_HOME: "", NODE_EXTRA_CA_CERTS: "" };
+  const env = { HOME: home, XDG_STATE_HOME: "", XDG_DATA_HOME: "", NODE_EXTRA_CA_CERTS: "", ...settings };
   const options = { cwd: project, env, stdin: "ignore", reject: false } as const;
   const run = async (...args: string[]) => {
     const result = await execa(process.execPath, [version.program, ...args], { ...options, timeout: 120_000 });
@@ -82,7 +87,7 @@ export function cliAt(version: Version, home: string, project = join(home, "proj
     onTestFinished(() => void child.kill("SIGKILL"));
     return child;
   };
-  return { run, json, up, restore, node, project, state: join(home, ".local", "state", "cotal") };
+  return { run, json, up, restore, node, home, project, state: join(home, ".local", "state", "cotal") };
 }
 
 export type Cli = ReturnType<typeof cliAt>;
@@ -90,6 +95,12 @@ export type Cli = ReturnType<typeof cliAt>;
 export const POLL = { timeout: 60_000, interval: 1000 };
 
 export const last = async (cli: Cli, ...args: string[]) => (await cli.json(...args)).at(-1);
+
+/** Starts a run, and returns its id. */
+export const start = async (cli: Cli, ...args: string[]) => String((await last(cli, ...args, "--detach"))?.["runId"]);
+
+/** Returns the run once it has ended. */
+export const follow = (cli: Cli, runId: unknown) => last(cli, "run", "show", String(runId), "--follow");
 
 /** Waits until exactly one approval has this source, so that a stale copy of it is a failure. */
 export async function approvalFrom(cli: Cli, source: string) {

@@ -1,19 +1,9 @@
 /** Messages and identities that a release stored open in this version, and the release's clients still work. */
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { matching, textsOf } from "../support/programs/cli.ts";
-import {
-  CHECKOUT,
-  type Cli,
-  FIRST_RELEASE,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
-  cliAt,
-  hasRelease,
-  installRelease,
-  scratchDirectory,
-} from "./release.ts";
+import { CHECKOUT, type Cli, cliAt, installRelease, scratchDirectory } from "./release.ts";
 
 /** Reads and acknowledges bob's next messages. */
 async function receive(cli: Cli, count: number) {
@@ -52,43 +42,31 @@ async function expectActionRuns(cli: Cli, server: string, principal: string) {
   expect(await cli.node("action.mjs", server)).toMatchObject({ exitCode: 0, stdout: matching(/built/) });
 }
 
-// unfinished-work.slow.test.ts covers the second release with user auth, and projects.slow.test.ts the third.
-test
-  .runIf(hasRelease)
-  .each([
-    { release: FIRST_RELEASE, auth: "user" },
-    { release: FIRST_RELEASE, auth: "static" },
-    { release: SECOND_RELEASE, auth: "static" },
-    ...(process.env["COTAL_TEST_THOROUGH"] ? [{ release: THIRD_RELEASE, auth: "static" }] : []),
-  ])(
-  "a state directory, a backup and a client of $release work with this version ($auth auth)",
-  async ({ release, auth }) => {
-    const home = scratchDirectory();
-    const backup = join(home, "backup");
-    const released = cliAt(await installRelease(release), home);
-    await released.up("--auth", auth);
-    const bob = await populate(released);
-    await released.json("backup", "main", backup);
-    await released.json("down");
+export async function expectStoredDataOpens(release: string, auth: string) {
+  const home = scratchDirectory();
+  const backup = join(home, "backup");
+  const released = cliAt(await installRelease(release), home);
+  await released.up("--auth", auth);
+  const bob = await populate(released);
+  await released.json("backup", "main", backup);
+  await released.json("down");
 
-    const upgraded = cliAt(CHECKOUT, home);
-    const server = await upgraded.up();
-    await expectComplete(upgraded, bob);
-    expect(await upgraded.json("serving", "publish", "jobs", "com.example.jobs")).toMatchObject([{ revision: 1 }]);
-    await released.json("dm", bob, "from an old client", "--as", "alice");
-    await upgraded.json("dm", bob, "to an old client", "--as", "alice");
-    expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);
-    if (auth === "user") await expectActionRuns(upgraded, server, bob);
-    expect(await upgraded.json("limits", "set", "work", "--age", "1d")).toMatchObject([
-      { work: { retentionSeconds: 86_400 } },
-    ]);
-    expect((await upgraded.run("doctor")).stdout).not.toMatch(/allow_msg_ttl|max_msgs_per_subject/);
-    await upgraded.json("down");
+  const upgraded = cliAt(CHECKOUT, home);
+  const server = await upgraded.up();
+  await expectComplete(upgraded, bob);
+  expect(await upgraded.json("serving", "publish", "jobs", "com.example.jobs")).toMatchObject([{ revision: 1 }]);
+  await released.json("dm", bob, "from an old client", "--as", "alice");
+  await upgraded.json("dm", bob, "to an old client", "--as", "alice");
+  expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);
+  if (auth === "user") await expectActionRuns(upgraded, server, bob);
+  expect(await upgraded.json("limits", "set", "work", "--age", "1d")).toMatchObject([
+    { work: { retentionSeconds: 86_400 } },
+  ]);
+  expect((await upgraded.run("doctor")).stdout).not.toMatch(/allow_msg_ttl|max_msgs_per_subject/);
+  await upgraded.json("down");
 
-    const restored = cliAt(CHECKOUT, scratchDirectory());
-    await restored.restore(backup);
-    await restored.up();
-    await expectComplete(restored, bob);
-  },
-  900_000,
-);
+  const restored = cliAt(CHECKOUT, scratchDirectory());
+  await restored.restore(backup);
+  await restored.up();
+  await expectComplete(restored, bob);
+}

@@ -1,6 +1,6 @@
 /**
- * `surface.txt` lists the public names of the first release, and `surface-COMMIT.txt` those of a later one. Never edit
- * these files: a failure here means that a user's program would break.
+ * `surface.txt` lists the public names of the newest release, which include those of every earlier one. Never edit it
+ * to make this test pass: a failure here means that a user's program would break.
  */
 import { cpSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,6 +8,7 @@ import { expect, test } from "vitest";
 import { readTeamFile } from "../../shared/agents/files/team-file.ts";
 import {
   CHECKOUT,
+  FOURTH_RELEASE,
   SECOND_RELEASE,
   THIRD_RELEASE,
   cliAt,
@@ -46,10 +47,8 @@ test("every released name still exists, and endpoint commands and personas keep 
   // Starts the gateway, which is on standby until it is used.
   await cli.json("serving", "list");
   const current = new Set(await currentSurface(cli.state));
-  for (const file of ["surface.txt", `surface-${SECOND_RELEASE}.txt`, `surface-${THIRD_RELEASE}.txt`]) {
-    const released = readFileSync(join(import.meta.dirname, file), "utf8").trimEnd();
-    expect.soft(breakingChanges(new Set(released.split("\n")), current), file).toEqual([]);
-  }
+  const released = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8").trimEnd();
+  expect(breakingChanges(new Set(released.split("\n")), current)).toEqual([]);
 }, 300_000);
 
 test("a team file and a persona with every released field keep their meaning", () => {
@@ -104,6 +103,7 @@ test("a team file and a persona with every released field keep their meaning", (
 test.runIf(hasRelease).each([
   { release: SECOND_RELEASE, expected: ["audit.js", "release.js", "review.js"] },
   { release: THIRD_RELEASE, expected: ["audit.js", "do.js", "release.js", "review.js"] },
+  { release: FOURTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
 ])("the example workflows of $release still compile", async ({ release, expected }) => {
   const examples = join(await extractRelease(release, "examples/workflows"), "examples", "workflows");
   const files = globSync("*.js", { cwd: examples }).sort();

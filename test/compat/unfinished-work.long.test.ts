@@ -1,4 +1,4 @@
-/** Agents, runs, actions and Serving commands that the second release left behind continue in this version. */
+/** Agents, runs, actions and Serving commands that a release left behind continue in this version. */
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { copyFileSync, cpSync, renameSync, writeFileSync } from "node:fs";
@@ -8,6 +8,7 @@ import { type Item, including, matching, textsOf } from "../support/programs/cli
 import {
   CHECKOUT,
   type Cli,
+  FOURTH_RELEASE,
   POLL,
   SECOND_RELEASE,
   approvalFrom,
@@ -175,15 +176,20 @@ async function expectPrunes(cli: Cli, { runId }: Stored) {
   await expect.poll(finished, POLL).toMatchObject({ state: "succeeded", error: { code: "expired" } });
 }
 
-test.runIf(hasRelease)(
-  `the work in a state directory and a backup of ${SECOND_RELEASE} continues, and its CLI still works`,
-  async () => {
+/** A host from before budgets must not run a program without its limit. */
+async function expectBudgetRefused(cli: Cli) {
+  const budgeted = await cli.run("run", "start", "report.js", "--budget", "1h");
+  expect(budgeted).toMatchObject({ exitCode: 1, stderr: matching(/too old for workflow run-start with budget/) });
+}
+
+test.runIf(hasRelease).each([SECOND_RELEASE, FOURTH_RELEASE])(
+  "the work in a state directory and a backup of %s continues, and its CLI still works",
+  async (commit) => {
     const [home, saved] = [scratchDirectory(), scratchDirectory()];
-    const release = await installRelease(SECOND_RELEASE);
+    const release = await installRelease(commit);
     const released = cliAt(release, home);
     const stored = await populate(released, await released.up());
-    const budgeted = await cliAt(CHECKOUT, home).run("run", "start", "report.js", "--budget", "1h");
-    expect(budgeted).toMatchObject({ exitCode: 1, stderr: matching(/too old for workflow run-start with budget/) });
+    if (commit === SECOND_RELEASE) await expectBudgetRefused(cliAt(CHECKOUT, home));
     await released.json("backup", "main", join(saved, "backup"));
     await released.json("down");
     // The manual tells operators to save the manager's data with a backup.

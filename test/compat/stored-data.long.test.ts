@@ -1,0 +1,10 @@
+/** With user auth, the first release is in stored-data.slow.test.ts, and the others in the tests of unfinished work. */
+import { test } from "vitest";
+import { RELEASES, hasRelease } from "./release.ts";
+import { expectStoredDataOpens } from "./stored-data.ts";
+
+test.runIf(hasRelease).each(RELEASES)(
+  "a state directory, a backup and a client of %s work with this version (static auth)",
+  (release) => expectStoredDataOpens(release, "static"),
+  900_000,
+);
