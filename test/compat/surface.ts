@@ -41,13 +41,15 @@ function exportsOf(file: string): string[] {
   });
 }
 
+/** `./dist/types/exports/source/runs.d.ts`, which is built from `exports/source/runs.ts`. */
+const BUILT_TYPES = /^\.\/dist\/types\/(.*)\.d\.ts$/;
+
 function packageExports(): string[] {
-  return Object.entries(manifest.exports).flatMap(([entry, target]) => {
-    // An entry without code declares the built-ins of the workflow language.
+  return Object.entries(manifest.exports).flatMap(([entry, { types }]) => {
+    const source = BUILT_TYPES.exec(types)?.[1];
+    // The entry that is not built declares the built-ins of the workflow language.
     const names =
-      "default" in target
-        ? exportsOf(target.default.replace(/^\.\/exports\/(.*)\.js$/, "exports/source/$1.ts"))
-        : captures(read(target.types), /^(?:declare \w+| {2}type) (\w+)/gm);
+      source === undefined ? captures(read(types), /^(?:declare \w+| {2}type) (\w+)/gm) : exportsOf(`${source}.ts`);
     return labelled(`export ${join("cotal", entry)}`, names);
   });
 }
