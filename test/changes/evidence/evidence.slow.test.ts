@@ -174,7 +174,7 @@ describe("the tests of a change", () => {
     ],
     ["names the checkout", (repository) => ({ Makefile: `SOURCE = ${repository}` }), refused("names your checkout")],
   ])("are evaluated again when landing on a branch that now %s", async (_, newer, expected) => {
-    const { repository, change, land } = project("sh run.sh", { ...suite(GOOD), "run.sh": RUN_SUITE });
+    const { repository, change, land } = project("sh run.sh", { ...BUG, ...suite(GOOD), "run.sh": RUN_SUITE });
     const fix = await change({ ...FIX, "fixed.txt": "" });
     expect(fix.evidence?.tests?.after?.status).toBe("passed");
     const tip = commitFiles(repository, newer(repository));
@@ -184,7 +184,7 @@ describe("the tests of a change", () => {
   });
 
   test("that were accepted as not confirmed land after a rebase, and are still not confirmed", async () => {
-    const { repository, change, land } = project("sh run.sh", { ...suite(GOOD), "run.sh": RUN_SUITE });
+    const { repository, change, land } = project("sh run.sh", { ...BUG, ...suite(GOOD), "run.sh": RUN_SUITE });
     const fix = await change({ "run.sh": "true" });
     commitFiles(repository, { "c.txt": "" });
     const result = await land(fix, { check: "test" });

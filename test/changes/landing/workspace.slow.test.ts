@@ -15,7 +15,7 @@ const POLL = { timeout: 60_000, interval: 100 };
 const COMMANDS = `commands:
   setup: [sh, -c, "mkdir -p node_modules && touch node_modules/installed"]
   write: [sh, -c, 'cat > "$0"']
-  test: [test, -f, node_modules/installed]
+  test: [sh, -c, 'test -f node_modules/installed && cat *.json']
   at-most-two: [sh, -c, 'test $(ls slot-* | wc -l) -le 2']
   hang: [sh, -c, 'echo $$ > "$0"; exec sleep 1000']
   linger: [sh, -c, 'trap "sleep 1; exit" TERM; echo $$ > "$0"; while :; do sleep 1; done']

@@ -238,7 +238,7 @@ describe.each(TESTS_SANDBOX ? [false, true] : [false])("with sandbox: %s", (sand
 
   test("a new file outside a sparse checkout is tested and lands", async () => {
     const { repository, commit, land, landedFiles } = project(
-      { test: shell("cat out/old") },
+      { test: shell("cat out/old out/*") },
       { "in/a": "", "out/old": "" },
     );
     git(repository, "sparse-checkout", "set", "in");

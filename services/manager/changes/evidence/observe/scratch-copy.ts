@@ -16,7 +16,7 @@ import type { Copy } from "../../../sandbox/worktree.ts";
 import { prepareCheckout } from "../../setup/prepare.ts";
 import { type Tools, addCheckout, discardChanges, discardCheckout } from "../../worktrees/checkouts.ts";
 import type { Preparation } from "../../worktrees/records.ts";
-import { type FullRun, hasPassed, runCheck } from "../check.ts";
+import { type FullRun, runCheck } from "../check.ts";
 import { breakageOf } from "./breakage.ts";
 import { languageOf } from "./file-kinds.ts";
 import { type Revision, readFile } from "./project.ts";
@@ -86,23 +86,26 @@ async function collectReactions(
   if (tests.length > 1) {
     const run = await runBroken(scratch, tests);
     for (const [index, requirement] of tests.entries()) {
-      if (hasPassed(run)) reactions.set(requirement, "unnoticed");
+      if (isClean(run)) reactions.set(requirement, "unnoticed");
       else if (quotesMarker(run, index)) reactions.set(requirement, "noticed");
     }
-    if (hasPassed(run)) return;
+    if (isClean(run)) return;
   }
 
   let passesUnbroken: boolean | undefined;
   for (const requirement of requirements.filter((each) => !reactions.has(each)).slice(0, MAX_SINGLE_RUNS)) {
     const run = await runBroken(scratch, [requirement]);
-    if (hasPassed(run)) return void reactions.set(requirement, "unnoticed");
+    if (isClean(run)) return void reactions.set(requirement, "unnoticed");
     if (!quotesMarker(run, 0)) {
-      passesUnbroken ??= hasPassed(await runBroken(scratch, []));
+      passesUnbroken ??= isClean(await runBroken(scratch, []));
       if (!passesUnbroken) return;
     }
     reactions.set(requirement, "noticed");
   }
 }
+
+/** A run can also notice by becoming `unconfirmed`, as when an optional extension module no longer compiles. */
+const isClean = ({ status }: FullRun): boolean => status === "passed";
 
 const quotesMarker = ({ output }: FullRun, index: number): boolean => output.includes(String(FIRST_MARKER + index));
 
