@@ -16,6 +16,7 @@ import { prepare } from "./do/prepare.ts";
 import { followPullRequest, unchangedPullRequest } from "./do/pull-request.ts";
 import { objectionOf, reviewChange, runOwnStep } from "./do/review.ts";
 import { handleSetback } from "./do/setbacks.ts";
+import { finishTesting } from "./do/testing.ts";
 
 export type { Options };
 
@@ -58,11 +59,14 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
   const unchanged = unchangedPullRequest(job, tested);
   if (unchanged !== undefined) return unchanged;
   if (tested.kind === "setback") return tested;
-  const { change } = tested;
 
-  const review = await reviewChange(job, change);
-  const objection = objectionOf(review, change) ?? (await runOwnStep(job, change));
+  const review = await reviewChange(job, tested.change);
+  const objection = objectionOf(review, tested.change) ?? (await runOwnStep(job, tested.change));
   if (objection !== undefined) return objection;
+
+  const fullyTested = await finishTesting(job, tested.change);
+  if (fullyTested.kind === "setback") return fullyTested;
+  const { change } = fullyTested;
 
   const refusal = await askToLand(job, change, review);
   if (refusal !== undefined) return refusal;

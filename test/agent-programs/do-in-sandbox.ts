@@ -2,7 +2,7 @@
 import { copyFileSync, existsSync, globSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { startTerminal } from "../support/programs/terminal.ts";
+import { keepFailingTests, startTerminal } from "../support/programs/terminal.ts";
 import { until } from "../support/until.ts";
 import { type Step, messageStep } from "./coding-model.ts";
 import { MODEL_URL, type OfflineMachine } from "./offline-machine.ts";
@@ -64,6 +64,7 @@ export async function doInSandbox(machine: OfflineMachine, cotal: readonly strin
   ];
   const terminal = startTerminal([...machine.enter, ...command], { cwd, env }, 180_000);
   try {
+    await keepFailingTests(terminal);
     await until(
       "it asks or fails",
       () => /\[l\] later: |The run failed/.test(terminal.screen()) || terminal.screen(),

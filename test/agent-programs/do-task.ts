@@ -2,7 +2,7 @@
 import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { startTerminal } from "../support/programs/terminal.ts";
+import { keepFailingTests, startTerminal } from "../support/programs/terminal.ts";
 import { messageStep } from "./coding-model.ts";
 import type { OfflineMachine } from "./offline-machine.ts";
 import { worktreesOf } from "../support/changes/repository.ts";
@@ -42,6 +42,7 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
   command.push("--attach", join(machine.home, "shot.png"));
   const terminal = startTerminal([...machine.enter, ...command], { cwd, env: machine.env }, 180_000);
   try {
+    await keepFailingTests(terminal);
     const questions = [await terminal.answer("y"), await terminal.answer("y")];
     return {
       questions,

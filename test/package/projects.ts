@@ -10,7 +10,7 @@ import { installInEmptyProject, sharedTarball } from "../support/programs/instal
 import { freePort } from "../support/broker/nats-server.ts";
 import { PROJECTS, buildProject, installNpmTools, missingTools } from "../support/changes/projects.ts";
 import { git } from "../support/changes/repository.ts";
-import { startTerminal } from "../support/programs/terminal.ts";
+import { keepFailingTests, startTerminal } from "../support/programs/terminal.ts";
 
 const WAIT_MS = 300_000;
 
@@ -63,6 +63,8 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
         };
         const messages = name === "Husky" ? ["Without a type"] : [];
         const fixing = startTask({ turns: [project.fix], messages });
+        // The project's tests fail before the fix, so its first task asks whether to keep their command.
+        if (flags.length === 0) await keepFailingTests(fixing);
         const question = await fixing.answer("y");
         expect(question).toContain(`Tests: passed (${project.check})`);
         expect(question.match(/.*(Back to the coder|Warning).*/)?.[0]).toBeUndefined();

@@ -9,6 +9,7 @@ import { type Tested, type Work, type Workplace, newJob, recordWork } from "./jo
 import { prepareCoder } from "./prepare.ts";
 import { notePrompt, revisionPrompt } from "./prompts.ts";
 import { answerOf } from "./questions.ts";
+import { finishTesting } from "./testing.ts";
 
 /** One coder's progress. It is the result of a branch, so it is plain JSON. */
 type Attempt = {
@@ -88,7 +89,7 @@ async function continueAttempt(place: Workplace, start: Attempt, firstPrompt: st
   try {
     for (let round = 1; round <= place.task.maxRounds; round += 1) {
       const work = await takeTurn(place, prompt, attempt.rounds === 0);
-      const tested = await commitAndTest(place, work);
+      const tested = await testFully(place, await commitAndTest(place, work));
       const previous = attempt.lastRound?.tested;
       const isStuck = previous !== undefined && tested.change?.evidence.tree === previous.change?.evidence.tree;
       attempt = { ...attempt, rounds: attempt.rounds + 1, lastRound: { work, tested } };
@@ -99,6 +100,11 @@ async function continueAttempt(place: Workplace, start: Attempt, firstPrompt: st
   } catch (error) {
     return failed(attempt, error);
   }
+}
+
+/** No review comes between an attempt's turns and the user's pick, so the full check follows the quick ones at once. */
+async function testFully(place: Workplace, tested: Tested): Promise<Tested> {
+  return tested.kind === "ready" ? finishTesting(place, tested.change) : tested;
 }
 
 function candidateOf(attempt: Attempt): Candidate | undefined {

@@ -1,7 +1,6 @@
-/** The stages "code" and "test": the coder's turn, the commit through the repository's hooks, and the tests. */
+/** The stage "code": the coder's turn, and the commit of its work through the repository's hooks. */
 import { asStepError } from "../lib/errors.ts";
-import { type Change, commitAsOne, testChange } from "../lib/worktrees.ts";
-import { objectionTo } from "./evidence.ts";
+import { type Change, commitAsOne } from "../lib/worktrees.ts";
 import {
   type Job,
   type Setback,
@@ -14,6 +13,7 @@ import {
   summaryOf,
 } from "./job.ts";
 import { commitMessagePrompt } from "./prompts.ts";
+import { type TestPlace, testRound } from "./testing.ts";
 
 /** How often the coder writes the commit message before the user is asked about the hook that refuses it. */
 const MAX_MESSAGES = 3;
@@ -34,21 +34,18 @@ export function takeTurn({ task, coder }: Workplace, prompt: string, isFirst: bo
 }
 
 /** Commits and tests the work of a turn. Without `commitMessage`, the coder writes one. */
-export async function commitAndTest(
-  place: Workplace & Partial<Pick<Job, "pullRequest">>,
-  work: Work,
-  commitMessage?: string,
-): Promise<Tested> {
+export async function commitAndTest(place: TestPlace, work: Work, commitMessage?: string): Promise<Tested> {
   const committed = await commit(place, commitMessage);
   if (committed.kind === "setback") return committed;
-  let { change } = committed;
-  if (change.files.length > 0) change = await testChange(place.worktree, change, place.task.check);
+  const tested = committed.change.files.length > 0 ? await testRound(place, committed.change) : undefined;
+  const change = tested?.change ?? committed.change;
   if (work.status !== "done") {
     return setbackForUser(`the coder did not finish (${work.status})`, summaryOf(work), change);
   }
-  if (change.files.length === 0) return setbackForUser("the coder changed nothing", summaryOf(work), change);
-  const passedInPullRequest = place.pullRequest?.pushed.result.tests === "passed";
-  return objectionTo(change, place.task, passedInPullRequest) ?? { kind: "ready", change };
+  if (tested === undefined || change.files.length === 0) {
+    return setbackForUser("the coder changed nothing", summaryOf(work), change);
+  }
+  return tested;
 }
 
 /** Makes all the work one commit. The coder rewrites a message that a hook refuses. */

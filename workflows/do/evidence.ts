@@ -1,12 +1,15 @@
 /** Decides what the manager's evidence about a change means for the task. */
 import { endOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
-import type { Task } from "./input.ts";
 import { type Setback, setback, setbackForUser } from "./job.ts";
 
 /** Returns what the evidence holds against a change, if anything. The first objection is the one to fix first. */
-export function objectionTo(change: Change, task: Task, passedInPullRequest: boolean): Setback | undefined {
-  return conflictMarkers(change) ?? hookRefusal(change) ?? failedTests(change, task, passedInPullRequest);
+export function objectionTo(
+  change: Change,
+  checkLabel: string | null,
+  passedInPullRequest: boolean,
+): Setback | undefined {
+  return conflictMarkers(change) ?? hookRefusal(change) ?? failedTests(change, checkLabel, passedInPullRequest);
 }
 
 function conflictMarkers(change: Change): Setback | undefined {
@@ -23,7 +26,11 @@ function hookRefusal(change: Change): Setback | undefined {
   return needsUser ? setbackForUser(problem, refusal.output, change) : setback(problem, refusal.output, change);
 }
 
-function failedTests(change: Change, { checkLabel }: Task, passedInPullRequest: boolean): Setback | undefined {
+export function failedTests(
+  change: Change,
+  checkLabel: string | null,
+  passedInPullRequest: boolean,
+): Setback | undefined {
   const { tests } = change.evidence;
   if (tests?.after === undefined || !hasFailed(tests.after)) return undefined;
   const output = tests.after.output + ignoredFilesText(change);

@@ -48,6 +48,8 @@ export type Task = {
   readonly check: Check;
   /** Describes the check to people and agents, such as "npm test". */
   readonly checkLabel: string | null;
+  /** If there are any, these run after each turn, and `check` runs only before a question. */
+  readonly quickChecks: readonly { readonly name: string; readonly label: string }[];
   /** Used if the coder writes none. */
   readonly commitMessage: string;
   /** These go with the coder's first turn. */
@@ -85,6 +87,7 @@ export function readTask(options: Options): Task {
     reviewer: input.reviewer ?? "reviewer",
     check,
     checkLabel: input.checkLabel ?? check,
+    quickChecks: input.quickChecks ?? [],
     commitMessage: input.commitMessage ?? input.task,
     attachedFiles: input.attachedFiles ?? [],
     earlier: input.earlier ?? {},

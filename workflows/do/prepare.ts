@@ -1,5 +1,5 @@
 /** The stage "prepare". No agent is paid until the change is known to have a way out, and the tests are known to run. */
-import { endOf } from "../lib/text.ts";
+import { excerptOf } from "../lib/text.ts";
 import { type Change, prepareAndTestBase, prepareWorktree, takeOverChange } from "../lib/worktrees.ts";
 import { type Task, routeOf, worktreeOf } from "./input.ts";
 import { reportToPlan } from "./part-of-plan.ts";
@@ -13,7 +13,7 @@ export async function prepare(task: Task): Promise<Change> {
   const base = await prepareAndTestBase(worktreeOf(task, 0), task.coder, origin, task.check);
   const before = base.evidence.tests?.before;
   if (before?.status === "cannot-run") {
-    assert(false, `the tests cannot run (${task.checkLabel}): ${before.reason}\n${endOf(before.output, 500)}`);
+    assert(false, `the tests cannot run (${task.checkLabel}): ${before.reason}\n${excerptOf(before.output, 500)}`);
   }
   return base;
 }

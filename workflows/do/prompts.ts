@@ -1,5 +1,5 @@
 /** All the text that the agents of a task get. A project's `do.js` can edit each prompt with the option `prompts`. */
-import { endOf, paragraphs } from "../lib/text.ts";
+import { endOf, excerptOf, paragraphs } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import type { Options, Task } from "./input.ts";
 
@@ -22,8 +22,8 @@ export function firstPrompt(task: Task, base: Change, conflicts: readonly string
     task.text,
     task.partOfPlan?.context ?? "",
     "Work only in your current directory. Do not commit: that is done for you.",
-    task.check === null ? "" : `After your turn, your work is tested with: ${task.checkLabel}`,
-    before?.status === "failed" ? `That fails already:\n${endOf(before.output, 2000)}` : "",
+    checksText(task),
+    before?.status === "failed" ? `That fails already:\n${excerptOf(before.output, 2000)}` : "",
     "If the task is impossible, or you lack something, say why with the tool cotal_yield and the status blocked. " +
       "Never weaken, skip or delete a test to make it pass.",
     earlier.task === undefined ? "" : `This follows up an earlier task: ${earlier.task}`,
@@ -77,12 +77,22 @@ export function reviewerPrompt(task: Task, change: Change, summary: string, feed
     `Review a change for this task: ${wholeTask}`,
     feedback === "" ? "" : `It must also address this feedback on its pull request:\n${feedback}`,
     `Read it with: git diff ${change.base} ${change.commit}`,
-    `Tests: ${change.evidence.tests?.after?.status ?? "not run"}`,
+    `Tests: ${testsText(task, change)}`,
     `Warnings: ${endOf(JSON.stringify(change.evidence.findings), 2000)}`,
     `The coder reports: ${summary}`,
     "Do not edit files: your edits are discarded. Approve unless something must be fixed, and keep your feedback short.",
   );
   return withProjectEdit(task, "reviewer", prompt);
+}
+
+function checksText({ quickChecks, check, checkLabel }: Task): string {
+  const labels = [...quickChecks.map(({ label }) => label), ...(check === null ? [] : [checkLabel])];
+  return labels.length === 0 ? "" : `After your turn, your work is tested with: ${labels.join("; ")}`;
+}
+
+function testsText({ quickChecks }: Task, change: Change): string {
+  const status = change.evidence.tests?.after?.status;
+  return status ?? (quickChecks.length === 0 ? "not run" : "not run yet, but no quick check fails");
 }
 
 export function conflictsText(conflicts: readonly string[]): string {

@@ -1,5 +1,5 @@
 /** Asks the user. A question is a checkpoint, which waits without a limit and survives restarts. */
-import { endOf } from "../lib/text.ts";
+import { excerptOf } from "../lib/text.ts";
 import { withdrawIfEnded } from "./forge.ts";
 import type { Job, Setback } from "./job.ts";
 import { reportToPlan } from "./part-of-plan.ts";
@@ -35,12 +35,12 @@ export async function askAboutSetback(job: Job, setback: Setback, mayLand = fals
   const { problem, change } = setback;
   const output = setback.output.trim();
   // Nobody watches the tasks on an integration branch, so the plan reports the failure instead.
-  assert((job.task.partOfPlan?.integrationBranch ?? null) === null, `${problem}.\n${endOf(output, 600)}`);
+  assert((job.task.partOfPlan?.integrationBranch ?? null) === null, `${problem}.\n${excerptOf(output, 600)}`);
   const offersLanding = mayLand && change !== null;
   const options = offersLanding ? { change, choices: [RETRY, LAND_ANYWAY] } : { choices: [RETRY] };
-  const question = `The task needs you, because ${problem}:\n${endOf(output, 1500)}`;
+  const question = `The task needs you, because ${problem}:\n${excerptOf(output, 1500)}`;
   const { approved, choice, note } = await askUser(job, "decide", question, options);
   if (approved) return { kind: offersLanding && choice === LAND_ANYWAY ? "land-anyway" : "retry" };
-  assert(note !== null, `you stopped the task, because ${problem}.\n${endOf(output, 600)}`);
+  assert(note !== null, `you stopped the task, because ${problem}.\n${excerptOf(output, 600)}`);
   return { kind: "note", note };
 }

@@ -5,6 +5,7 @@ import { land } from "./landing.ts";
 import { retryPrompt, revisionPrompt } from "./prompts.ts";
 import { askAboutSetback } from "./questions.ts";
 import { rebase } from "./rebase.ts";
+import { withFullCheck } from "./testing.ts";
 
 /** Returns the next round, or the delivery if the user lands the change anyway. Fails the run if the user stops it. */
 export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
@@ -19,11 +20,12 @@ export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
     return { kind: "code", prompt: revisionPrompt(job.task, problem, output) };
   }
 
-  const hasWork = change !== null && change.files.length > 0;
-  const decision = await askAboutSetback(job, needsUser ? setback : whyCoderGaveUp(job, setback, isStuck), hasWork);
+  const shown = await withFullCheck(job, needsUser ? setback : whyCoderGaveUp(job, setback, isStuck));
+  const hasWork = shown.change !== null && shown.change.files.length > 0;
+  const decision = await askAboutSetback(job, shown, hasWork);
   if (decision.kind === "note") return reviseWithNote(job, setback, decision.note);
-  if (decision.kind === "retry" || change === null) return retry(job, setback);
-  const outcome = await land(job, change, { isAnyway: true });
+  if (decision.kind === "retry" || shown.change === null) return retry(job, setback);
+  const outcome = await land(job, shown.change, { isAnyway: true });
   return outcome.kind === "setback" ? handleSetback(job, outcome) : outcome;
 }
 

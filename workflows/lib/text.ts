@@ -15,6 +15,13 @@ export function endOf(text: string, length: number): string {
   return text.length <= length ? end : `[earlier text omitted]\n${end.replace(PARTIAL_FIRST_LINE, "")}`;
 }
 
+/** Keeps both ends of a command's output: its start has the error, and its end the summary. */
+export function excerptOf(text: string, length: number): string {
+  if (text.length <= length) return keepStart(text, length);
+  const start = keepStart(text, length / 3);
+  return `${start}\n[…]\n${keepEnd(text, length - start.length).replace(PARTIAL_FIRST_LINE, "")}`;
+}
+
 /** Returns the first line of a text, or as much of it as fits. */
 export function firstLineOf(text: string, maxLength = Infinity): string {
   return keepStart(text.split("\n")[0] ?? "", maxLength);

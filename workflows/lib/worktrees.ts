@@ -34,6 +34,11 @@ export function testChange(worktree: string, change: Change, check: Check): Prom
   return diff(worktree, { name: "test", reset: change, check: check ?? undefined });
 }
 
+/** Like `testChange`, with one of the commands that run before the full tests. */
+export function runQuickCheck(worktree: string, change: Change, check: string): Promise<Change> {
+  return diff(worktree, { name: "quick-check", reset: change, check });
+}
+
 /** Tests all the commits that have collected on a worktree's branch. */
 export function testBranch(worktree: string, persona: string, check: Check): Promise<Change> {
   return diff(worktree, { name: "result", persona, check: check ?? undefined });

@@ -51,6 +51,7 @@ export function registerDo(program: Command): void {
     .option("--reviewer <agent>", "a preset or persona (default: another installed agent, if there is one)")
     .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
+    .addOption(new Option("--reconfigure", "ask again how to set up and test this project").conflicts("check"))
     .option("--sandbox", "confine the agents and the tests to the task's worktree, so that they need no approvals")
     .addOption(
       new Option(
@@ -106,7 +107,13 @@ export async function doTask(
     const files =
       session && (await Promise.all(attached.map(({ name, bytes }) => agentsOf(session).upload(name, bytes))));
     const prepared =
-      session && (await prepareTask({ target, session, project, out }, task, { ...options, files }, follows));
+      session &&
+      (await prepareTask(
+        { target, session, project, out, directory: process.cwd() },
+        task,
+        { ...options, files },
+        follows,
+      ));
     if (prepared === undefined) return Exit.Refused;
     const { args, plan, branch, lacksSandbox } = prepared;
     if (store !== undefined) return store(args, plan);

@@ -102,7 +102,10 @@ export async function doPlan(invocation: Invocation<PlanFlags>, text?: string): 
     if (session === undefined) return Exit.Refused;
     const target = invocation.target();
     const tasks = label === undefined ? listed?.tasks : await readIssues(session, label);
-    const prepared = await preparePlan({ target, session, project, out }, goal, { ...options, tasks });
+    const prepared = await preparePlan({ target, session, project, out, directory: process.cwd() }, goal, {
+      ...options,
+      tasks,
+    });
     if (prepared === undefined) return Exit.Refused;
     const started = await runs.start(prepared.args);
     const { runId } = started;

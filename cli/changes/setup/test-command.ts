@@ -1,46 +1,171 @@
-/** Chooses the command with which `cotal do` tests a change, and declares it to a local manager. */
+/**
+ * Chooses the commands with which `cotal do` tests a change. The first of these decides:
+ *
+ * 1. `--check`.
+ * 2. The command `test` of `cotal.yaml`.
+ * 3. What the user answered for this project earlier.
+ * 4. The project's usual command. If someone is at the terminal, it is first tried on the last commit, and they are
+ *    asked if there is any doubt.
+ */
 import { existsSync } from "node:fs";
-import { resolve } from "node:path";
-import { launcherPaths } from "../../../launcher/state/state-folder.ts";
-import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
-import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
-import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { join, resolve } from "node:path";
+import { realPath } from "../../../launcher/state/project.ts";
+import { commandFiles } from "../../../shared/agents/files/command-files.ts";
+import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
+import { TEAM_FILE, readTeamCommands } from "../../../shared/agents/files/team-file.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { writePrivate } from "../../../shared/identity/keys/folder.ts";
-import type { Target } from "../../core/connection/target.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import { UsageError } from "../../core/exit.ts";
 import { shellQuote } from "../../core/own-command.ts";
+import { hasKeyboard, readKey } from "../../workflows/run/keyboard.ts";
 import { personaDirectory } from "../task/agents.ts";
-import { detectTestCommand } from "./detect-tests.ts";
+import type { Context } from "../task/task.ts";
+import { type PackageAnswer, declareCheck, declareSetup, readAnswers, saveAnswer } from "./answers.ts";
+import type { Doubt } from "./base-check.ts";
+import { type Candidates, findCandidates } from "./candidates.ts";
+import { type Asker, type Commands, askUntilVerified, verify } from "./question.ts";
+import { addCommands } from "./team-file.ts";
 
-/** `name` is what a workflow passes to `cotal.exec`. */
+/** `name` is what a workflow passes to the manager. `label` is for people. */
 export type TestCommand = { readonly name: string; readonly label: string };
 
-/** `project` is undefined if the manager is not local. Returns undefined if the project has no known tests. */
-export function chooseTestCommand(
-  target: Target,
-  project: string | undefined,
-  given?: string,
-): TestCommand | undefined {
-  const wanted = given ?? "test";
+export type Tests = {
+  /** Undefined if the project has no known tests. */
+  readonly check: TestCommand | undefined;
+  /** The commands of `cotal.yaml` that have `quick: true`. */
+  readonly quickChecks: readonly TestCommand[];
+  /** The setup that the user chose. */
+  readonly setup?: string | undefined;
+  /** True if `check` tests only the package that the user is in. */
+  readonly isForPackage?: boolean;
+};
+
+type Request = BudgetOption & {
+  readonly check?: string | undefined;
+  /** Whether to ask again, even if there is an earlier answer. */
+  readonly reconfigure?: boolean | undefined;
+  readonly coder: { readonly persona: string; readonly program: string; readonly isScripted: boolean };
+};
+
+/** `project` is undefined if the manager is not local. */
+export async function chooseTests(context: Context, project: string | undefined, request: Request): Promise<Tests> {
+  const { target } = context;
+  const wanted = request.check ?? "test";
   if (project === undefined) {
-    if (ID_TOKEN.test(wanted)) return { name: wanted, label: wanted };
-    throw new UsageError("this space's manager runs only the commands of its cotal.yaml", {
-      next: "declare the command there, and pass its name to --check",
-    });
+    if (request.reconfigure === true) throw cannotReconfigure("this space's manager is not on this machine");
+    return { check: commandOfOtherManager(wanted), quickChecks: [] };
   }
-  const [declared] = commandFiles({ workspace: resolve(project), personas: personaDirectory(target, project) }, false)
-    .filter((file) => existsSync(file))
-    .flatMap((file) => readTeamCommands(file).get(wanted) ?? []);
-  if (declared !== undefined) return { name: wanted, label: declared.command.map(shellQuote).join(" ") };
-  const label = given ?? detectTestCommand(project);
-  if (label === undefined) return undefined;
-  // The name depends on the command, so that runs with different commands never share a file.
-  const name = `do-check-${digestHex(digestOf(label)).slice(0, 12)}`;
-  const commands = { [name]: { command: ["sh", "-c", label], repeatable: true } };
-  writePrivate(
-    installedCommandFile(launcherPaths(target.state).managed(target.space), name),
-    JSON.stringify({ commands }),
+  const declared = declaredCommands(context, project);
+  const quickChecks = [...declared].flatMap(([name, command]) =>
+    command.quick && name !== wanted ? describe(name, command) : [],
   );
-  return { name, label };
+  // An interrupted question may have left the setup that it was trying.
+  const { setup: remembered } = readAnswers(target);
+  declareSetup(target, remembered);
+  const mayChooseSetup = !declared.has("setup");
+  const setup = mayChooseSetup ? remembered : undefined;
+  const ofScript = (script: string): TestCommand => ({ name: declareCheck(target, script), label: script });
+
+  const own = declared.get(wanted);
+  if (own !== undefined && request.reconfigure === true) throw cannotReconfigure(`${TEAM_FILE} has the command test`);
+  if (own !== undefined) return { check: describe(wanted, own), quickChecks, setup };
+  if (request.check !== undefined) return { check: ofScript(request.check), quickChecks, setup };
+
+  const found = await findCommands(context, project, request, mayChooseSetup);
+  return {
+    check: found.check === null ? undefined : ofScript(found.check),
+    quickChecks,
+    setup: mayChooseSetup ? found.setup : undefined,
+    isForPackage: found.isForPackage,
+  };
+}
+
+const cannotReconfigure = (reason: string): UsageError =>
+  new UsageError(`--reconfigure has nothing to ask, because ${reason}`, { next: `edit the commands in ${TEAM_FILE}` });
+
+function commandOfOtherManager(name: string): TestCommand {
+  if (ID_TOKEN.test(name)) return { name, label: name };
+  throw new UsageError("this space's manager runs only the commands of its cotal.yaml", {
+    next: "declare the command there, and pass its name to --check",
+  });
+}
+
+/** As for the manager, the first file that has a name decides its command. */
+function declaredCommands({ target }: Context, project: string): Map<string, TeamCommand> {
+  const files = commandFiles({ workspace: resolve(project), personas: personaDirectory(target, project) }, false);
+  const existing = files.filter((file) => existsSync(file));
+  return new Map(existing.toReversed().flatMap((file) => [...readTeamCommands(file)]));
+}
+
+function describe(name: string, { command }: TeamCommand): TestCommand {
+  const [program, option, script] = command;
+  const isScript = command.length === 3 && program === "sh" && option === "-c" && script !== undefined;
+  return { name, label: isScript ? script : command.map(shellQuote).join(" ") };
+}
+
+async function findCommands(
+  context: Context,
+  project: string,
+  { coder, reconfigure = false, budget }: Request,
+  mayChooseSetup: boolean,
+): Promise<Commands & { readonly isForPackage: boolean }> {
+  const candidates = findCandidates(realPath(project), realPath(context.directory ?? project));
+  const { packagePath } = candidates;
+  const isForPackage = packagePath !== "";
+  const { setup, packages } = readAnswers(context.target);
+  const earlier = packages.find(({ path }) => path === packagePath);
+  if (earlier !== undefined && stillHolds(earlier, candidates) && !reconfigure)
+    return { check: earlier.check, setup, isForPackage };
+
+  const usual = { check: candidates.usualCheck ?? null, setup };
+  const isInteractive = context.directory !== undefined && !context.out.json && hasKeyboard();
+  if (reconfigure && !isInteractive) throw cannotReconfigure("there is no terminal");
+  // Nobody pays for the scripted agent, so its demonstration starts at once.
+  if (!isInteractive || (coder.isScripted && !reconfigure)) return { ...usual, isForPackage };
+
+  const asker = { context, candidates, persona: coder.persona, coderName: coder.program, mayChooseSetup, budget };
+  try {
+    return { ...(await settleCommands(asker, project, usual, reconfigure)), isForPackage };
+  } catch (thrown) {
+    declareSetup(context.target, setup);
+    throw thrown;
+  }
+}
+
+/** A command that the user chose stays. Any other answer ends when the project's usual command changes. */
+function stillHolds(earlier: PackageAnswer, { usualCheck }: Candidates): boolean {
+  return (earlier.isChosen && earlier.check !== null) || earlier.usualCheck === usualCheck;
+}
+
+async function settleCommands(asker: Asker, project: string, usual: Commands, reconfigure: boolean): Promise<Commands> {
+  const { context, candidates } = asker;
+  const path = candidates.packagePath;
+  const doubt = doubtBeforeTrying(candidates, reconfigure) ?? (await verify(asker, usual));
+  const commands = doubt === undefined ? usual : await askUntilVerified(asker, usual, doubt);
+  const answer = { path, check: commands.check, isChosen: doubt !== undefined, usualCheck: candidates.usualCheck };
+  saveAnswer(context.target, path, answer, commands.setup);
+  if (doubt === undefined) return commands;
+  context.out.lines("Cotal will remember this. To choose again, add --reconfigure.");
+  // The command `test` of `cotal.yaml` is for the whole project.
+  if (path === "") await offerToWrite(context, join(project, TEAM_FILE), commands, asker.mayChooseSetup);
+  return commands;
+}
+
+function doubtBeforeTrying({ usualCheck, disagree, checks }: Candidates, reconfigure: boolean): Doubt | undefined {
+  const because = (text: string): Doubt => ({ text, output: "", mayKeep: false });
+  if (reconfigure) return because("you gave --reconfigure");
+  if (checks.length === 0) return because("it found no test command");
+  if (disagree) return because("the project has several kinds of tests");
+  return usualCheck === undefined ? because("no manifest has a test command") : undefined;
+}
+
+async function offerToWrite(context: Context, file: string, commands: Commands, withSetup: boolean): Promise<void> {
+  const { check, setup } = commands;
+  if (check === null) return;
+  const question = `Also write it to ${TEAM_FILE}, for your team? [w] write  [Enter] no: `;
+  if ((await readKey(question, ["w", "n", "\r"], new AbortController().signal)) !== "w") return;
+  addCommands(file, { ...(withSetup && setup !== undefined && { setup }), test: check });
+  // From now on the file decides, also if the user edits it or deletes these commands.
+  saveAnswer(context.target, "", undefined);
+  context.out.lines(`Wrote ${file}.`);
 }

@@ -13,7 +13,7 @@ import { type Chosen, followUp } from "./earlier.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
 import { chooseWorkflow } from "./workflow.ts";
 import { FEATURES, requireFeature } from "./workflow-features.ts";
-import { chooseTestCommand } from "../setup/test-command.ts";
+import { chooseTests } from "../setup/test-command.ts";
 
 type PreparedTask = {
   readonly args: StartArgs & BudgetOption;
@@ -79,8 +79,15 @@ export async function prepareTask(
   if (coders.some(({ isSandboxed }) => isSandboxed !== coder.isSandboxed))
     throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
   const destination = await checkDestination(context, options, coder.persona);
-  const tests = chooseTestCommand(target, local, options.check);
-  const { fallback, check, permissions, sandbox = false } = options;
+  const { fallback, permissions, sandbox = false, budget } = options;
+  // A follow-up that asks again does not take over the earlier task's command.
+  const { reconfigure } = given;
+  const givenCheck = reconfigure === true ? undefined : options.check;
+  const found = await chooseTests(context, local, { check: givenCheck, reconfigure, budget, coder });
+  const { check: tests, quickChecks } = found;
+  if (quickChecks.length > 0) requireFeature(workflow, FEATURES.quickChecks);
+  // A follow-up tests the same package, wherever it is typed.
+  const check = found.isForPackage === true ? tests?.label : givenCheck;
   const recorded: Chosen = {
     ...chosen,
     fallback,
@@ -99,6 +106,7 @@ export async function prepareTask(
     reviewer: reviewer.persona,
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
+    ...(quickChecks.length > 0 && { quickChecks: [...quickChecks] }),
     commitMessage: commitMessage(coder.isScripted ? `[scripted] ${task}` : task),
     pr: options.pr === true || options.follow === true,
     ...(options.follow === true && { follow: true }),
@@ -110,7 +118,7 @@ export async function prepareTask(
     ...(files.length > 0 && { attachedFiles: [...files] }),
   };
   if (local !== undefined) warnOfCheckout(out, local);
-  const args = { source: workflow.source, name: WORKFLOW, input, budget: options.budget };
+  const args = { source: workflow.source, name: WORKFLOW, input, budget };
   const plan = [
     ...(earlier
       ? [["continues", `run ${earlier.run}${earlier.change ? ", with its work" : ""}: ${taskOf(earlier)}`]]
@@ -118,6 +126,8 @@ export async function prepareTask(
     ...coders.map(({ label }, index) => [count === 1 ? "coder" : `attempt ${index + 1}`, label]),
     ...(files.length > 0 ? [["attached", files.map(({ name }) => name).join(", ")]] : []),
     ["reviewer", reviewer.label],
+    ...(found.setup === undefined ? [] : [["setup", found.setup]]),
+    ...quickChecks.map(({ label }) => ["quick check", label]),
     ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
     ...(coder.isSandboxed
       ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]

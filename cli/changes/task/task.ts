@@ -10,6 +10,7 @@ import type { UploadedFile } from "../../../shared/agents/contract/uploads.ts";
 export type TaskOptions = AgentOptions &
   BudgetOption & {
     readonly check?: string;
+    readonly reconfigure?: boolean;
     readonly pr?: boolean;
     readonly follow?: boolean;
     readonly attempts?: number | undefined;
@@ -22,6 +23,8 @@ export type Context = {
   readonly session: Session;
   readonly project: string | undefined;
   readonly out: Output;
+  /** Where the user typed the command. Absent for the console, whose user cannot be asked on a terminal. */
+  readonly directory?: string;
 };
 
 export const WORKFLOW = "do.js";

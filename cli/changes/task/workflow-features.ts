@@ -3,7 +3,7 @@
  *
  * A `do.js` that does not import the built-in workflow declares which version of the input it handles:
  *
- *     export const doVersion = 2;
+ *     export const doVersion = 3;
  *
  * To add a feature that needs something of the workflow, list it with the next version, and without `releasedField`.
  */
@@ -32,6 +32,7 @@ export const FEATURES = {
   attach: { since: 2, name: "--attach", action: "attach files", releasedField: "attachedFiles" },
   follow: { since: 2, name: "--follow", action: "follow a pull request", releasedField: "follow" },
   plan: { since: 2, name: "--plan", action: "run the tasks of a plan", releasedField: "partOfPlan" },
+  quickChecks: { since: 3, name: "quick checks", action: "run the quick checks of cotal.yaml" },
 } as const satisfies Record<string, Feature>;
 
 const VERSION_EXPORT = "doVersion";

@@ -10,6 +10,8 @@ const TeamCommand = z.strictObject({
   command: command.unwrap(),
   /** Whether the command may run again after an interruption. */
   repeatable: z.stringbool("expected true or false").default(false),
+  /** Whether `cotal do` runs it after each turn, and its tests only before the question. */
+  quick: z.stringbool("expected true or false").optional(),
   /** In milliseconds. */
   timeout: turnTimeout,
   env,

@@ -3,6 +3,7 @@
 //             and $PROMPT is the prompt
 //   messages: the commit messages that it offers, in order
 //   reviews:  for each review, a shell script. It approves if that succeeds.
+//   commands: its answer when it is asked for the project's `setup` and `check`
 // The plan can instead be its argument. Scripts have the prompt in $PROMPT.
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -35,6 +36,7 @@ async function takeTurn({ prompt }) {
   process.env.PROMPT = text;
   plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(process.argv[2] ?? /^PLAN (.*)/m.exec(text)[1]) };
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
+  else if (schema?.check) await answer(JSON.parse(process.argv[2]).commands);
   else if (schema) await answer({ approved: run(plan.reviews.shift() ?? ":"), feedback: "Read." });
   else if (typeof plan.turns[0] === "string") run(plan.turns.shift());
   else {

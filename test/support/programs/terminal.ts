@@ -44,3 +44,11 @@ export function startTerminal([file = "", ...args]: readonly string[], options: 
     kill: () => void (exit ?? pty.kill("SIGKILL")),
   };
 }
+
+/** Answers the question that a project's first task asks if its tests fail: keep their command, and write no file. */
+export async function keepFailingTests(terminal: Terminal): Promise<void> {
+  await terminal.next("Test with: ");
+  terminal.type("k");
+  await terminal.next("[Enter] no: ");
+  terminal.type("\r");
+}

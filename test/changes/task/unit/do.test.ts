@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { chooseAgents } from "../../../../cli/changes/task/agents.ts";
-import { detectTestCommand } from "../../../../cli/changes/setup/detect-tests.ts";
 import { findWorkflows } from "../../../../cli/workflows/run/find-workflows.ts";
 import { createOutput } from "../../../../cli/core/output/output.ts";
 import { runCommand } from "../../../support/programs/cli.ts";
@@ -18,39 +17,6 @@ function directoryWith(files: Files): string {
   writeFiles(directory, files);
   return directory;
 }
-
-const manifest = (script: string): Files => ({ "package.json": JSON.stringify({ scripts: { test: script } }) });
-
-const locks = { ...manifest("jest"), "yarn.lock": "", "package-lock.json": "" };
-const declared = { "package.json": JSON.stringify({ packageManager: "pnpm@10.0.0", scripts: { test: "jest" } }) };
-const venv = { ".venv/pyvenv.cfg": "", ".venv/bin/python": "" };
-
-test.each<[Files, string[], string | undefined]>([
-  [manifest("vitest"), [], "npm test"],
-  [{ ...manifest("vitest"), "pnpm-lock.yaml": "" }, ["pnpm"], "pnpm test"],
-  [locks, ["npm"], "npm test"],
-  [locks, ["npm", "yarn"], "yarn test"],
-  [{ ...locks, "node_modules/.package-lock.json": "" }, ["npm", "yarn"], "npm test"],
-  [declared, ["npm", "corepack"], "corepack pnpm test"],
-  [manifest('echo "Error: no test specified" && exit 1'), [], undefined],
-  [{ "package.json": "{", Makefile: "all:\ntest: all\n" }, [], "make test"],
-  [{ Makefile: "test := 1\n", "go.mod": "" }, [], "go test ./..."],
-  [{ "pyproject.toml": "[project]" }, [], undefined],
-  [{ "setup.cfg": "[tool:pytest]" }, ["pytest"], "pytest"],
-  [{ "tox.ini": "commands = pytest" }, ["python3"], "python3 -m pytest"],
-  [{ "pytest.ini": "", "uv.lock": '[[package]]\nname = "pytest"' }, ["uv", "pytest"], "uv run pytest"],
-  [{ "pytest.ini": "", ...venv }, ["pytest"], ".venv/bin/python -m pytest"],
-  [{ "tests/test_a.py": "def test_a(): pass" }, ["python3"], "python3 -m pytest"],
-  [{ "tests/test_a.py": "import unittest" }, ["python3"], "python3 -m unittest discover -s tests"],
-  [
-    { "test/test_a.py": "import unittest", "test/__init__.py": "", ...venv },
-    ["pytest"],
-    ".venv/bin/python -m unittest",
-  ],
-])("the test command of %j with %j installed is %s", (files, programs, command) => {
-  const PATH = directoryWith(Object.fromEntries(programs.map((name) => [name, "#!/bin/sh\n"])));
-  expect(detectTestCommand(directoryWith(files), { PATH })).toBe(command);
-});
 
 test.each([
   [[], {}, "scripted", "scripted"],

@@ -29,12 +29,12 @@ function choose(files: Files) {
   return { source: workflow.source, missing: workflow.missing.map(({ name }) => name), notes };
 }
 
-async function simulate(doJs: string, script = {}, files: Files = {}) {
-  const { source } = readWorkflow(join(projectWith({ "do.js": doJs, ...files }), "do.js"));
-  const options = { input: { task: "Fix it" }, script: parseScript(script), defaults: true };
+async function simulate(doJs: string, script = {}, input = {}) {
+  const { source } = readWorkflow(join(projectWith({ "do.js": doJs }), "do.js"));
+  const options = { input: { task: "Fix it", ...input }, script: parseScript(script), defaults: true };
   const { result, steps } = await dryRun(compile(source), options);
   const prompts = (name: string) => steps.filter(({ entry }) => entry.name === name).map(({ input }) => input.prompt);
-  return { result, prompts, names: steps.map(({ entry }) => entry.name).join(" ") };
+  return { result, steps, prompts, names: steps.map(({ entry }) => entry.name).join(" ") };
 }
 
 test("the built-in workflows compile without a warning", () => {
@@ -63,7 +63,7 @@ test("an edited copy runs as it is, with one line about what it lacks", () => {
   expect(older.notes).toEqual([expect.stringMatching(/lacks --continue, --attempts, .*--plan.* and later fixes\./)]);
   const newer = choose({ "do.js": editedDo("0.4.0") });
   expect(newer.source).toBe(editedDo("0.4.0"));
-  expect(newer.missing).not.toContain("--plan");
+  expect(newer.missing).toEqual(["quick checks"]);
   expect(newer.notes).toEqual([expect.stringContaining("later fixes")]);
 });
 
@@ -123,4 +123,40 @@ test.each([
   const { result, names } = await simulate(withOptions(options));
   expect(result.error.message).toContain(message);
   expect(names).not.toContain("land");
+});
+
+const QUICK = { quickChecks: [{ name: "lint", label: "make lint" }] };
+const failing = (command: string, output = "No.") => {
+  const tests = { command, before: { status: "passed", output: "" }, after: { status: "failed", output } };
+  return { result: { evidence: { tests } } };
+};
+
+test("quick checks run each round, and the full check once before the question", async () => {
+  const review = [{ result: { approved: false, feedback: "No." } }, { result: { approved: true, feedback: "" } }];
+  const { result, names, prompts } = await simulate(TEMPLATE, { "quick-check": [failing("lint"), {}], review }, QUICK);
+  expect(result.output).toMatchObject({ landed: true, rounds: 3, tests: "passed" });
+  expect(names.match(/quick-check|review\b|test|accept/g).join(" ")).toBe(
+    "quick-check quick-check review quick-check review test accept",
+  );
+  expect(prompts("code")[1]).toContain("the tests fail (make lint)");
+  expect(prompts("review")[0]).toContain("Tests: not run yet");
+});
+
+test("a quick check that passes is never shown as the tests, and the user always sees the full check", async () => {
+  const script = {
+    review: { result: { approved: false, feedback: "No." } },
+    test: failing("test"),
+    decide: { result: { choice: "land anyway" } },
+  };
+  const { result, steps } = await simulate(withOptions("{ rounds: 1 }"), script, QUICK);
+  const { change } = steps.find(({ entry }) => entry.name === "decide").input;
+  expect(change.evidence.tests).toMatchObject({ command: "test", after: { status: "failed" } });
+  expect(result.output).toMatchObject({ landed: true, tests: "failed" });
+});
+
+test("a question about a long stack trace shows its first line and its end", async () => {
+  const trace = `TypeError: a is not a function\n${"    at call (a.js:1:1)\n".repeat(200)}1 failed`;
+  const script = { test: failing("test", trace), decide: { result: { approved: false } } };
+  const { prompts } = await simulate(withOptions("{ rounds: 1 }"), script);
+  expect(prompts("decide")).toEqual([expect.stringMatching(/:\nTypeError: a is not a function\n[^]{0,1500}1 failed$/)]);
 });

@@ -1,0 +1,62 @@
+/** Stores how a project is set up and tested, so that its user is asked once, and declares those commands to its manager. */
+import { rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { z } from "zod";
+import { launcherPaths } from "../../../launcher/state/state-folder.ts";
+import { installedCommandFile } from "../../../shared/agents/files/command-files.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { readIfThere } from "../../../shared/core/files.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+import type { Target } from "../../core/connection/target.ts";
+
+const PackageAnswer = z.object({
+  /** The package, relative to the project. It is "" for the whole project. */
+  path: z.string(),
+  /** Null if the user said that there are no tests. */
+  check: z.string().nullable(),
+  /** False if Cotal found and verified the command without asking. */
+  isChosen: z.boolean(),
+  /** What the project's manifests suggested at the time. */
+  usualCheck: z.string().optional(),
+});
+export type PackageAnswer = z.infer<typeof PackageAnswer>;
+
+/** A project has one `setup`, because a worktree has the whole repository. */
+const Answers = z.object({ v: z.literal(1), setup: z.string().optional(), packages: z.array(PackageAnswer) });
+export type Answers = z.infer<typeof Answers>;
+
+const commandFile = ({ state, space }: Target, name: string): string =>
+  installedCommandFile(launcherPaths(state).managed(space), name);
+const answersFile = (target: Target): string => join(dirname(commandFile(target, "setup")), "answers.json");
+
+/** A file that cannot be parsed counts as empty, so the user is asked again. */
+export function readAnswers(target: Target): Answers {
+  return Answers.safeParse(parseJson(readIfThere(answersFile(target)) ?? "")).data ?? { v: 1, packages: [] };
+}
+
+/** Replaces the answer for a package. With `answer` undefined, forgets it. */
+export function saveAnswer(target: Target, path: string, answer: PackageAnswer | undefined, setup?: string): void {
+  const others = readAnswers(target).packages.filter((each) => each.path !== path);
+  const answers: Answers = { v: 1, setup, packages: answer === undefined ? others : [...others, answer] };
+  writePrivate(answersFile(target), JSON.stringify(answers));
+  declareSetup(target, setup);
+}
+
+function declare(target: Target, name: string, script: string): void {
+  const commands = { [name]: { command: ["sh", "-c", script], repeatable: true } };
+  writePrivate(commandFile(target, name), JSON.stringify({ commands }));
+}
+
+/** Returns the name by which the manager runs a shell command. Runs with different commands never share a file. */
+export function declareCheck(target: Target, script: string): string {
+  const name = `do-check-${digestHex(digestOf(script)).slice(0, 12)}`;
+  declare(target, name, script);
+  return name;
+}
+
+/** Without a script, the manager infers the setup. A `setup` in `cotal.yaml` comes before either. */
+export function declareSetup(target: Target, script: string | undefined): void {
+  if (script === undefined) rmSync(commandFile(target, "setup"), { force: true });
+  else declare(target, "setup", script);
+}

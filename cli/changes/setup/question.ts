@@ -1,0 +1,139 @@
+/** Asks the person at the terminal how to set up and test the project, until an answer works on its last commit. */
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { keepEnd, keepStart } from "../../../shared/core/contract/shorten.ts";
+import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
+import { UsageError } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
+import { readKey, readLine } from "../../workflows/run/keyboard.ts";
+import type { Context } from "../task/task.ts";
+import { declareCheck, declareSetup } from "./answers.ts";
+import { askAgent } from "./ask-agent.ts";
+import { type Doubt, checkBase } from "./base-check.ts";
+import type { Candidate, Candidates } from "./candidates.ts";
+
+/** `check` is null for no tests. Without `setup`, the manager infers one. */
+export type Commands = { readonly check: string | null; readonly setup: string | undefined };
+
+export type Asker = BudgetOption & {
+  readonly context: Context;
+  readonly candidates: Candidates;
+  /** The coder's stored persona, and its name for people. */
+  readonly persona: string;
+  readonly coderName: string;
+  /** False if `cotal.yaml` declares the setup. */
+  readonly mayChooseSetup: boolean;
+};
+
+/** Choosing it returns the commands to try next, or undefined to ask again. `isFinal` ones are not tried first. */
+type Choice = {
+  readonly key: string;
+  readonly text: string;
+  readonly isFinal?: true;
+  readonly choose: () => Commands | undefined | Promise<Commands | undefined>;
+};
+
+const SHOWN_OUTPUT_LENGTH = 1200;
+const NEVER = new AbortController().signal;
+
+/** Returns why the commands do not work on the last commit, or nothing if they do. */
+export async function verify({ context, persona }: Asker, { check, setup }: Commands): Promise<Doubt | undefined> {
+  if (check === null) return { text: "no test command is chosen", output: "", mayKeep: false };
+  context.out.note(`Trying the tests on your last commit: ${oneLine(check)}`);
+  declareSetup(context.target, setup);
+  return checkBase(agentsOf(context.session), { persona, name: declareCheck(context.target, check), label: check });
+}
+
+export async function askUntilVerified(asker: Asker, first: Commands, firstDoubt: Doubt): Promise<Commands> {
+  let commands = first;
+  let doubt = firstDoubt;
+  while (true) {
+    const { out } = asker.context;
+    out.lines("", `How should Cotal test this project? It asks because ${oneLine(doubt.text)}.`, ...outputLines(doubt));
+    const choice = await pick(out, choicesFor(asker, commands, doubt), "Test with: ");
+    const next = await choice.choose();
+    if (next === undefined) continue;
+    commands = next;
+    const nextDoubt = choice.isFinal === true ? undefined : await verify(asker, commands);
+    if (nextDoubt === undefined) return commands;
+    doubt = nextDoubt;
+  }
+}
+
+function outputLines({ output }: Doubt): string[] {
+  const text = output.trim();
+  const half = SHOWN_OUTPUT_LENGTH / 2;
+  const shown = text.length <= SHOWN_OUTPUT_LENGTH ? text : `${keepStart(text, half)}\n…\n${keepEnd(text, half)}`;
+  return text === "" ? [] : [`    ${indented(shown, 4)}`];
+}
+
+async function pick(out: Output, choices: readonly Choice[], question: string): Promise<Choice> {
+  out.lines(...choices.map(({ key, text }) => `  [${key}] ${oneLine(text)}`));
+  const keys = choices.map(({ key }) => key);
+  const pressed = await readKey(question, keys, NEVER);
+  const choice = choices.find(({ key }) => key === pressed);
+  if (choice !== undefined) return choice;
+  throw new UsageError("no test command was chosen, so the task did not start", { next: "name one with --check" });
+}
+
+function numbered(candidates: readonly Candidate[], choose: (command: string) => Commands): Choice[] {
+  return candidates.map(({ command, source }, index) => ({
+    key: String(index + 1),
+    text: `${command}  (from ${source})`,
+    choose: () => choose(command),
+  }));
+}
+
+function typed(question: string, choose: (command: string) => Commands): Choice {
+  const read = async (): Promise<Commands | undefined> => {
+    const command = await readLine(question, NEVER);
+    return command ? choose(command) : undefined;
+  };
+  return { key: "t", text: "type a command", choose: read };
+}
+
+function choicesFor(asker: Asker, current: Commands, doubt: Doubt): Choice[] {
+  const withCheck = (check: string | null): Commands => ({ ...current, check });
+  const choices: Choice[] = [...numbered(asker.candidates.checks, withCheck), typed("Test command: ", withCheck)];
+  if (doubt.mayKeep) {
+    const text = `keep ${current.check}, for example because the task is to make it pass`;
+    choices.unshift({ key: "k", text, isFinal: true, choose: () => current });
+  }
+  if (asker.mayChooseSetup) {
+    const text = `change how dependencies are installed (now: ${current.setup ?? "inferred"})`;
+    choices.push({ key: "s", text, choose: () => chooseSetup(asker, current) });
+  }
+  choices.push(
+    { key: "a", text: `have ${asker.coderName} work it out`, choose: () => chooseWithAgent(asker, current, doubt) },
+    { key: "n", text: "no tests", isFinal: true, choose: () => withCheck(null) },
+  );
+  return choices;
+}
+
+async function chooseSetup({ context, candidates }: Asker, current: Commands): Promise<Commands | undefined> {
+  const withSetup = (setup: string | undefined): Commands => ({ ...current, setup });
+  const choices = [
+    ...numbered(candidates.setups, withSetup),
+    typed("Setup command: ", withSetup),
+    { key: "i", text: "let Cotal infer it", choose: () => withSetup(undefined) },
+  ];
+  return (await pick(context.out, choices, "Set up with: ")).choose();
+}
+
+/** The commands run with the user's rights and without approvals, so the user sees them first. */
+async function chooseWithAgent(asker: Asker, current: Commands, doubt: Doubt): Promise<Commands | undefined> {
+  const { context, persona, candidates, budget, coderName, mayChooseSetup } = asker;
+  const problem = `${doubt.text}\n${doubt.output}`.trim();
+  // A setup that fails would keep the agent from getting a worktree.
+  declareSetup(context.target, undefined);
+  const proposal = await askAgent(context, { persona, packagePath: candidates.packagePath, problem, budget });
+  if (proposal === undefined) return undefined;
+  const setup = mayChooseSetup ? proposal.setup || undefined : current.setup;
+  context.out.lines(
+    `${oneLine(coderName)} proposes:`,
+    ...(setup === undefined ? [] : [`  setup  ${indented(setup, 9)}`]),
+    `  tests  ${indented(proposal.check, 9)}`,
+  );
+  const key = await readKey("Try them on your last commit? [y] yes  [n] no: ", ["y", "n"], NEVER);
+  return key === "y" ? { check: proposal.check, setup } : undefined;
+}

@@ -1,0 +1,51 @@
+/**
+ * The stage "test". A task with quick checks runs only those after each turn. Its full check then waits until the
+ * change is about to be shown, so that a slow suite runs once.
+ */
+import { type Change, runQuickCheck, testChange } from "../lib/worktrees.ts";
+import { failedTests, objectionTo } from "./evidence.ts";
+import type { Job, Setback, Tested, Workplace } from "./job.ts";
+
+export type TestPlace = Workplace & Partial<Pick<Job, "pullRequest">>;
+
+const passedInPullRequest = ({ pullRequest }: TestPlace): boolean => pullRequest?.pushed.result.tests === "passed";
+
+/** Tests a commit as far as every round does. */
+export async function testRound(place: TestPlace, change: Change): Promise<Tested> {
+  if (place.task.quickChecks.length === 0) return runFullCheck(place, change);
+  const objection = objectionTo(change, null, false) ?? (await failedQuickCheck(place, change));
+  return objection ?? { kind: "ready", change };
+}
+
+/** Returns what `testRound` would have returned without quick checks. Does nothing if the full check has run. */
+export async function finishTesting(place: TestPlace, change: Change): Promise<Tested> {
+  return lacksFullCheck(place, change) ? runFullCheck(place, change) : { kind: "ready", change };
+}
+
+/** Gives a setback's change the result of the full check, so that the user never decides without it. */
+export async function withFullCheck(place: TestPlace, setback: Setback): Promise<Setback> {
+  const { change } = setback;
+  if (change === null || !lacksFullCheck(place, change)) return setback;
+  return { ...setback, change: await testChange(place.worktree, change, place.task.check) };
+}
+
+function lacksFullCheck({ task }: TestPlace, change: Change): boolean {
+  const isDeferred = task.quickChecks.length > 0 && task.check !== null;
+  return isDeferred && change.files.length > 0 && change.evidence.tests === undefined;
+}
+
+async function runFullCheck(place: TestPlace, committed: Change): Promise<Tested> {
+  const { check, checkLabel } = place.task;
+  const change = await testChange(place.worktree, committed, check);
+  return objectionTo(change, checkLabel, passedInPullRequest(place)) ?? { kind: "ready", change };
+}
+
+async function failedQuickCheck(place: TestPlace, change: Change): Promise<Setback | undefined> {
+  for (const { name, label } of place.task.quickChecks) {
+    const checked = await runQuickCheck(place.worktree, change, name);
+    const failure = failedTests(checked, label, passedInPullRequest(place));
+    // A quick check's evidence is left behind, so that it is never shown as that of the tests.
+    if (failure !== undefined) return { ...failure, change };
+  }
+  return undefined;
+}
