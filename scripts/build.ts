@@ -37,7 +37,9 @@ if (values["js-only"] !== true) {
 
 function emitDeclarations(): void {
   const tsc = join(ROOT, "node_modules", "typescript", "bin", "tsc");
-  const options = ["--noEmit", "false", "--declaration", "--emitDeclarationOnly", "--outDir", join(dir, "types")];
+  const emit = ["--noEmit", "false", "--declaration", "--emitDeclarationOnly", "--outDir", join(dir, "types")];
+  // `npm run check` checks the types. With several checkers, each would infer the same ones again.
+  const options = [...emit, "--noCheck", "--checkers", "1"];
   for (const config of ["tsconfig.declarations.json", "workflows/tsconfig.json"])
     execFileSync(process.execPath, [tsc, "-p", join(ROOT, config), ...options], { stdio: "inherit" });
   // A doc comment names a manual page by its path in the package. An editor needs a link relative to the file.

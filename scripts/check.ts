@@ -1,5 +1,6 @@
 /** `npm run check`: runs every step, even after a failure. Prints one line per step, plus the output of those that fail. */
 import { spawn } from "node:child_process";
+import { totalmem } from "node:os";
 import { delimiter, join } from "node:path";
 import { checkConformance } from "./check/conformance.ts";
 import { checkCycles } from "./check/cycles.ts";
@@ -14,10 +15,16 @@ const ROOT = join(import.meta.dirname, "..");
 
 type Outcome = { readonly ok: boolean; readonly note?: string | undefined; readonly output: string };
 
+/** The compiler and the type-aware linter are Go programs, which by default spend much of their time collecting garbage. */
+const GO_MEMORY = { GOGC: "400", GOMEMLIMIT: String(Math.floor(totalmem() / 4)) };
+
+/** Each of the compiler's parallel checkers works out the same types again, and the linter uses the other cores. */
+const TSC = ["tsc", "--checkers", "1"];
+
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
-  types: ["tsc", "--noEmit", "-p", "tsconfig.source.json"],
-  "workflow types": ["tsc", "-p", "workflows"],
-  "web types": ["tsc", "-p", "console/web"],
+  types: [...TSC, "--noEmit", "-p", "tsconfig.source.json"],
+  "workflow types": [...TSC, "-p", "workflows"],
+  "web types": [...TSC, "-p", "console/web"],
   lint: ["oxlint", "--deny-warnings"],
   format: ["oxfmt", "--check"],
 };
@@ -35,7 +42,7 @@ const CHECKERS: Readonly<Record<string, Checker>> = {
 function runCommand([command = "", ...args]: readonly string[]): Promise<Outcome> {
   const path = [join(ROOT, "node_modules", ".bin"), process.env["PATH"] ?? ""].join(delimiter);
   // Disable colours, which some tools turn on when CI is set.
-  const env = { ...process.env, PATH: path, NO_COLOR: "1", FORCE_COLOR: undefined, CI: undefined };
+  const env = { ...GO_MEMORY, ...process.env, PATH: path, NO_COLOR: "1", FORCE_COLOR: undefined, CI: undefined };
   const child = spawn(command, args, { cwd: ROOT, env, stdio: ["ignore", "pipe", "pipe"] });
   const chunks: Buffer[] = [];
   const collect = (chunk: Buffer): void => void chunks.push(chunk);
@@ -62,12 +69,12 @@ function report(name: string, { ok, note, output }: Outcome): boolean {
   return ok;
 }
 
-// Run the commands in parallel and report them in order.
+// The commands run in parallel, while this process runs the checkers. All are reported in order.
 const running = Object.entries(COMMANDS).map(([name, command]) => ({ name, outcome: runCommand(command) }));
-const failed: string[] = [];
-for (const { name, outcome } of running) if (!report(name, await outcome)) failed.push(name);
 const tree = gitTree(ROOT);
-for (const [name, checker] of Object.entries(CHECKERS)) if (!report(name, runChecker(checker, tree))) failed.push(name);
+const checked = Object.entries(CHECKERS).map(([name, checker]) => ({ name, outcome: runChecker(checker, tree) }));
+const failed: string[] = [];
+for (const { name, outcome } of [...running, ...checked]) if (!report(name, await outcome)) failed.push(name);
 if (failed.length > 0) {
   console.log(`check failed: ${failed.join(", ")}`);
   process.exitCode = 1;

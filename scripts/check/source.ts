@@ -40,15 +40,17 @@ export function children(node: SyntaxNode | undefined, field: string): SyntaxNod
   return Array.isArray(value) ? value.filter(isNode) : [];
 }
 
-/** Yields `node` and its descendants in source order, skipping each subtree for which `enter` returns false. */
-export function* walk(node: SyntaxNode, enter: (node: SyntaxNode) => boolean = () => true): Generator<SyntaxNode> {
-  if (!enter(node)) return;
-  yield node;
-  for (const field of Object.values(node)) {
-    for (const value of Array.isArray(field) ? field : [field]) {
-      if (isNode(value)) yield* walk(value, enter);
-    }
+/** Lists `node` and its descendants in source order, skipping each subtree for which `enter` returns false. */
+export function walk(node: SyntaxNode, enter: (node: SyntaxNode) => boolean = () => true): SyntaxNode[] {
+  const nodes: SyntaxNode[] = [];
+  function visit(value: unknown): void {
+    if (Array.isArray(value)) return value.forEach(visit);
+    if (!isNode(value) || !enter(value)) return;
+    nodes.push(value);
+    for (const field in value) visit(value[field]);
   }
+  visit(node);
+  return nodes;
 }
 
 /** The text of a string, a template (holes as `HOLE`) or a regular expression (without `\`). */

@@ -310,7 +310,7 @@ describe("W8.19 display only", () => {
         text: tree.read(file).replaceAll(/manager|agents/.test(file) ? '"membership"' : "", ""),
       }))
       .filter(({ text }) =>
-        /bucket\.membership\b|cotal_membership_|(?<!kind: |const header = .*)"membership"|membership-feed\.ts/.test(
+        /bucket\.membership\b|cotal_membership_|"membership"(?<!(?:kind: |const header = .*)"membership")|membership-feed\.ts/.test(
           text,
         ),
       );
