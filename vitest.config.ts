@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { LongestFirst } from "./scripts/test/sequencer.ts";
-import { projects } from "./scripts/test/suites.ts";
+import { LONG_TAG, projects } from "./scripts/test/suites.ts";
 
 // Workers and the hundreds of processes that they start share one cache of compiled code.
 process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules", ".cache", "cotal");
@@ -9,6 +9,7 @@ process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules", 
 export default defineConfig({
   test: {
     projects,
+    tags: [LONG_TAG],
     sequence: { sequencer: LongestFirst },
     pool: "forks",
     // Node runs the TypeScript source directly. No test mocks a module, so nothing needs Vite's transform.

@@ -9,10 +9,10 @@
  * 3. Every file that a row names exists.
  * 4. A row has one of the four statuses. A rule that conforms has a test, and any other has a reason in its notes.
  * 5. The totals are those of the rows.
- * 6. CI does not run `.long` tests. A rule that has no others cannot conform, and its Coverage cell says so.
+ * 6. CI does not run long tests (titles.ts). A rule that has no others cannot conform, and its Coverage cell says so.
  * 7. A rule is listed once in the rows `| KIND | Meaning | RULES |`, unless it conforms.
  */
-import { RULE_ID, titledRules } from "./titles.ts";
+import { RULE_ID, type TitledRules, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
 const TABLE = "docs/appendix/conformance.md";
@@ -82,7 +82,7 @@ function checkKinds(rules: readonly Row[], allRows: readonly Row[]): string[] {
 
 function checkRow(
   row: Row,
-  titled: ReadonlyMap<string, ReadonlySet<string>>,
+  titled: TitledRules,
   files: ReadonlySet<string>,
 ): { readonly untested: boolean; readonly problems: readonly string[] } {
   const testsCell = row.cells[4] ?? "";
@@ -93,13 +93,13 @@ function checkRow(
   }
   const named = testsCell.match(FILE_NAME) ?? [];
   const problems = named.filter((file) => !files.has(file)).map((file) => `names ${file}, which does not exist`);
-  const filesWithId = titled.get(row.id) ?? new Set<string>();
+  const filesWithId = titled.filesById.get(row.id) ?? new Set<string>();
   const withoutId = named.filter((file) => file.endsWith(".test.ts") && !filesWithId.has(file));
   if (filesWithId.size === 0) problems.push("is in no test title; write the test or say `not tested: <reason>`");
   else if (withoutId.length > 0) {
     problems.push(`is in no title of ${withoutId.join(", ")}, but in ${[...filesWithId].join(", ")}`);
   }
-  const isLongOnly = filesWithId.size > 0 && [...filesWithId].every((file) => file.endsWith(".long.test.ts"));
+  const isLongOnly = filesWithId.size > 0 && !titled.idsInCi.has(row.id);
   if (isLongOnly && row.cells[1] === "conforms") problems.push("conforms, so it needs a test that is not `.long`");
   else if (isLongOnly && !row.cells[3]?.includes(".long"))
     problems.push("has only `.long` tests; say so under Coverage");

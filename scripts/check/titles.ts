@@ -1,8 +1,10 @@
 /**
  * Finds conformance rule ids in test titles. A title is the first argument of `test`, `it` or `describe`, or any string
  * that starts with an id, as in a table of cases. Skipped and todo tests do not count.
+ *
+ * CI does not run a `.long` file, a test or group with `{ tags: "long" }`, or the rows in `longOnly([…])`.
  */
-import { type SyntaxNode, isNode, literalText, parseSource, walk } from "./source.ts";
+import { type SyntaxNode, child, children, isNode, literalText, parseSource, walk } from "./source.ts";
 import { type Tree } from "./tree.ts";
 
 /** Matches ids such as `W3.05`, `W136A.01`, `PD.05`, `F1.11`, `A.01`. */
@@ -12,26 +14,31 @@ const TEST_FILE = /^test\/.*\.test\.ts$/;
 const TEST_FUNCTIONS: ReadonlySet<string> = new Set(["test", "it", "describe"]);
 const SKIP_MODIFIERS: ReadonlySet<string> = new Set(["skip", "todo"]);
 
-/** Maps each rule id to the test files that have it in a title. */
-export function titledRules(tree: Tree): ReadonlyMap<string, ReadonlySet<string>> {
+export type TitledRules = {
+  /** The test files that have each rule's id in a title. */
+  readonly filesById: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The rules that are in the title of a test that CI runs. */
+  readonly idsInCi: ReadonlySet<string>;
+};
+
+export function titledRules(tree: Tree): TitledRules {
   const filesById = new Map<string, Set<string>>();
+  const idsInCi = new Set<string>();
   for (const file of tree.files) {
-    if (!TEST_FILE.test(file)) continue;
-    for (const id of idsOf(parseSource(file, tree.read(file)).program)) {
-      filesById.set(id, (filesById.get(id) ?? new Set()).add(file));
-    }
+    // Parsing takes most of the time, and many files name no rule.
+    if (!TEST_FILE.test(file) || tree.read(file).search(RULE_ID) < 0) continue;
+    const { program } = parseSource(file, tree.read(file));
+    for (const id of idsOf(program, isSkipped)) filesById.set(id, (filesById.get(id) ?? new Set()).add(file));
+    if (file.endsWith(".long.test.ts")) continue;
+    for (const id of idsOf(program, (node) => isSkipped(node) || isLongOnly(node))) idsInCi.add(id);
   }
-  return filesById;
+  return { filesById, idsInCi };
 }
 
-function* idsOf(program: SyntaxNode): Generator<string> {
+function* idsOf(program: SyntaxNode, isLeftOut: (node: SyntaxNode) => boolean): Generator<string> {
   const titles = new Set<SyntaxNode>();
-  const runs = (node: SyntaxNode): boolean => {
-    const names = calleeNames(node);
-    return names === undefined || !names.some((name) => SKIP_MODIFIERS.has(name));
-  };
-  for (const node of walk(program, runs)) {
-    const first = calleeNames(node) === undefined ? undefined : firstArgument(node);
+  for (const node of walk(program, (inner) => !isLeftOut(inner))) {
+    const [first] = calleeNames(node) === undefined ? [] : children(node, "arguments");
     if (first !== undefined) titles.add(first);
     const text = literalText(node);
     if (text === undefined) continue;
@@ -39,6 +46,17 @@ function* idsOf(program: SyntaxNode): Generator<string> {
       if (titles.has(node) || index === 0) yield id;
     }
   }
+}
+
+const isSkipped = (node: SyntaxNode): boolean => calleeNames(node)?.some((name) => SKIP_MODIFIERS.has(name)) ?? false;
+
+/** Whether the node is `longOnly(…)`, or declares a test or group that has the tag `long`. */
+function isLongOnly(node: SyntaxNode): boolean {
+  if (child(node, "callee")?.["name"] === "longOnly") return true;
+  if (calleeNames(node) === undefined) return false;
+  const [, options] = children(node, "arguments");
+  const tags = children(options, "properties").find((option) => child(option, "key")?.["name"] === "tags");
+  return tags !== undefined && walk(tags).some((value) => literalText(value) === "long");
 }
 
 /** `["test", "each"]` for `test.each(rows)("…")`; undefined for a call that declares no test. */
@@ -56,9 +74,4 @@ function calleeNames(node: SyntaxNode): string[] | undefined {
     callee = callee["object"] ?? callee["callee"] ?? callee["tag"];
   }
   return TEST_FUNCTIONS.has(names.at(-1) ?? "") ? names.toReversed() : undefined;
-}
-
-function firstArgument(node: SyntaxNode): SyntaxNode | undefined {
-  const first: unknown = Array.isArray(node["arguments"]) ? node["arguments"][0] : undefined;
-  return isNode(first) ? first : undefined;
 }

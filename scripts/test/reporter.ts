@@ -5,7 +5,8 @@
  */
 import { writeFileSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
-import type { Reporter, SerializedError, TestModule } from "vitest/node";
+import type { Reporter, SerializedError, TestCase, TestModule } from "vitest/node";
+import { LONG_TAG } from "./suites.ts";
 import { type Tally, add } from "./tally.ts";
 
 export const TALLY_FILE = "COTAL_TEST_TALLY";
@@ -23,7 +24,10 @@ export default class TallyReporter implements Reporter {
 
 function tallyOf(module: TestModule): Tally {
   const file = module.relativeModuleId;
-  const count = (state: "passed" | "skipped"): number => [...module.children.allTests(state)].length;
+  const passed = [...module.children.allTests("passed")];
+  // Like those of a `.long` file, these tests belong to another suite.
+  const isLeftToLongSuite = ({ tags }: TestCase): boolean => LONG_TAG.skip && tags.includes(LONG_TAG.name);
+  const skipped = [...module.children.allTests("skipped")].filter((test) => !isLeftToLongSuite(test));
   const failures = [
     ...[...module.children.allTests("failed"), ...module.children.allTests("pending")].map((test) =>
       describeFailure(`${file} > ${test.fullName}`, test.result().errors?.[0]),
@@ -34,7 +38,7 @@ function tallyOf(module: TestModule): Tally {
   ];
   // A file can fail without any of its tests or hooks failing.
   if (failures.length === 0 && !module.ok()) failures.push(describeFailure(file, undefined));
-  return { passed: count("passed"), skipped: count("skipped"), failures };
+  return { passed: passed.length, skipped: skipped.length, failures };
 }
 
 /** One line, with the error's message and the test code that it came from. */

@@ -9,14 +9,16 @@ import { TIMINGS_VARIABLE } from "../../shared/core/async/timings.ts";
 
 const SHORT_TIMINGS = { settleMs: 500, leaseTtlMs: 6000, pollSpeedup: 3 };
 
+/** A test's broker has a small heap, which Go would otherwise collect very often. */
+const BROKER_ENV = { GOGC: "400" };
+
 /** Saves start-up time in the projects that need no outside host. */
 const LOCAL_ENV = {
   // Lets `space.run` use test/support/programs/cli-in-process.ts.
   COTAL_TEST_CLI_IN_PROCESS: "1",
   // Every Node process would otherwise parse the machine's certificates.
   NODE_EXTRA_CA_CERTS: "",
-  // A test's broker has a small heap, which Go would otherwise collect very often.
-  GOGC: "400",
+  ...BROKER_ENV,
 };
 
 /** Most tests spend more time waiting for brokers and daemons than computing, so workers outnumber cores. */
@@ -26,12 +28,17 @@ const SLOW = "**/*.slow.test.ts";
 const LONG = "**/*.long.test.ts";
 /** Long tests that need both cores of a small machine, and so run alone. */
 const SOLO = "**/*.solo.long.test.ts";
+/** Long tests that have the environment and the timings of slow ones. */
+const SLOW_LONG = "**/*.slow.long.test.ts";
 /** Folders whose tests use the installed package, a release or a real agent program. */
 const RELEASE = "test/{package,agent-programs,compat}";
 const CONTAINER = "test/container";
 const NOT_LOCAL = [`${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`];
 /** Slow files whose subject includes leases, evictions or what a user sees, and which keep production timings. */
-const TIMED = `test/{**/*{crash,cluster,kills,primary,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench/*,docs,daemon,**/unit}/*}.slow.test.ts`;
+const TIMED_NAMES =
+  "test/{**/*{crash,cluster,kills,primary,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench/*,docs,daemon,**/unit}/*}";
+const TIMED = `${TIMED_NAMES}.slow.test.ts`;
+const TIMED_LONG = `${TIMED_NAMES}.slow.long.test.ts`;
 
 const shortTimings = { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV };
 
@@ -50,13 +57,18 @@ const PROJECTS = {
   unit: { ...quick, env: LOCAL_ENV, ...files("test/**/unit/*.test.ts", SLOW, LONG) },
   slow: { ...slow, env: shortTimings, ...files(`test/${SLOW}`, TIMED, ...NOT_LOCAL) },
   timed: { ...slow, env: LOCAL_ENV, ...files(TIMED, ...NOT_LOCAL) },
-  release: { ...group(3, 4), ...files(`${RELEASE}/${SLOW}`) },
+  "slow-long": { ...slow, env: shortTimings, ...files(`test/${SLOW_LONG}`, TIMED_LONG) },
+  "timed-long": { ...slow, env: LOCAL_ENV, ...files(TIMED_LONG) },
+  release: { ...group(3, 4), env: BROKER_ENV, ...files(`${RELEASE}/${SLOW}`) },
   browser: { ...group(3, 4), env: shortTimings, ...files(`test/browser/${SLOW}`) },
-  long: { ...group(4, 3), ...files(`test/${LONG}`, SOLO, `${CONTAINER}/**`) },
+  long: { ...group(4, 3), ...files(`test/${LONG}`, SLOW_LONG, SOLO, `${CONTAINER}/**`) },
   container: { ...group(3, 4), ...files(`${CONTAINER}/${SLOW}`) },
   "container-long": { ...group(5, 1), ...files(`${CONTAINER}/${LONG}`) },
   solo: { ...group(6, 1), ...files(`test/${SOLO}`) },
 };
+
+/** A test or group with this tag runs only with COTAL_TEST_THOROUGH, which `npm run test:long` sets. */
+export const LONG_TAG = { name: "long", skip: !process.env["COTAL_TEST_THOROUGH"] };
 
 export type ProjectName = keyof typeof PROJECTS;
 
@@ -71,7 +83,7 @@ const LOCAL: readonly ProjectName[] = ["slow", "timed"];
 const INSTALLED: readonly ProjectName[] = ["release", "browser", "container"];
 
 /** Projects whose temporary files may be in memory. Their tests kill processes but never the machine. */
-export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [...QUICK, ...LOCAL];
+export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [...QUICK, ...LOCAL, "slow-long", "timed-long"];
 
 /** The flags of scripts/test.ts and the projects that each selects. All but the first two serve the older scripts. */
 export const SUITE_FLAGS: ReadonlyMap<string, readonly ProjectName[]> = new Map<string, readonly ProjectName[]>([

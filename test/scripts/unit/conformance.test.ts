@@ -131,6 +131,18 @@ describe("conformance", () => {
     expect(check(row, `test("W99.09 holds", () => {});`).problems).toEqual([]);
   });
 
+  test.each([
+    ["a tagged test", `test("W99.01 holds", { tags: "long" }, () => {});`],
+    ["a list of tags", `test("W99.01 holds", { timeout: 1, tags: ["long"] }, () => {});`],
+    ["a tagged table", `test.each(["W99.01 holds"])("%s", { tags: "long" }, () => {});`],
+    ["a test in a tagged group", `describe("x", { tags: "long" }, () => { test("W99.01 holds", () => {}); });`],
+    ["a row in longOnly", `test.each(["other", ...longOnly(["W99.01 holds"])])("%s", () => {});`],
+  ])("CI does not cover a rule with %s", (_what, tests) => {
+    const row = `| W99.01 | conforms | asks | all | ${TEST} | — |`;
+    expect(check(row, tests).problems).toEqual([expect.stringContaining("needs a test that is not `.long`")]);
+    expect(check(row, `${tests} test("W99.01 holds too", { timeout: 1 }, () => {});`).problems).toEqual([]);
+  });
+
   test("requires a row to say that only long tests cover it", () => {
     const row = (coverage: string) => `| W99.09 | partial | asks | ${coverage} | test/c.long.test.ts | why |`;
     expect(check(row("all"), "").problems).toEqual([expect.stringContaining("has only `.long` tests")]);

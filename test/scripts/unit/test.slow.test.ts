@@ -5,11 +5,12 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { PRINTED_FOLDER } from "../../../scripts/test/secrets.ts";
-import { projects } from "../../../scripts/test/suites.ts";
 import { parseTally, summary, withExit } from "../../../scripts/test/tally.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
+/** This process's identity as a Vitest worker, such as `VITEST_WORKER_ID`, and its suite. */
+const NOT_INHERITED = /^(?:VITEST|NODE_V8_COVERAGE|COTAL_TEST_THOROUGH)/;
 const folders: string[] = [];
 
 afterEach(() => {
@@ -20,7 +21,8 @@ function project(files: Readonly<Record<string, string>>): string {
   const folder = mkdtempSync(join(tmpdir(), "cotal-scripts-test-"));
   folders.push(folder);
   symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));
-  const config = `export default ${JSON.stringify({ test: { projects } })};`;
+  const config = `import { LONG_TAG, projects } from ${JSON.stringify(join(ROOT, "scripts", "test", "suites.ts"))};
+    export default { test: { projects, tags: [LONG_TAG] } };`;
   const head = `import { beforeAll, describe, expect, test } from "vitest";\n`;
   const all = { "package.json": `{"type":"module"}`, "vitest.config.ts": config, ...files };
   for (const [name, text] of Object.entries(all)) {
@@ -37,8 +39,7 @@ function run(
   const { stdout, status } = spawnSync(process.execPath, [join(ROOT, "scripts", "test.ts"), ...args], {
     cwd: folder,
     encoding: "utf8",
-    // The child must not inherit this process's vitest worker identity.
-    env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:VITEST|NODE_V8_COVERAGE)/.test(name))),
+    env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name))),
   });
   return { last: stdout.trimEnd().split("\n").at(-1), exitCode: status, text: stdout };
 }
@@ -104,6 +105,16 @@ describe("npm test", () => {
     expect(run(folder).last).toBe("1 passed, 0 failed");
     expect(run(folder, "test/b.long.test.ts").last).toBe("1 passed, 0 failed");
     expect(run(folder, "--long")).toMatchObject({ last: "2 passed, 0 failed", exitCode: 0 });
+  });
+
+  test("runs a test or group with the tag long only with --long", () => {
+    const folder = project({
+      "test/a.test.ts": `test("a", () => {});
+        test("b", { tags: "long" }, () => {});
+        describe("c", { tags: "long" }, () => test.each([1, 2])("%i", () => {}));`,
+    });
+    expect(run(folder).last).toBe("1 passed, 0 failed");
+    expect(run(folder, "--long").last).toBe("4 passed, 0 failed");
   });
 });
 

@@ -1,0 +1,9 @@
+/** Leaves cases to `npm run test:long`. For a whole test or group, use the option `{ tags: "long" }` instead. */
+
+/**
+ * Returns the rows with COTAL_TEST_THOROUGH, and otherwise none.
+ *
+ * @example test.each(["SIGKILL", ...longOnly(["SIGTERM", "SIGHUP"])])
+ */
+export const longOnly = <const Row>(rows: readonly Row[]): readonly Row[] =>
+  process.env["COTAL_TEST_THOROUGH"] ? rows : [];
