@@ -1,22 +1,30 @@
 import { matchesGlob, relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-/** The kinds of file that take longest. */
+/** The kinds of file that take longest, in the order in which they start. */
 const START_FIRST = [
-  "test/**/cli-*",
-  "test/{cli,docs,mcp,package,messaging}/*",
-  "test/container/image.*",
+  // This one packs the tarball. The files that need it come later, so that they do not hold a worker while they wait.
+  "test/package/install.*",
   "test/browser/console.*",
   "test/compat/{projects,stored-data,unfinished-work}.*",
-  "test/agent-programs/{agents,claude,codex,deciding,gemini}.*",
-  "test/conformance/stock-client*",
-  "test/{actions,agents,pools,workflows}/{crash,workspace-crash}.*",
-  "test/agents/{commit,evidence,fallback,sandbox,setup}.*",
-  "test/workflows/{budget,clean-ups,lifecycle,workspace}.*",
+  "test/container/image.*",
+  "test/agent-programs/claude.*",
+  "test/package/projects.*",
+  "test/agent-programs/agents.*",
+  "test/package/readme.*",
+  "test/agent-programs/{codex,deciding,gemini}.*",
+  "test/docs/manual.*",
+  "test/changes/task/*",
+  "test/changes/*/*",
+  "test/changes/landing/unit/land.*",
   "test/webhooks/*",
+  "test/workflows/{budget,clean-ups,lifecycle,retention,full-store}.*",
+  "test/**/cli-*",
+  "test/{cli,docs,mcp,messaging}/*",
+  "test/conformance/stock-client*",
+  "test/{actions,agents,pools,workflows}/crash.*",
+  "test/agents/{fallback,sandbox}.*",
   "test/identity/service.*",
-  "test/agents/unit/land.*",
-  "test/workflows/{retention,full-store}.*",
   "test/identity/trust/*",
   "test/messaging/delivery/{anycast,connection-checker}.*",
   "test/agents/agents.*",
@@ -24,6 +32,7 @@ const START_FIRST = [
   "test/identity/unit/{authorities,http,public-listener,cli-sign-in}.*",
   "test/daemon/unit/lifecycle.*",
   "test/core/unit/total.*",
+  "test/workflows/language/unit/{library,replay,values}.*",
 ];
 
 /**
@@ -37,7 +46,8 @@ export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
       const matches = (pattern: string): boolean => matchesGlob(relative(this.ctx.config.root, moduleId), pattern);
-      return Number(START_LAST.some(matches)) - Number(START_FIRST.some(matches));
+      const position = START_FIRST.findIndex(matches);
+      return position >= 0 ? position : START_FIRST.length + Number(START_LAST.some(matches));
     };
     // A worker is reused only within a project without isolation, so the files of such a project stay together.
     const groups = Map.groupBy(await super.sort(files), ({ project }) =>
