@@ -35,6 +35,10 @@ async function descendantsOf(pid: number): Promise<{ pid: number; command: strin
   return [...children, ...(await Promise.all(children.map((child) => descendantsOf(child.pid)))).flat()];
 }
 
+/** Gemini CLI is slow to start, so CI runs only its rows for `deny`. */
+const tagsOf = (preset: PresetName, permissions: string): string[] =>
+  preset === "gemini" && permissions !== "deny" ? ["long"] : [];
+
 export function describeBehaviours(preset: PresetName, more?: (agents: () => RealAgents) => void): void {
   vi.setConfig({ testTimeout: 2 * PATIENCE.timeout });
   let agents: RealAgents;
@@ -48,7 +52,7 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
     permissions,
     declare: (row: (title: string, run: (agent: RealAgent) => Promise<void>) => void) => void,
   ) =>
-    describe(`${preset} with permissions: ${permissions}`, () => {
+    describe(`${preset} with permissions: ${permissions}`, { tags: tagsOf(preset, permissions) }, () => {
       let agent: RealAgent;
       beforeAll(async () => {
         const files = { ...PERMISSIVE_SETTINGS[preset], "large.txt": LARGE_FILE, "notes.txt": SECRET };

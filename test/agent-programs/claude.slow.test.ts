@@ -44,39 +44,43 @@ describeBehaviours("claude", (agents) => {
     writeFiles(home, { ".claude/settings.json": {} });
   });
 
-  test("its subagents' tokens and cost count once, also in the background, after a stop and after a kill", async () => {
-    const agent = await agents().start("counted", { permissions: "allow" });
-    const UNIT = 100_000;
-    const delegate = (units: number, inBackground = false) => {
-      const wait = inBackground ? [{ shell: "sleep 1" }] : [];
-      const prompt = agents().machine.model.script(...wait, { say: "Done", tokens: units * UNIT });
-      const args = { subagent_type: "general-purpose", description: "Work", prompt, run_in_background: inBackground };
-      return agent.work({ tool: "Agent", args }, { say: "Delegated" });
-    };
-    const { usage } = await delegate(1);
-    expect(usage.tokens / UNIT).toBeCloseTo(1, 1);
-    const used = () => [agent.runner.status().tokens / UNIT, agent.runner.status().cost.amount / usage.cost.amount];
-    const expectUsed = (units: number) =>
-      expect.poll(used, PATIENCE).toEqual([expect.closeTo(units, 1), expect.closeTo(units, 1)]);
+  test(
+    "its subagents' tokens and cost count once, also in the background, after a stop and after a kill",
+    { tags: "long" },
+    async () => {
+      const agent = await agents().start("counted", { permissions: "allow" });
+      const UNIT = 100_000;
+      const delegate = (units: number, inBackground = false) => {
+        const wait = inBackground ? [{ shell: "sleep 1" }] : [];
+        const prompt = agents().machine.model.script(...wait, { say: "Done", tokens: units * UNIT });
+        const args = { subagent_type: "general-purpose", description: "Work", prompt, run_in_background: inBackground };
+        return agent.work({ tool: "Agent", args }, { say: "Delegated" });
+      };
+      const { usage } = await delegate(1);
+      expect(usage.tokens / UNIT).toBeCloseTo(1, 1);
+      const used = () => [agent.runner.status().tokens / UNIT, agent.runner.status().cost.amount / usage.cost.amount];
+      const expectUsed = (units: number) =>
+        expect.poll(used, PATIENCE).toEqual([expect.closeTo(units, 1), expect.closeTo(units, 1)]);
 
-    await agent.runner.stop({ retire: false });
-    await agent.restart();
-    await delegate(1);
-    await expectUsed(2);
-    process.kill(-agent.runner.status().program.pid, "SIGKILL");
-    await agent.restart();
-    await delegate(1.5);
-    await expectUsed(3.5);
-    await delegate(1, true);
-    await expectUsed(4.5);
-    await agent.send({ shell: "until [ -e go ]; do sleep 0.1; done", background: true }, ({ request }) =>
-      request.includes("Background command") ? { say: "Finished", tokens: UNIT } : { say: "Started" },
-    );
-    await expect.poll(agent.nextMessage, PATIENCE).toBe("Started");
-    writeFiles(agent.cwd, { go: "" });
-    await expectUsed(5.5);
-    await agent.runner.stop();
-  });
+      await agent.runner.stop({ retire: false });
+      await agent.restart();
+      await delegate(1);
+      await expectUsed(2);
+      process.kill(-agent.runner.status().program.pid, "SIGKILL");
+      await agent.restart();
+      await delegate(1.5);
+      await expectUsed(3.5);
+      await delegate(1, true);
+      await expectUsed(4.5);
+      await agent.send({ shell: "until [ -e go ]; do sleep 0.1; done", background: true }, ({ request }) =>
+        request.includes("Background command") ? { say: "Finished", tokens: UNIT } : { say: "Started" },
+      );
+      await expect.poll(agent.nextMessage, PATIENCE).toBe("Started");
+      writeFiles(agent.cwd, { go: "" });
+      await expectUsed(5.5);
+      await agent.runner.stop();
+    },
+  );
 
   test.runIf(TESTS_SANDBOX)("in a sandbox, it shares renewals of its login with the user", async () => {
     const { home, model } = agents().machine;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { installInEmptyProject, sharedTarball } from "../support/programs/installed-package.ts";
+import { projectWithTarball } from "../support/programs/installed-package.ts";
 import { installAgents } from "./install.ts";
 
 export type Sandbox = {
@@ -23,7 +23,7 @@ export type Cotal = (...args: string[]) => Promise<string>;
 export async function createSandbox(): Promise<Sandbox> {
   const programs = join(await installAgents(), ".bin");
   const root = mkdtempSync(join(tmpdir(), "cotal-real-agents-"));
-  const project = await installInEmptyProject(root, await sharedTarball(root));
+  const project = await projectWithTarball(root);
   const cotal = [
     await project.run("node", "-p", "process.execPath"),
     join(project.directory, "node_modules/.bin/cotal"),

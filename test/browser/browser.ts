@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import axe from "axe-core";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
+import { longOnly } from "../support/harness/long-only.ts";
 
 const WAIT_MS = 60_000;
 
@@ -55,14 +56,11 @@ export async function sendMessage(page: Page, text: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-/** Returns axe's serious and critical findings in both themes, and any overflow at phone width. */
+/** Returns axe's serious and critical findings and any overflow at phone width. `test:long` checks both themes. */
 export async function accessibilityProblems(page: Page): Promise<string[]> {
   if (await page.evaluate("!window.axe")) await page.evaluate(axe.source);
   const found: string[] = [];
-  for (const [colorScheme, width] of [
-    ["dark", 375],
-    ["light", 1280],
-  ] as const) {
+  for (const [colorScheme, width] of [["dark", 375], ...longOnly([["light", 1280]])] as const) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 800 });
     const violations = await page.evaluate<axe.Result[]>(
@@ -72,5 +70,7 @@ export async function accessibilityProblems(page: Page): Promise<string[]> {
     found.push(...serious.map(({ id, nodes }) => `${colorScheme}: ${id}: ${nodes[0]?.html}`));
     if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) found.push(`wider than ${width} px`);
   }
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.setViewportSize({ width: 1280, height: 800 });
   return found;
 }

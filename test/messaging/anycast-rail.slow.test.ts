@@ -224,54 +224,58 @@ describe("W81.16 W81.17 daemon kills", () => {
   }, 60_000);
   afterAll(() => daemons[1].kill("SIGTERM"));
 
-  test("W81.16 W81.17 every request has one outcome and no duplicate notice despite repeated kills", async () => {
-    const role = fresh("role");
-    const [alice, bob] = await Promise.all([sender(), holder(role)]);
-    const draw = seeded(7);
-    let isOver = false;
-    let kills = 0;
-    const killing = (async () => {
-      while (!isOver) {
-        const one = draw.pick(daemons);
-        await new Promise((resolve) => setTimeout(resolve, draw.int(150, 500)));
-        await one.kill("SIGKILL");
-        kills += 1;
-        one.restart();
-        await one.ready();
+  test(
+    "W81.16 W81.17 every request has one outcome and no duplicate notice despite repeated kills",
+    { tags: "long", timeout: 180_000 },
+    async () => {
+      const role = fresh("role");
+      const [alice, bob] = await Promise.all([sender(), holder(role)]);
+      const draw = seeded(7);
+      let isOver = false;
+      let kills = 0;
+      const killing = (async () => {
+        while (!isOver) {
+          const one = draw.pick(daemons);
+          await new Promise((resolve) => setTimeout(resolve, draw.int(150, 500)));
+          await one.kill("SIGKILL");
+          kills += 1;
+          one.restart();
+          await one.ready();
+        }
+      })();
+      const ends: { seq: number; took: string; cancelled: AnycastStatus }[] = [];
+      // Send in waves, because a fast machine finishes 40 requests before the second kill.
+      for (let wave = 0; ends.length < 40 || kills < 4; wave += 1) {
+        const asked = await Promise.all(Array.from({ length: 10 }, (_, at) => alice.ask(role, `k${wave}-${at}`)));
+        for (const { seq, id } of asked) {
+          const [took, cancelled] = await Promise.all([
+            patient(
+              async () => bob.take(await bob.body(seq, id), { ms: 500 }),
+              (said) => ["ok", "cancelled"].includes(said),
+            ),
+            patient(
+              () => alice.asked.cancel({ seq, id }),
+              (status) => status.state === "taken" || (status.state === "cancelled" && status.removal !== "pending"),
+            ),
+          ]);
+          ends.push({ seq, took, cancelled });
+        }
       }
-    })();
-    const ends: { seq: number; took: string; cancelled: AnycastStatus }[] = [];
-    // Send in waves, because a fast machine finishes 40 requests before the second kill.
-    for (let wave = 0; ends.length < 40 || kills < 4; wave += 1) {
-      const asked = await Promise.all(Array.from({ length: 10 }, (_, at) => alice.ask(role, `k${wave}-${at}`)));
-      for (const { seq, id } of asked) {
-        const [took, cancelled] = await Promise.all([
-          patient(
-            async () => bob.take(await bob.body(seq, id), { ms: 500 }),
-            (said) => ["ok", "cancelled"].includes(said),
-          ),
-          patient(
-            () => alice.asked.cancel({ seq, id }),
-            (status) => status.state === "taken" || (status.state === "cancelled" && status.removal !== "pending"),
-          ),
-        ]);
-        ends.push({ seq, took, cancelled });
+      isOver = true;
+      await killing;
+      for (const { took, cancelled } of ends) {
+        expect(cancelled.state).toBe(took === "ok" ? "taken" : "cancelled");
       }
-    }
-    isOver = true;
-    await killing;
-    for (const { took, cancelled } of ends) {
-      expect(cancelled.state).toBe(took === "ok" ? "taken" : "cancelled");
-    }
-    const taken = ends.filter(({ took }) => took === "ok").map(({ seq }) => seq);
-    await until("all are told", hasNotices(alice, taken.length), 30_000);
-    expect((await noticesTo(alice)).map(({ seq }) => seq).toSorted((a, b) => a - b)).toEqual(taken);
-    const store = await space.store();
-    for (const { seq, took } of ends) {
-      const there = (await api(store, "STREAM.MSG.GET.TASK_main", { seq })).error === undefined;
-      expect(there).toBe(took === "ok");
-    }
-  }, 180_000);
+      const taken = ends.filter(({ took }) => took === "ok").map(({ seq }) => seq);
+      await until("all are told", hasNotices(alice, taken.length), 30_000);
+      expect((await noticesTo(alice)).map(({ seq }) => seq).toSorted((a, b) => a - b)).toEqual(taken);
+      const store = await space.store();
+      for (const { seq, took } of ends) {
+        const there = (await api(store, "STREAM.MSG.GET.TASK_main", { seq })).error === undefined;
+        expect(there).toBe(took === "ok");
+      }
+    },
+  );
 });
 
 describe("W81.08 W81.13 a recreated queue", () => {

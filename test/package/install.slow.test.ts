@@ -9,7 +9,7 @@ import {
   type Project,
   createGitUrl,
   installInEmptyProject,
-  sharedTarball,
+  projectWithTarball,
 } from "../support/programs/installed-package.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { expectServingExample } from "../support/serving/example.ts";
@@ -30,7 +30,9 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
 
   beforeAll(async () => {
     scratch = mkdtempSync(join(tmpdir(), "cotal-package-"));
-    project = await installInEmptyProject(scratch, await (isTarball ? sharedTarball(scratch) : createGitUrl(scratch)));
+    project = await (isTarball
+      ? projectWithTarball(scratch)
+      : installInEmptyProject(scratch, await createGitUrl(scratch)));
     installed = join(project.directory, "node_modules", "cotal");
     cpSync(join(import.meta.dirname, "consumer"), project.directory, { recursive: true });
     const port = await freePort();
@@ -119,19 +121,23 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       await expectRecovery(server, server);
     }, 120_000);
 
-    test("on three brokers, with static credentials", async ({ onTestFinished }) => {
-      const cluster = await startSpace({ cluster: true });
-      const { servers, stop } = cluster;
-      onTestFinished(stop);
-      const [first = "", second = "", third = ""] = servers;
-      const administer = (...args: string[]) =>
-        cotal(...args, "--owner", "acme", "--state", cluster.state, "--server", first);
-      await administer("mint", "--actor", "host", "--capability", "serve", "--out", "host.creds");
-      await administer("endpoint", "assign", ENDPOINT);
-      await project.run("node", "action.mjs", first, "host.creds");
-      await administer("mint", "--actor", "caller", "--capability", ENDPOINT, "--out", "caller.creds");
-      await expectRecovery(second, third, "host.creds", "caller.creds");
-    }, 240_000);
+    test(
+      "on three brokers, with static credentials",
+      { tags: "long", timeout: 240_000 },
+      async ({ onTestFinished }) => {
+        const cluster = await startSpace({ cluster: true });
+        const { servers, stop } = cluster;
+        onTestFinished(stop);
+        const [first = "", second = "", third = ""] = servers;
+        const administer = (...args: string[]) =>
+          cotal(...args, "--owner", "acme", "--state", cluster.state, "--server", first);
+        await administer("mint", "--actor", "host", "--capability", "serve", "--out", "host.creds");
+        await administer("endpoint", "assign", ENDPOINT);
+        await project.run("node", "action.mjs", first, "host.creds");
+        await administer("mint", "--actor", "caller", "--capability", ENDPOINT, "--out", "caller.creds");
+        await expectRecovery(second, third, "host.creds", "caller.creds");
+      },
+    );
   });
 
   test.runIf(isTarball)(

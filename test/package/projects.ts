@@ -6,13 +6,16 @@ import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { PLANNED_PERSONA, type Plan, plannedTask } from "../support/agents/coding-agent.ts";
-import { installInEmptyProject, sharedTarball } from "../support/programs/installed-package.ts";
+import { projectWithTarball } from "../support/programs/installed-package.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { PROJECTS, buildProject, installNpmTools, missingTools } from "../support/changes/projects.ts";
 import { git } from "../support/changes/repository.ts";
 import { keepFailingTests, startTerminal } from "../support/programs/terminal.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 
 const WAIT_MS = 300_000;
+/** `test:long` runs every project in a sandbox too. */
+const SANDBOXED_IN_CI = "editable Python";
 
 export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
   // Not in /tmp, which a sandbox cannot see.
@@ -22,7 +25,7 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
   beforeAll(async () => {
     mkdirSync(parent, { recursive: true });
     root = realpathSync(mkdtempSync(join(parent, "projects-")));
-    const installed = await installInEmptyProject(root, await sharedTarball(root));
+    const installed = await projectWithTarball(root);
     cotal = join(installed.directory, "node_modules/.bin/cotal");
     const tools = names.includes("pnpm") ? [await installNpmTools(join(root, "tools"), "pnpm@10")] : [];
     const PATH = [...tools, installed.env["PATH"]].join(delimiter);
@@ -51,7 +54,8 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
 
     afterAll(() => execa(cotal, ["down"], { ...options(), reject: false }));
 
-    test.each(TESTS_SANDBOX ? [[[]], [["--sandbox"]]] : [[[]]])(
+    const sandboxed = TESTS_SANDBOX ? [[["--sandbox"]]] : [];
+    test.each([[[]], ...(name === SANDBOXED_IN_CI ? sandboxed : longOnly(sandboxed))])(
       "with %j, a fix lands in one round as one commit, and a breaking change does not pass",
       async (flags) => {
         const { cwd } = options();

@@ -8,6 +8,7 @@ import { runningStack } from "../../launcher/stack/record.ts";
 import { type Item, cli, processesUsing, matching, oldNode, startCli, textsOf } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/spaces/foreground.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -56,14 +57,14 @@ describe("startup and shutdown", () => {
     await space.expectNothingLeft();
   });
 
-  test.each(["SIGTERM", "SIGHUP"] as const)("%s shuts down cleanly", async (name) => {
+  test.each(["SIGTERM", ...longOnly(["SIGHUP"])] as const)("%s shuts down cleanly", async (name) => {
     const running = await space.foreground();
     running.process.kill(name);
     expect((await running.ended).code).toBe(0);
     await space.expectNothingLeft();
   });
 
-  test("A.01: Ctrl-C shuts down cleanly after the output is closed", async () => {
+  test("A.01: Ctrl-C shuts down cleanly after the output is closed", { tags: "long" }, async () => {
     const running = await space.foreground();
     // Like a closed terminal, or a tee killed by the same Ctrl-C.
     for (const stream of [running.process.stdout, running.process.stderr]) stream?.destroy();
@@ -81,7 +82,7 @@ describe("startup and shutdown", () => {
     await space.expectNothingLeft();
   });
 
-  test("Ctrl-C while it starts leaves nothing behind", async () => {
+  test("Ctrl-C while it starts leaves nothing behind", { tags: "long" }, async () => {
     for (const wait of [30, 200, 500, 800]) {
       const running = startCli(space.upArgs("--json"), { group: true });
       await sleep(wait);
@@ -94,7 +95,7 @@ describe("startup and shutdown", () => {
     expect((await cli(space.upArgs("--detach"))).code).toBe(0);
   });
 
-  test("a detached start whose terminal dies before it is ready leaves nothing behind", async () => {
+  test("a detached start whose terminal dies before it is ready leaves nothing behind", { tags: "long" }, async () => {
     for (const wait of [250, 600]) {
       const running = startCli(space.upArgs("--detach"), { group: true });
       await sleep(wait);
@@ -117,7 +118,7 @@ describe("startup and shutdown", () => {
     await space.expectNothingLeft();
   });
 
-  test("A.01: a hung daemon does not block shutdown", async () => {
+  test("A.01: a hung daemon does not block shutdown", { tags: "long" }, async () => {
     const running = await space.foreground();
     process.kill(space.pid("provisioner"), "SIGSTOP");
     ctrlC(running);

@@ -20,6 +20,7 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { startFanout } from "../support/messaging/fanout.ts";
 import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 
 const AHEAD = 6;
 
@@ -114,7 +115,7 @@ test("the broker rejects a reset below a consumer's start", async () => {
   await expect(fanout.reset((await fanout.unusedInbox()).spec, 1)).rejects.toThrow("below start seq");
 });
 
-test.each([1, 2, 3, 4, 5])(
+test.each([1, 3, 5, ...longOnly([2, 4])])(
   "a repair that crashes after write %i is completed, although the stream has grown",
   async (at) => {
     const fanout = await setUp();

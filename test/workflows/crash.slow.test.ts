@@ -24,6 +24,7 @@ import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/wor
 import { hash } from "node:crypto";
 import { z } from "zod";
 import { localSpaceAt } from "../support/spaces/local-space.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 
 vi.setConfig({ testTimeout: 150_000 });
 
@@ -49,17 +50,20 @@ async function openHost(settings?: TestHostSettings): Promise<TestHost> {
 
 const crash = (): Promise<never> => Promise.reject(new Error("crashed"));
 
-test.each(["before", "after"])("F1.04 F2.06 F2.12 a crash %s every append changes no result", async (when) => {
-  const { host } = await openHost({ wrapJournal: (writer) => crashAtEachAppend(writer, when, crash) });
-  const check = async (sample: (typeof SAMPLE_PROGRAMS)[number]): Promise<void> => {
-    const runId = await space.startRun(sample.source);
-    if (sample.needs === "approver") await approveWhenAsked(space, runId);
-    await expectSampleResult(space, sample, runId);
-    const { entries, high } = await readJournal(host.store, runId);
-    expect(high + 1 - entries.length, "takeovers").toBeGreaterThanOrEqual(entries.length);
-  };
-  await Promise.all(SAMPLE_PROGRAMS.map(check));
-});
+test.each(["after", ...longOnly(["before"])])(
+  "F1.04 F2.06 F2.12 a crash %s every append changes no result",
+  async (when) => {
+    const { host } = await openHost({ wrapJournal: (writer) => crashAtEachAppend(writer, when, crash) });
+    const check = async (sample: (typeof SAMPLE_PROGRAMS)[number]): Promise<void> => {
+      const runId = await space.startRun(sample.source);
+      if (sample.needs === "approver") await approveWhenAsked(space, runId);
+      await expectSampleResult(space, sample, runId);
+      const { entries, high } = await readJournal(host.store, runId);
+      expect(high + 1 - entries.length, "takeovers").toBeGreaterThanOrEqual(entries.length);
+    };
+    await Promise.all(SAMPLE_PROGRAMS.map(check));
+  },
+);
 
 test("a write whose result was lost is not sent again", async () => {
   await openHost({ wrapJournal: (writer) => crashAtEachAppend(writer, "before", crash) });

@@ -64,9 +64,9 @@ export function reviewCases(): void {
     createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
   });
 
-  test("takes a goal through an edited plan to a finished board", async () => {
+  test("takes a goal through an edited plan to a finished board", { tags: "long", timeout: 300_000 }, async () => {
     await expectFinishedPlan(await openWithoutAgents());
-  }, 300_000);
+  });
 
   test("takes a task through line comments and a broker restart to a landed commit", async () => {
     const own = await openWithoutAgents();

@@ -64,18 +64,36 @@ export async function packTarball(scratch: string): Promise<string> {
   return join(directory, output.slice(output.lastIndexOf("\n") + 1));
 }
 
+/** Returns the path of a file or directory that the test files of a run share. The first to ask for it creates it. */
+function createOnce(build: string, name: string, create: () => Promise<string>): Promise<string> {
+  const path = join(build, name);
+  const held = () => new CotalError(ErrorCode.Unavailable, `another test file is still creating ${name}`);
+  return withFileLock({ path: `${path}.lock`, waitMs: 600_000, held }, async () => {
+    if (existsSync(path)) return path;
+    copyTree(await create(), `${path}.tmp`);
+    renameSync(`${path}.tmp`, path);
+    return path;
+  });
+}
+
+/** The links in `node_modules/.bin` stay relative, so that they point into the copy. */
+const copyTree = (from: string, to: string): void => cpSync(from, to, { recursive: true, verbatimSymlinks: true });
+
 /** Like `packTarball`, but packs only once for all the test files of a run. */
 export function sharedTarball(scratch: string): Promise<string> {
   const build = process.env[BUILD_DIRECTORY];
-  if (build === undefined) return packTarball(scratch);
-  const tarball = join(build, "cotal.tgz");
-  const held = () => new CotalError(ErrorCode.Unavailable, "another test file is still packing the tarball");
-  return withFileLock({ path: `${tarball}.lock`, waitMs: 600_000, held }, async () => {
-    if (existsSync(tarball)) return tarball;
-    cpSync(await packTarball(scratch), `${tarball}.tmp`);
-    renameSync(`${tarball}.tmp`, tarball);
-    return tarball;
-  });
+  return build === undefined ? packTarball(scratch) : createOnce(build, "cotal.tgz", () => packTarball(scratch));
+}
+
+/** Creates a project under `scratch` with the tarball installed. A run installs it once, and copies the unused result. */
+export async function projectWithTarball(scratch: string): Promise<Project> {
+  const install = async () => installInEmptyProject(scratch, await sharedTarball(scratch));
+  const build = process.env[BUILD_DIRECTORY];
+  if (build === undefined) return install();
+  const installed = await createOnce(build, "installed", async () => (await install()).directory);
+  const project = projectAt(join(scratch, "project"));
+  if (!existsSync(project.directory)) copyTree(installed, project.directory);
+  return project;
 }
 
 /** Commits the working tree to a new repository under `scratch` and returns its URL. */
