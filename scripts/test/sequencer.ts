@@ -9,7 +9,7 @@ const START_FIRST = [
   "test/compat/{projects,stored-data,unfinished-work}.*",
   "test/container/image.*",
   "test/agent-programs/claude.*",
-  "test/package/projects.*",
+  "test/package/{projects,task-workflows}.*",
   "test/agent-programs/agents.*",
   "test/package/readme.*",
   "test/agent-programs/{codex,deciding,gemini}.*",

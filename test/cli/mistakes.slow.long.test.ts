@@ -183,7 +183,7 @@ describe("resolving actors", () => {
     expect(gone).toMatchObject({ kind: "deprovisioned", principal: sent?.["to"] });
   });
 
-  test("deprovision accepts an offline actor's owner.actor as minted", { tags: "long" }, async () => {
+  test("deprovision accepts an offline actor's owner.actor as minted", async () => {
     const { file, principal } = await minted("kite");
     const [gone] = await space.json("deprovision", "acme.kite");
     expect(gone).toMatchObject({ kind: "deprovisioned", principal });
@@ -196,7 +196,7 @@ describe("resolving actors", () => {
     expect(await refused("deprovision", "acme.kite")).toMatchObject({ code: "not-found" });
   });
 
-  test("an operator that deprovisions itself gets a new credential", { tags: "long" }, async () => {
+  test("an operator that deprovisions itself gets a new credential", async () => {
     const operator = dotForm(readCredsFile(trustPaths(space.state).operatorCreds("main")).view.principal);
     expect((await space.json("deprovision", operator))[0]).toMatchObject({ principal: operator });
     expect((await space.run("who")).code).toBe(0);
@@ -238,7 +238,7 @@ describe("credentials", () => {
     expect(await refused("who", "--creds", damaged)).toMatchObject({ exit: 1, message: matching(/damaged\.creds/) });
   });
 
-  test("a damaged credential of the operator is found, and a start makes a new one", { tags: "long" }, async () => {
+  test("a damaged credential of the operator is found, and a start makes a new one", async () => {
     const own = await startLocalSpace("--auth", "static");
     onTestFinished(() => own.stop());
     writeFileSync(trustPaths(own.state).operatorCreds("main"), "nonsense");

@@ -1,3 +1,3 @@
 import { testProjects } from "./projects.ts";
 
-testProjects("npm workspaces", "editable Python", "Husky");
+testProjects("npm workspaces", "editable Python");

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { editedDo, releasedDo } from "../changes/support/released-workflows.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { createRepository, git } from "../support/changes/repository.ts";
-import { installInEmptyProject, sharedTarball } from "../support/programs/installed-package.ts";
+import { projectWithTarball } from "../support/programs/installed-package.ts";
 import { startTerminal } from "../support/programs/terminal.ts";
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-task-workflows-")));
@@ -16,7 +16,7 @@ const doJs = join(cwd, "do.js");
 let cotal, options;
 
 beforeAll(async () => {
-  const installed = await installInEmptyProject(root, await sharedTarball(root));
+  const installed = await projectWithTarball(root);
   cotal = join(installed.directory, "node_modules/.bin/cotal");
   const env = { ...installed.env, COTAL_MANAGER_WORKTREES: join(root, "worktrees"), COTAL_WITHOUT: "serving" };
   options = { cwd, env, extendEnv: false };

@@ -1,2 +1,2 @@
 /** Runs the misuse of valid credentials on three brokers. */
-await import("./attacks.slow.test.ts?cluster");
+await import("./attacks.slow.long.test.ts?cluster");

@@ -257,65 +257,61 @@ function randomWork(random: SeededRandom, effects: string[], depth: number): str
   return `async () => { ${random.pick(depth > 0 ? nodes : leaves)()} }`;
 }
 
-test(
-  "no effect of a random program is undone early, undone twice, or reused after it was undone",
-  { tags: "long", timeout: 900_000 },
-  async () => {
-    const seen = new Set<string>();
-    for (let count = 0; count < runs(200); count += 1) {
-      const random = seeded(TEST_SEED * 1000 + count);
-      const effects: string[] = [];
-      const source = `cotal.output(await (${randomWork(random, effects, 2)})()); await ${step("check", "read")};`;
-      const inEffect = new Set<string>();
-      const faults: string[] = [];
-      const prepare = (): void => {
-        shop.reset();
-        for (const id of effects) {
-          const delayMs = random.pick([0, 10, 80]);
-          shop.work.set(id, () => pause(delayMs).then(() => inEffect.add(id)));
-          shop.work.set(`undo-${id}`, () => inEffect.delete(id) && seen.add("undone"));
-        }
-      };
-      const review = ({ output, error }: Awaited<ReturnType<typeof ended>>): void => {
-        const { started, finished } = shop;
-        for (const id of effects) {
-          const undoneAt = finished.indexOf(`undo-${id}`);
-          const isEarly = undoneAt >= 0 && started.includes(id) && !finished.slice(0, undoneAt).includes(id);
-          const isReported = error?.message.includes(`the outcome of the step ${id} is unknown`) === true;
-          if (isEarly && id !== failing && !isReported) faults.push(`${id} was undone early`);
-          if (finished.lastIndexOf(`undo-${id}`) > undoneAt) faults.push(`${id} was undone twice`);
-        }
-        for (const id of (output ?? []) as string[]) if (!inEffect.has(id)) faults.push(`${id} is used but undone`);
-      };
-
-      prepare();
-      let failing = ["none", "check", random.pick(effects), "none"][count % 4]!;
-      shop.fail(failing);
-      const cancelAt = count % 4 === 3 || (count > 3 && random.chance(0.3)) ? random.int(4, 30) : 0;
-      const crashes = count > 3 ? [random.int(1, 40), random.int(1, 80)] : [];
-      let appends = 0;
-      const starting = start(source);
-      atAppend = async () => {
-        const number = (appends += 1);
-        if (number === cancelAt) await shop.runs.cancel(await starting).catch(() => undefined);
-        if (crashes.includes(number)) throw new Error("crashed");
-      };
-      const run = await ended(await starting);
-      review(run);
-
-      [atAppend, failing] = [undefined, "none"];
-      const { steps } = await shop.runs.steps(run.runId);
-      const keys = steps.map(({ key }) => key).filter((key) => !key.includes("/defer:"));
-      for (const key of keys.length > 0 ? [keys.at(-1)!, random.pick(keys)] : []) {
-        prepare();
-        const forked = await fork(run.runId, key).catch((error: Error) => {
-          if (!/the fork would|L5018/.test(error.message)) throw error;
-        });
-        seen.add(forked ? "forked" : "refused");
-        if (forked) review(forked);
+test("no effect of a random program is undone early, undone twice, or reused after it was undone", async () => {
+  const seen = new Set<string>();
+  for (let count = 0; count < runs(200); count += 1) {
+    const random = seeded(TEST_SEED * 1000 + count);
+    const effects: string[] = [];
+    const source = `cotal.output(await (${randomWork(random, effects, 2)})()); await ${step("check", "read")};`;
+    const inEffect = new Set<string>();
+    const faults: string[] = [];
+    const prepare = (): void => {
+      shop.reset();
+      for (const id of effects) {
+        const delayMs = random.pick([0, 10, 80]);
+        shop.work.set(id, () => pause(delayMs).then(() => inEffect.add(id)));
+        shop.work.set(`undo-${id}`, () => inEffect.delete(id) && seen.add("undone"));
       }
-      expect({ count, source, faults }).toEqual({ count, source, faults: [] });
+    };
+    const review = ({ output, error }: Awaited<ReturnType<typeof ended>>): void => {
+      const { started, finished } = shop;
+      for (const id of effects) {
+        const undoneAt = finished.indexOf(`undo-${id}`);
+        const isEarly = undoneAt >= 0 && started.includes(id) && !finished.slice(0, undoneAt).includes(id);
+        const isReported = error?.message.includes(`the outcome of the step ${id} is unknown`) === true;
+        if (isEarly && id !== failing && !isReported) faults.push(`${id} was undone early`);
+        if (finished.lastIndexOf(`undo-${id}`) > undoneAt) faults.push(`${id} was undone twice`);
+      }
+      for (const id of (output ?? []) as string[]) if (!inEffect.has(id)) faults.push(`${id} is used but undone`);
+    };
+
+    prepare();
+    let failing = ["none", "check", random.pick(effects), "none"][count % 4]!;
+    shop.fail(failing);
+    const cancelAt = count % 4 === 3 || (count > 3 && random.chance(0.3)) ? random.int(4, 30) : 0;
+    const crashes = count > 3 ? [random.int(1, 40), random.int(1, 80)] : [];
+    let appends = 0;
+    const starting = start(source);
+    atAppend = async () => {
+      const number = (appends += 1);
+      if (number === cancelAt) await shop.runs.cancel(await starting).catch(() => undefined);
+      if (crashes.includes(number)) throw new Error("crashed");
+    };
+    const run = await ended(await starting);
+    review(run);
+
+    [atAppend, failing] = [undefined, "none"];
+    const { steps } = await shop.runs.steps(run.runId);
+    const keys = steps.map(({ key }) => key).filter((key) => !key.includes("/defer:"));
+    for (const key of keys.length > 0 ? [keys.at(-1)!, random.pick(keys)] : []) {
+      prepare();
+      const forked = await fork(run.runId, key).catch((error: Error) => {
+        if (!/the fork would|L5018/.test(error.message)) throw error;
+      });
+      seen.add(forked ? "forked" : "refused");
+      if (forked) review(forked);
     }
-    expect(seen).toEqual(new Set(["undone", "forked", "refused"]));
-  },
-);
+    expect({ count, source, faults }).toEqual({ count, source, faults: [] });
+  }
+  expect(seen).toEqual(new Set(["undone", "forked", "refused"]));
+}, 900_000);
