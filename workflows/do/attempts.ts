@@ -9,7 +9,7 @@ import { type Tested, type Work, type Workplace, newJob, recordWork } from "./jo
 import { prepareCoder } from "./prepare.ts";
 import { notePrompt, revisionPrompt } from "./prompts.ts";
 import { answerOf } from "./questions.ts";
-import { finishTesting } from "./testing.ts";
+import { finishTesting, withFullCheck } from "./testing.ts";
 
 /** One coder's progress. It is the result of a branch, so it is plain JSON. */
 type Attempt = {
@@ -96,7 +96,7 @@ async function continueAttempt(place: Workplace, start: Attempt, firstPrompt: st
       if (tested.kind === "ready" || tested.needsUser || isStuck) break;
       prompt = revisionPrompt(place.task, tested.problem, tested.output);
     }
-    return attempt;
+    return await withEvidenceToShow(place, attempt);
   } catch (error) {
     return failed(attempt, error);
   }
@@ -105,6 +105,13 @@ async function continueAttempt(place: Workplace, start: Attempt, firstPrompt: st
 /** No review comes between an attempt's turns and the user's pick, so the full check follows the quick ones at once. */
 async function testFully(place: Workplace, tested: Tested): Promise<Tested> {
   return tested.kind === "ready" ? finishTesting(place, tested.change) : tested;
+}
+
+/** An attempt that a quick check stopped is also ranked and shown with the result of the full check. */
+async function withEvidenceToShow(place: Workplace, attempt: Attempt): Promise<Attempt> {
+  const { lastRound } = attempt;
+  if (lastRound?.tested.kind !== "setback") return attempt;
+  return { ...attempt, lastRound: { ...lastRound, tested: await withFullCheck(place, lastRound.tested) } };
 }
 
 function candidateOf(attempt: Attempt): Candidate | undefined {
@@ -165,7 +172,10 @@ async function pickAttempt(task: Task, base: Change, attempts: readonly Attempt[
       assert(note !== null, "you picked no attempt");
       const workplace = workplaceOf(task, base, index, shown.coder);
       const revised = await continueAttempt(workplace, shown.attempt, notePrompt(task, note));
-      return pickAttempt(task, base, attempts.with(index, revised));
+      if (candidateOf(revised) !== undefined) return pickAttempt(task, base, attempts.with(index, revised));
+      // Its earlier commit can still be picked.
+      log(`${describeAttempt(task, revised)}\nYour note was not applied, so its earlier change is shown.`);
+      return pickAttempt(task, base, attempts);
     }
   }
 }

@@ -80,6 +80,9 @@ export function readTask(options: Options): Task {
   assert(typeof input.task === "string", 'the input needs a task, such as {"task":"Add a --verbose flag"}');
   const { coder = "coder", check = "test", pr = false, follow = false } = input;
   assert(pr || !follow, "follow needs pr");
+  const quickChecks = input.quickChecks ?? [];
+  // The last command that ran is reported as the change's tests, and that must not be a linter.
+  assert(check !== null || quickChecks.length === 0, "quickChecks needs check");
   return {
     text: input.task,
     coders: input.coders ?? [{ coder, coderName: input.coderName ?? coder }],
@@ -87,7 +90,7 @@ export function readTask(options: Options): Task {
     reviewer: input.reviewer ?? "reviewer",
     check,
     checkLabel: input.checkLabel ?? check,
-    quickChecks: input.quickChecks ?? [],
+    quickChecks,
     commitMessage: input.commitMessage ?? input.task,
     attachedFiles: input.attachedFiles ?? [],
     earlier: input.earlier ?? {},

@@ -16,7 +16,7 @@ type LandAttempt = Omit<Cotal.LandResult, "reason"> & {
 
 /** Returns nothing if the change may land. Fails the run if the user declines it without a note. */
 export async function askToLand(job: Job, change: Change, review: Cotal.Verdict): Promise<Setback | undefined> {
-  // A secret cannot wait for that decision: it would be pushed, or stay in the history after a later task removed it.
+  // A secret cannot wait for a later decision: it would be pushed, or stay in the history after a later task removed it.
   if (isDecidedLater(job) && !mayHaveSecret(change)) return undefined;
   const { approved, note } = await askUser(job, "accept", questionFor(job), { change, review });
   if (approved) return undefined;
@@ -46,6 +46,8 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
       return deliveryOf(attempt as Cotal.LandResult, change);
     }
     if (reason === "conflict" || reason === "check-failed") {
+      // Other commits caused this, so the same message as in the last round does not mean that the coder is stuck.
+      job.lastSetback = null;
       return setback("the change does not work with newer commits", `${detail}\n${await rebase(job)}`);
     }
     assert(reason !== "no-changes", detail);

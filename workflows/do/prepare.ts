@@ -1,6 +1,6 @@
-/** The stage "prepare". No agent is paid until the change is known to have a way out, and the tests are known to run. */
+/** The stage "prepare". No agent is paid until the tests are known to run, and a pull request to be possible. */
 import { excerptOf } from "../lib/text.ts";
-import { type Change, prepareAndTestBase, prepareWorktree, takeOverChange } from "../lib/worktrees.ts";
+import { type Change, prepareAndTestBase, prepareWorktree, runQuickCheck, takeOverChange } from "../lib/worktrees.ts";
 import { type Task, routeOf, worktreeOf } from "./input.ts";
 import { reportToPlan } from "./part-of-plan.ts";
 import { firstPrompt } from "./prompts.ts";
@@ -10,12 +10,17 @@ export async function prepare(task: Task): Promise<Change> {
   await reportToPlan(task, "working");
   if (task.pr) await assertCanOpenPullRequest(task);
   const origin = task.partOfPlan === null ? routeOf(task) : { from: task.partOfPlan.from };
-  const base = await prepareAndTestBase(worktreeOf(task, 0), task.coder, origin, task.check);
-  const before = base.evidence.tests?.before;
-  if (before?.status === "cannot-run") {
-    assert(false, `the tests cannot run (${task.checkLabel}): ${before.reason}\n${excerptOf(before.output, 500)}`);
-  }
+  const worktree = worktreeOf(task, 0);
+  const base = await prepareAndTestBase(worktree, task.coder, origin, task.check);
+  assertCanRun(base, task.checkLabel);
+  for (const { name, label } of task.quickChecks) assertCanRun(await runQuickCheck(worktree, base, name), label);
   return base;
+}
+
+function assertCanRun(base: Change, label: string | null): void {
+  const before = base.evidence.tests?.before;
+  if (before?.status !== "cannot-run") return;
+  assert(false, `the tests cannot run (${label}): ${before.reason}\n${excerptOf(before.output, 500)}`);
 }
 
 async function assertCanOpenPullRequest({ follow, coder }: Task): Promise<void> {

@@ -30,8 +30,7 @@ export async function withFullCheck(place: TestPlace, setback: Setback): Promise
 }
 
 function lacksFullCheck({ task }: TestPlace, change: Change): boolean {
-  const isDeferred = task.quickChecks.length > 0 && task.check !== null;
-  return isDeferred && change.files.length > 0 && change.evidence.tests === undefined;
+  return task.quickChecks.length > 0 && change.files.length > 0 && change.evidence.tests === undefined;
 }
 
 async function runFullCheck(place: TestPlace, committed: Change): Promise<Tested> {
@@ -44,7 +43,7 @@ async function failedQuickCheck(place: TestPlace, change: Change): Promise<Setba
   for (const { name, label } of place.task.quickChecks) {
     const checked = await runQuickCheck(place.worktree, change, name);
     const failure = failedTests(checked, label, passedInPullRequest(place));
-    // A quick check's evidence is left behind, so that it is never shown as that of the tests.
+    // The setback gets the change without this evidence, so that a quick check is never shown as the tests.
     if (failure !== undefined) return { ...failure, change };
   }
   return undefined;

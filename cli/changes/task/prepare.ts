@@ -83,10 +83,20 @@ export async function prepareTask(
   // A follow-up that asks again does not take over the earlier task's command.
   const { reconfigure } = given;
   const givenCheck = reconfigure === true ? undefined : options.check;
-  const found = await chooseTests(context, local, { check: givenCheck, reconfigure, budget, coder });
+  // A follow-up tests what its task did, wherever it is typed: `givenCheck` has a package's command.
+  const isFromRoot = earlier !== undefined && local !== undefined && context.directory !== undefined;
+  const found = await chooseTests(isFromRoot ? { ...context, directory: local } : context, local, {
+    check: givenCheck,
+    reconfigure,
+    budget,
+    coder,
+  });
   const { check: tests, quickChecks } = found;
   if (quickChecks.length > 0) requireFeature(workflow, FEATURES.quickChecks);
-  // A follow-up tests the same package, wherever it is typed.
+  if (quickChecks.length > 0 && tests === undefined) {
+    const next = "declare the command test, or rename a quick check to test";
+    throw notExecuted(ErrorCode.FailedPrecondition, "cotal.yaml has quick checks, but the project has no tests", next);
+  }
   const check = found.isForPackage === true ? tests?.label : givenCheck;
   const recorded: Chosen = {
     ...chosen,

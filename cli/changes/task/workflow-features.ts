@@ -75,7 +75,7 @@ function declaredVersion(source: string): number | undefined {
   if (declaration === undefined) return undefined;
   const value = declaration.init?.type === "Literal" ? declaration.init.value : undefined;
   if (typeof value === "number" && Number.isInteger(value)) return value;
-  const next = `write it like: export const ${VERSION_EXPORT} = 2;`;
+  const next = `write it like: export const ${VERSION_EXPORT} = 3;`;
   throw notExecuted(ErrorCode.FailedPrecondition, `${VERSION_EXPORT} in do.js is not a whole number`, next);
 }
 

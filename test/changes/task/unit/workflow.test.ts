@@ -133,10 +133,14 @@ const failing = (command: string, output = "No.") => {
 
 test("quick checks run each round, and the full check once before the question", async () => {
   const review = [{ result: { approved: false, feedback: "No." } }, { result: { approved: true, feedback: "" } }];
-  const { result, names, prompts } = await simulate(TEMPLATE, { "quick-check": [failing("lint"), {}], review }, QUICK);
+  const { result, names, prompts } = await simulate(
+    TEMPLATE,
+    { "quick-check": [{}, failing("lint"), {}], review },
+    QUICK,
+  );
   expect(result.output).toMatchObject({ landed: true, rounds: 3, tests: "passed" });
   expect(names.match(/quick-check|review\b|test|accept/g).join(" ")).toBe(
-    "quick-check quick-check review quick-check review test accept",
+    "quick-check quick-check quick-check review quick-check review test accept",
   );
   expect(prompts("code")[1]).toContain("the tests fail (make lint)");
   expect(prompts("review")[0]).toContain("Tests: not run yet");
@@ -159,4 +163,41 @@ test("a question about a long stack trace shows its first line and its end", asy
   const script = { test: failing("test", trace), decide: { result: { approved: false } } };
   const { prompts } = await simulate(withOptions("{ rounds: 1 }"), script);
   expect(prompts("decide")).toEqual([expect.stringMatching(/:\nTypeError: a is not a function\n[^]{0,1500}1 failed$/)]);
+});
+
+test("quick checks need tests, and one that cannot run stops the task before any agent starts", async () => {
+  const before = { status: "cannot-run", reason: "make was not found", output: "" };
+  const script = { "quick-check": { result: { evidence: { tests: { command: "lint", before } } } } };
+  const { result, names } = await simulate(TEMPLATE, script, QUICK);
+  expect([result.error.message, names]).toEqual([expect.stringContaining("(make lint): make was"), "base quick-check"]);
+  expect((await simulate(TEMPLATE, {}, { ...QUICK, check: null })).result.error.message).toBe(
+    "quickChecks needs check",
+  );
+});
+
+const TWO_CODERS = { coders: ["a", "b"].map((coder) => ({ coder, coderName: coder })) };
+
+test("an attempt whose revision fails can still be picked", async () => {
+  const script = {
+    pick: [{ result: { approved: false, note: "Shorter" } }, { result: { approved: true } }],
+    "/turn:code#0": { error: "no quota" },
+  };
+  const { result, prompts } = await simulate(TEMPLATE, script, TWO_CODERS);
+  expect(prompts("code").at(-1)).toContain("Shorter");
+  expect(prompts("pick")).toEqual(Array(2).fill(expect.stringMatching(/^Pick attempt 1/)));
+  expect(result.output).toMatchObject({ landed: true });
+});
+
+test("an attempt that fails a quick check is shown with its tests", async () => {
+  const script = { "quick-check": [{}, failing("lint")] };
+  const { steps } = await simulate(withOptions("{ rounds: 1 }"), script, { ...QUICK, ...TWO_CODERS });
+  const { change } = steps.find(({ entry }) => entry.name === "pick").input;
+  expect(change.evidence.tests).toMatchObject({ command: "test" });
+});
+
+test("the same conflict in two rounds goes back to the coder both times", async () => {
+  const conflict = { result: { landed: false, reason: "conflict", detail: "a.ts conflicts" } };
+  const { result, names } = await simulate(TEMPLATE, { land: [conflict, conflict, {}] });
+  expect(result.output).toMatchObject({ landed: true, rounds: 3 });
+  expect(names).not.toContain("decide");
 });
