@@ -139,8 +139,8 @@ async function testChangedTests(
 ): Promise<TestEvidence["changedTests"]> {
   const { worktrees, record, base, commit, paths } = context;
   const isForTests = (path: string): boolean => isTestFile(path) || plan.tests.includes(path);
-  const listing = ["diff-tree", "-r", "-z", "--name-only", "--diff-filter=d", base, commit];
-  const only = (await worktrees.tools.git.list(record.repository, listing)).filter(isForTests);
+  const changed = await worktrees.tools.git.changedFiles(record.repository, base, commit);
+  const only = changed.filter(({ kind, path }) => kind !== "deleted" && isForTests(path)).map(({ path }) => path);
   if (only.length === 0) return "none";
   if (paths.every(isForTests)) return "pass";
   if (!hasPassed(before) && before.failures === undefined) return "unknown";

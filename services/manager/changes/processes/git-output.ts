@@ -94,6 +94,19 @@ export function parseChangedFiles(output: string): ChangedFile[] {
   return files;
 }
 
+export type TreeFile = { readonly path: string; readonly bytes: number };
+
+/** A regular file in `git ls-tree --long`, such as `100644 blob ID      12\tsrc/a.c`. */
+const REGULAR_FILE = /^100\d+ blob \w+ +(\d+)\t(.*)$/s;
+
+/** Parses `git ls-tree -r -z --long`, and leaves out links and submodules. */
+export function parseRegularFiles(output: string): TreeFile[] {
+  return splitFields(output).flatMap((entry) => {
+    const [, bytes, path] = REGULAR_FILE.exec(entry) ?? [];
+    return path === undefined ? [] : [{ path, bytes: Number(bytes) }];
+  });
+}
+
 export type LineCounts = { readonly path: string; readonly added: number; readonly removed: number };
 
 /** Parses `--numstat -z` without renames, such as `12\t3\tsrc/a.js␀`. A binary file has `-`, and counts as no lines. */

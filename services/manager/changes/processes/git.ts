@@ -25,11 +25,13 @@ import {
   type LineCounts,
   type ListedCommit,
   type StatusEntry,
+  type TreeFile,
   parseChangedFiles,
   parseCommit,
   parseCommitList,
   parseConfig,
   parseLineCounts,
+  parseRegularFiles,
   parseStatus,
   splitFields,
 } from "./git-output.ts";
@@ -147,6 +149,11 @@ export class Git {
   async stagedFiles(cwd: string, from: string): Promise<ChangedFile[]> {
     const args = ["diff-index", "--cached", "--raw", "-z", "--ignore-submodules=none", from];
     return parseChangedFiles(await this.run(cwd, args));
+  }
+
+  /** Lists a commit's files, without links and submodules. */
+  async regularFiles(cwd: string, commit: string): Promise<TreeFile[]> {
+    return parseRegularFiles(await this.run(cwd, ["ls-tree", "-r", "-z", "--long", commit]));
   }
 
   async lineCounts(cwd: string, from: string, to: string): Promise<LineCounts[]> {

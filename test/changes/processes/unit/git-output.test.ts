@@ -103,6 +103,9 @@ test("a change with a rename, a deletion, a binary file, a new mode and a new ty
       { path: "gone", added: 0, removed: 1 },
     ]),
   );
+  const regular = await parsed.regularFiles(repository, "HEAD");
+  expect(regular).toContainEqual({ path: "new name", bytes: 18 });
+  expect(regular.map(({ path }) => path)).not.toContain("link");
   expect(await changedLines("--unified=0")).toEqual([
     { path: "gone", line: 1, text: "x", isAdded: false },
     { path: "link", line: 1, text: "y", isAdded: false },

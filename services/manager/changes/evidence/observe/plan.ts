@@ -29,7 +29,7 @@ export async function planForBase(revision: Revision): Promise<Plan> {
 /** Plans for the change from `base` to the revision's commit. */
 export async function planForChange(revision: Revision, base: string): Promise<Plan> {
   const { git, repository, commit } = revision;
-  const changed = await git.list(repository, ["diff-tree", "-r", "-z", "--name-only", base, commit]);
+  const changed = (await git.changedFiles(repository, base, commit)).map(({ path }) => path);
   const project = await readProject(revision, changed);
   return planOf(project, requirementsOfChange(project, changed), changed);
 }

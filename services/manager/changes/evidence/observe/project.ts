@@ -20,8 +20,6 @@ export type Project = Revision & {
   readonly conditional: ReadonlySet<string>;
 };
 
-/** An entry of `git ls-tree --long` for a regular file, such as `100644 blob 1f2e…     12\tsrc/a.c`. */
-const REGULAR_FILE = /^100\d+ blob \w+ +(?<size>\d+)\t(?<path>.*)$/s;
 /** For `git grep`. Such as `#[test]` or `#[tokio::test]`. */
 const RUST_TEST = String.raw`^[[:space:]]*#\[([a-z_]+::)?(rs)?test[](]`;
 /** For `git grep`. Such as `//go:build integration` or `#![cfg(feature = "net")]`. */
@@ -49,11 +47,9 @@ export async function readProject(revision: Revision, changed: readonly string[]
   const { git, repository, commit } = revision;
   const kinds = new Map<string, FileKind>();
   const emptyFiles = new Set<string>();
-  for (const entry of await git.list(repository, ["ls-tree", "-r", "-z", "--long", commit])) {
-    const { size, path } = REGULAR_FILE.exec(entry)?.groups ?? {};
-    if (path === undefined) continue;
+  for (const { path, bytes } of await git.regularFiles(repository, commit)) {
     kinds.set(path, kindOf(path));
-    if (size === "0") emptyFiles.add(path);
+    if (bytes === 0) emptyFiles.add(path);
   }
   const typescript = changed.filter((path) => kinds.get(path) === "source" && TYPESCRIPT_FILE.test(path));
   for (const path of typescript.slice(0, MAX_INSPECTED_FILES))
