@@ -7,6 +7,7 @@ import { worktreeAgentEnvironment } from "../../../services/manager/changes/work
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
+import { longOnly } from "../../support/harness/long-only.ts";
 import { newRoot, openForgeWorkspace } from "../support/forge-workspace.ts";
 import { TESTS_NEW_GIT, useNewGit } from "../support/new-git.ts";
 
@@ -55,7 +56,7 @@ const KINDS = [
   { kind: "a file", addHook: hookInFile, isNewGit: false },
   ...(TESTS_NEW_GIT
     ? [
-        { kind: "a file, with Git 2.54 or later", addHook: hookInFile, isNewGit: true },
+        ...longOnly([{ kind: "a file, with Git 2.54 or later", addHook: hookInFile, isNewGit: true }]),
         { kind: "a setting", addHook: hookInSettings, isNewGit: true },
       ]
     : []),

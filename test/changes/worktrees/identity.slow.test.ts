@@ -1,11 +1,12 @@
 /** The author and committer of what lands, however the user's environment names them. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
 import { gitConfigVariables } from "../../../shared/changes/worktrees/git-variables.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { git, writeFiles } from "../../support/changes/repository.ts";
+import { longOnly } from "../../support/harness/long-only.ts";
 import { newWorkspace } from "../support/workspace-fixture.ts";
 
 type Variables = Record<string, string>;
@@ -68,18 +69,26 @@ function project(sandbox = false) {
   };
 }
 
-describe.each(Object.keys(WAYS))("with %s", (way) => {
-  test.each(TESTS_SANDBOX ? [false, true] : [false])("of the user's shell (sandbox: %s)", async (sandbox) => {
+const ALL_CASES = Object.keys(WAYS).flatMap((way) =>
+  (TESTS_SANDBOX ? [false, true] : [false]).map((sandbox) => ({ way, sandbox })),
+);
+
+test.each([...ALL_CASES.slice(0, 1), ...longOnly(ALL_CASES.slice(1))])(
+  "$way of the user's shell names them (sandbox: $sandbox)",
+  async ({ way, sandbox }) => {
     const { variablesOf, useShell, landThree } = project(sandbox);
     useShell(variablesOf(way));
     expect(await landThree()).toEqual([ANN]);
-  });
+  },
+);
 
-  test("of the manager", async () => {
-    const { variablesOf, landThree } = project();
-    for (const [name, value] of Object.entries(variablesOf(way))) vi.stubEnv(name, value);
-    expect(await landThree()).toEqual([ANN]);
-  });
+test.each(Object.keys(WAYS))("without a shell, %s of the manager names them", async (way) => {
+  const { repository, folder, variablesOf, diff } = project();
+  for (const [name, value] of Object.entries(variablesOf(way))) vi.stubEnv(name, value);
+  await diff("fix");
+  writeFiles(folder, { "fix/b.txt": "" });
+  const { commit } = await diff("fix");
+  expect(git(repository, "log", "-1", "--format=%an <%ae>, %cn <%ce>", commit)).toBe(`${ANN}, ${ANN}`);
 });
 
 test("a task from a shell does not get the identity of the shell that started the space", async () => {
