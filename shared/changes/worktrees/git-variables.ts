@@ -22,7 +22,7 @@ export const GIT_PARAMETERS = "GIT_CONFIG_PARAMETERS";
 const ALL_VARIABLES = new Set([...IDENTITY_VARIABLES, ...FILE_VARIABLES, NO_SYSTEM_FILE, GIT_PARAMETERS]);
 export const isGitVariable = (name: string): boolean => ALL_VARIABLES.has(name);
 
-/** Such as `include.path` or `includeIf.gitdir:~/work/.path`. */
+/** Such as `include.path` or `includeIf.gitdir:~/shop/.path`. */
 const INCLUDE_KEY = /^include(?:if\..*)?\.path$/i;
 /**
  * The keys that decide how a commit is made, such as `user.email`, `commit.gpgSign` or `hook.lint.command`. Others are not

@@ -129,9 +129,8 @@ test.runIf(TESTS_SANDBOX).each([true, false])(
   async (sandbox) => {
     const { repository, commit } = project({ sandbox });
     hookInFile(repository, "pre-commit", 'touch "$(git rev-parse --git-dir)/cotal-hooks/config"');
-    expect((await commit()).evidence?.refusal?.output).toEqual(
-      sandbox ? expect.stringContaining("Read-only") : undefined,
-    );
+    const output = (await commit()).evidence?.refusal?.output ?? "accepted";
+    expect(output).toContain(sandbox ? "Read-only" : "accepted");
   },
 );
 

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { formatParameter } from "../../../../shared/changes/worktrees/git-variables.ts";
 import { ownGitDirectory, wrapperDirectory } from "../../sandbox/repository.ts";
 
-/** The characters that have a meaning in a pattern of `includeIf`, such as the bracket in `/work/[old]/.git`. */
+/** The characters that have a meaning in a pattern of `includeIf`, such as the bracket in `shop[old]/.git`. */
 const GLOB_CHARACTER = /[*?[\\]/g;
 
 /** Returns the entry of `GIT_CONFIG_PARAMETERS` that turns the wrappers on, in this worktree and no other repository. */

@@ -19,8 +19,16 @@ async function changesCheck(path: string, before = "", after = "", command = "")
 
 test("a skip counts in a test file, and Rust's counts anywhere", () => {
   const skips = [
-    ...["describe.only(", "xit(", 'test("a", { skip: true })', "@pytest.mark.xfail", "@unittest.skip("],
-    ...["self.skipTest(", "t.SkipNow()", "//go:build slow", "@Disabled", "  #[ignore]"],
+    "describe.only(",
+    "xit(",
+    'test("a", { skip: true })',
+    "@pytest.mark.xfail",
+    "@unittest.skip(",
+    "self.skipTest(",
+    "t.SkipNow()",
+    "//go:build slow",
+    "@Disabled",
+    "  #[ignore]",
   ];
   const foundIn = (path: string) =>
     [...skips, "exit(1)", "{ skip: false }"].filter((text) => findSkippedTests([added(text, path)]).length > 0);
@@ -57,8 +65,18 @@ test("secrets are recognised by their form and by their file's name", () => {
 
 test("a runner's settings, hooks, CI and the scripts that the test command names decide the check", async () => {
   const deciding = [
-    ...["web/karma.conf.js", ".mocharc.yml", ".npmrc", "tests/conftest.py", "Makefile", "go.work", "do.js"],
-    ...[".cargo/config.toml", ".lintstagedrc", ".github/workflows/ci.yml", "bin/check", "check.py"],
+    "web/karma.conf.js",
+    ".mocharc.yml",
+    ".npmrc",
+    "tests/conftest.py",
+    "Makefile",
+    "go.work",
+    "do.js",
+    ".cargo/config.toml",
+    ".lintstagedrc",
+    ".github/workflows/ci.yml",
+    "bin/check",
+    "check.py",
   ];
   const command = './bin/check && python "check.py" a.test.js';
   for (const path of [...deciding, "src/do.js", "a.test.js", "other.sh"])
