@@ -16,7 +16,7 @@ export type Plan = {
 /** Renewing every test of a package would make a large build start from nothing. */
 const RENEWED_TESTS = 8;
 const UNRELATED_FILES = 8;
-/** Such as `docs/guide.md`. */
+/** Such as `manual/guide.md`. */
 const PROSE = /\.(?:md|rst|adoc)$/;
 /** Packaging tools and doctests read `README.md` and `LICENSE.md`, whatever else they do. */
 const OFTEN_READ = /^(?:readme|licen[cs]e)/i;
