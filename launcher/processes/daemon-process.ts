@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { parseJson } from "../../shared/core/contract/json.ts";
+import { nodeProgram } from "../../shared/core/node-program.ts";
 import type { DaemonName } from "../../shared/identity/keys/daemons.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { EXIT_CODES, type ExitCode } from "../../shared/daemon/process/exit-codes.ts";
@@ -49,7 +50,7 @@ export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
   };
   const file = openLogFile(log);
   const memory = daemonMemory(name);
-  const child = spawn(process.execPath, [...memory.flags, program], {
+  const child = spawn(nodeProgram(), [...memory.flags, program], {
     stdio: ["ignore", "pipe", "pipe", "ipc"],
     detached: true,
     env: childEnv({

@@ -7,6 +7,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { z } from "zod";
 import { CotalError, ErrorCode, isErrorCode } from "../../shared/core/contract/errors.ts";
+import { nodeProgram } from "../../shared/core/node-program.ts";
 import { isObject, parseJson } from "../../shared/core/contract/json.ts";
 import { keepEnd } from "../../shared/core/contract/shorten.ts";
 import { childEnv } from "./child-env.ts";
@@ -65,7 +66,7 @@ export async function runTrust(
 }
 
 export function startTrust(signal?: AbortSignal, onSlow?: (why: string) => void): TrustProgram {
-  const child = spawn(process.execPath, [PROGRAM, "-"], {
+  const child = spawn(nodeProgram(), [PROGRAM, "-"], {
     env: childEnv(),
     killSignal: "SIGKILL",
     // Ctrl-C must reach only the launcher, which stops its own children.

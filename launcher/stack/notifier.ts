@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { existsSync, watch } from "node:fs";
 import { basename, delimiter, join } from "node:path";
 import { CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
+import { nodeProgram } from "../../shared/core/node-program.ts";
 import { isExecutable, tryReadFile } from "../../shared/core/files.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { DESKTOP_VARIABLE, childEnv } from "../processes/child-env.ts";
@@ -114,7 +115,7 @@ function launchNotifier(state: string, listening: (port: number) => void): Promi
   const log = launcherPaths(state).log(NOTIFIER);
   const file = openLogFile(log);
   const args = [programPath("cli/main"), "notify", "serve", "--all-local", "--json", "--state", state];
-  const child = spawn(process.execPath, ["--max-semi-space-size=1", ...args], {
+  const child = spawn(nodeProgram(), ["--max-semi-space-size=1", ...args], {
     cwd: state,
     stdio: ["ignore", "pipe", "pipe", "ipc"],
     detached: true,

@@ -3,6 +3,7 @@ import { realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { Argument, type Command } from "commander";
 import { projectSpaces } from "../../../launcher/state/project-spaces.ts";
+import { nodeProgram } from "../../../shared/core/node-program.ts";
 import { stopSignals } from "../../../launcher/processes/stop-signals.ts";
 import { DEFAULT_SPACE, type Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
@@ -103,5 +104,5 @@ function cotalCommand(
     "accept-from": acceptFrom?.join(","),
   };
   const args = Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]));
-  return { command: process.execPath, args: [realpathSync(process.argv[1] ?? ""), ...subcommand, ...args] };
+  return { command: nodeProgram(), args: [realpathSync(process.argv[1] ?? ""), ...subcommand, ...args] };
 }

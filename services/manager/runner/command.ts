@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.ts";
+import { nodeProgram } from "../../../shared/core/node-program.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { agentEnvironment } from "../../../shared/agents/programs/environment.ts";
 import { AgentFile, agentSocketPath, readableDirectory, replaceFile } from "./files.ts";
@@ -43,7 +44,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     file: found.file,
     instructions: baseInstructions(launch),
   });
-  const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), mcpSocket] };
+  const mcp = { command: nodeProgram(), args: [runnerProgram("bridge/main", launch.build), mcpSocket] };
   const options = Object.entries(persona.launchOptions ?? {}).map(
     ([name, value]) => (name.startsWith("-") ? name : `--${name}`) + (value === "true" ? "" : `=${value}`),
   );

@@ -9,6 +9,7 @@ import { existsSync, lstatSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
+import { nodeProgram } from "../../../shared/core/node-program.ts";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import { cacheOf, scratchOf } from "../../../shared/changes/worktrees/folder.ts";
 import {
@@ -91,7 +92,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   const searched = [managerEnv, ...(checkout ? [request.env] : [])].flatMap(
     (env) => env["PATH"]?.split(delimiter) ?? [],
   );
-  const programs = [starter, process.execPath, ...searched.filter(isAbsolute)];
+  const programs = [starter, nodeProgram(), ...searched.filter(isAbsolute)];
   const guarded =
     checkout === undefined ? protectedPaths(root, sandbox, home, [...programs, ...gitConfigFiles(managerEnv)]) : [];
 
@@ -125,8 +126,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   mounts.push(...mountsOf("hidden", reachableSockets(mounts, extra)));
 
   const ports = hosts?.flatMap((host) => loopbackPort(host) ?? []);
-  const start =
-    proxy !== undefined || handlesSignals ? [process.execPath, starter, JSON.stringify({ proxy, ports })] : [];
+  const start = proxy !== undefined || handlesSignals ? [nodeProgram(), starter, JSON.stringify({ proxy, ports })] : [];
   const network = hosts === undefined ? [] : ["--unshare-net"];
   const args = [...ISOLATION, ...network, ...mountArguments(mounts), "--chdir", checkout ? cwd : root];
   // The shell and bubblewrap itself run outside, and must not load programs or libraries that the sandbox can write.

@@ -2,6 +2,7 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, isAbsolute, resolve } from "node:path";
 import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { nodeProgram } from "../../core/node-program.ts";
 import { type McpServer, expandVariables } from "../files/mcp-servers.ts";
 import { PRESET_NAMES, type Persona, type PresetName } from "../files/persona.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
@@ -49,7 +50,7 @@ export function checkLaunch(persona: Persona, cwd: string, env: NodeJS.ProcessEn
     const next = "install one, or try Cotal with a persona file that sets agent: scripted, and spawn it by name";
     throw cannotStart(persona, "no known agent program is on PATH", next);
   }
-  if (preset === "scripted") return { preset, file: process.execPath, args: [] };
+  if (preset === "scripted") return { preset, file: nodeProgram(), args: [] };
   const known = PROGRAMS[preset];
   const [program = known?.program, ...args] = persona.command ?? [];
   if (program === undefined) throw cannotStart(persona, "it has no command", "add one, such as [node, agent.js]");

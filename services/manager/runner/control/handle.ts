@@ -11,6 +11,7 @@ import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { deferred } from "../../../../shared/core/async/deferred.ts";
+import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import { pause, waitAtMost } from "../../../../shared/core/async/wait.ts";
 import {
   type ProcessIdentity,
@@ -89,7 +90,7 @@ export async function startRunner(directory: string, launch: Launch, env = proce
 
   const flags = input.command.preset === "terminal" ? NODE_FLAGS : [...NODE_FLAGS, ...NO_OPTIMISER];
   const crashLog = openSync(join(dir, AgentFile.Crash), "a", 0o600);
-  const child = spawn(process.execPath, [...flags, runnerProgram("main", launch.build), dir], {
+  const child = spawn(nodeProgram(), [...flags, runnerProgram("main", launch.build), dir], {
     cwd: "/",
     env: basicEnvironment(env, (name) => name === "NODE_COMPILE_CACHE"),
     detached: true,

@@ -3,6 +3,7 @@
  * they are told only to run `main.ts`, which fetches the settings from the runner.
  */
 import type { RunnerContext } from "../context.ts";
+import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import type { AgentCommand, Launch } from "../control/protocol.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
@@ -17,7 +18,7 @@ export function serverCommands(
   return Object.entries(resolveServers(launch.persona, env)).map(([name, settings]) => ({
     name,
     settings,
-    command: process.execPath,
+    command: nodeProgram(),
     args: [runnerProgram("mcp-server/main", launch.build), agentSocketPath(dir, launch, "env"), name],
   }));
 }

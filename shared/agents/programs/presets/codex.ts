@@ -10,6 +10,7 @@ import { chmodSync, existsSync, readdirSync, realpathSync, statSync } from "node
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { readTextFile } from "../../../core/text-file.ts";
+import { nodeProgram } from "../../../core/node-program.ts";
 import { configPath } from "../environment.ts";
 import { readScript } from "../../../core/scripts.ts";
 import { runnerProgram } from "../manager-programs.ts";
@@ -93,7 +94,7 @@ function proxyEnvironment(context: PresetContext): Environment {
   chmodSync(launcher, mode | ((mode & 0o440) >> 2));
   return {
     CODEX_PATH: launcher,
-    COTAL_CODEX_NODE: process.execPath,
+    COTAL_CODEX_NODE: nodeProgram(),
     COTAL_CODEX_PROXY: runnerProgram("presets/codex-proxy/main", build),
     COTAL_CODEX_SETTINGS: JSON.stringify(proxy),
     ...(usesKey ? { DEFAULT_AUTH_REQUEST: '{"methodId":"api-key"}' } : {}),
@@ -112,7 +113,7 @@ function codexCommand({ env, file }: PresetContext): string[] | undefined {
     .flatMap((adapter) => createRequire(realpathSync(adapter)).resolve.paths("@openai/codex") ?? [])
     .map((modules) => join(modules, "@openai/codex/bin/codex.js"))
     .find(existsSync);
-  if (bundled !== undefined) return [process.execPath, bundled];
+  if (bundled !== undefined) return [nodeProgram(), bundled];
   const [installed] = onPath("codex");
   return installed === undefined ? undefined : [installed];
 }
