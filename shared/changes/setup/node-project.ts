@@ -99,7 +99,14 @@ export function choosePackageManager(source: string, checkout: string, shell: No
   if ((declared === "pnpm" || declared === "yarn") && !installed.includes("npm") && has("corepack"))
     return { tool: declared, command: ["corepack", declared] };
   const configured: Tool[] = existsSync(join(source, "pnpm-workspace.yaml")) ? ["pnpm"] : [];
-  const likely = [...installed.filter((tool) => locked.includes(tool)), ...installed, ...locked, ...configured];
+  const likely = [
+    ...installed.filter((tool) => locked.includes(tool)),
+    // Another tool would install other versions than the lockfile's. Only npm also reads that of Yarn.
+    ...locked.filter((tool) => tool !== "yarn" || !installed.includes("npm")),
+    ...installed,
+    ...locked,
+    ...configured,
+  ];
   const tool = likely.find(has) ?? "npm";
   return { tool, command: [tool] };
 }

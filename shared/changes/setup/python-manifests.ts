@@ -1,6 +1,7 @@
 /** Reads a Python project's `pyproject.toml`, `setup.cfg`, `setup.py` and lockfile. */
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { z } from "zod";
+import { parseJson } from "../../core/contract/json.ts";
 import { keysAndStrings, parseToml } from "../../core/toml.ts";
 import { MAX_LOCKFILE_BYTES, readText } from "./files.ts";
 
@@ -20,6 +21,9 @@ const Pyproject = z.looseObject({
 export type Pyproject = z.infer<typeof Pyproject>;
 
 const TomlLockfile = z.object({ package: z.array(z.object({ name: z.string(), version: Text })).catch([]) });
+const PipfileSection = z.record(z.string(), z.object({ version: Text })).catch({});
+const PipfileLock = z.object({ default: PipfileSection, develop: PipfileSection }).catch({ default: {}, develop: {} });
+export type LockedPackage = { readonly name: string; readonly version?: string | undefined };
 
 /** The source directory in `where = src`, `package_dir={"": "src"}`, or the indented `=src` of a `package_dir`. */
 const SOURCE_DIRECTORY = /(?:\bwhere|\bfrom|""|''|^ {1,8})\s{0,4}[=:] {0,4}\[?["']?([\w/-]{1,80})/gm;
@@ -60,6 +64,22 @@ export function hasExtensionModules(root: string, project: string): boolean {
   return settings.some((text) => COMPILES.test(text));
 }
 
-/** Lists the packages of a lockfile of uv, Poetry or PDM. One name may have a version for each platform. */
-export const lockedPackages = (root: string, lockfile: string): z.infer<typeof TomlLockfile>["package"] =>
-  TomlLockfile.parse(parseToml(readText(root, lockfile, MAX_LOCKFILE_BYTES))).package;
+/** Lists the packages of a lockfile of uv, Poetry, PDM or Pipenv. One name may have a version for each platform. */
+export function lockedPackages(root: string, lockfile: string): LockedPackage[] {
+  const text = readText(root, lockfile, MAX_LOCKFILE_BYTES);
+  if (basename(lockfile) !== "Pipfile.lock") return TomlLockfile.parse(parseToml(text)).package;
+  const sections = PipfileLock.parse(parseJson(text));
+  const entries = Object.entries({ ...sections.develop, ...sections.default });
+  return entries.map(([name, { version }]) => ({ name, version: version?.replace("==", "") }));
+}
+
+/** Returns the parts of a project's manifests that say what must be installed, for comparison. */
+export function declaredDependencies(root: string, project: string): unknown[] {
+  const { project: standard, tool, "dependency-groups": groups } = readPyproject(root, project);
+  return [
+    groups,
+    ...["dependencies", "optional-dependencies"].map((key) => standard?.[key]),
+    ...["dependencies", "dev-dependencies", "group"].map((key) => tool?.poetry?.[key]),
+    parseToml(readText(root, join(project, "Pipfile"))),
+  ];
+}

@@ -8,7 +8,7 @@ import type { Site } from "./site.ts";
 
 /** Manifests, lockfiles and test settings, such as `pyproject.toml`, `uv.lock` and `requirements-dev.txt`. */
 export const PYTHON_FILES =
-  /^(?:pyproject\.toml|setup\.(?:py|cfg)|tox\.ini|pytest\.ini|(?:uv|poetry)\.lock|[\w.-]{0,40}requirements[\w.-]{0,40}\.txt)$/;
+  /^(?:pyproject\.toml|setup\.(?:py|cfg)|tox\.ini|pytest\.ini|Pipfile|(?:uv|poetry|pdm|Pipfile)\.lock|[\w.-]{0,40}requirements[\w.-]{0,40}\.txt)$/;
 /** The files that make a directory installable, such as `setup.py`. */
 const PACKAGE_FILES = /^(?:pyproject\.toml|setup\.(?:py|cfg))$/;
 /** Matches `test_add.py` and `add_test.py`. */
@@ -77,7 +77,7 @@ export function ownModules(site: Site, projects: readonly string[], directory: s
   return [...own, ...modulesOf(site, others).filter(isNamed)];
 }
 
-const isVirtualEnvironment = (path: string): boolean =>
+export const isVirtualEnvironment = (path: string): boolean =>
   existsSync(join(path, "pyvenv.cfg")) && existsSync(join(path, "bin/python"));
 
 /** Returns the name of the virtual environment in a directory. */

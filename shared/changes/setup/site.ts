@@ -3,6 +3,9 @@ import type { ExecResult } from "../contract/workspace.ts";
 
 export type Variables = Readonly<Record<string, string>>;
 
+/** The value of a variable that a tool needs to be set, but that may be a secret. It never replaces a real value. */
+export const PLACEHOLDER = "withheld-by-cotal";
+
 export type RunOptions = {
   /** Default: `Site.directory`. */
   readonly cwd?: string;
@@ -45,12 +48,16 @@ export type Setup = {
   readonly variables: Variables;
 };
 
+/** The result of a command that failed while it built what the tests need. `build` is that command's line. */
+export type BuildFailure = ExecResult & { readonly build: string };
+
 /** Prepares a worktree with one language's tools. Each does nothing in a repository that does not use them. */
 export type Ecosystem = {
   /** Matches the names of manifests and lockfiles. */
   readonly files: RegExp;
   readonly variables: (site: Site) => Variables | Promise<Variables>;
   readonly install: (site: Site) => Promise<Partial<Setup>>;
-  readonly build?: (site: Site) => Promise<ExecResult | undefined>;
+  readonly build?: (site: Site) => Promise<BuildFailure | undefined>;
+  /** Returns a sentence for each reason why the tests may have used other code or versions than the worktree's. */
   readonly leaks?: (site: Site, commandLine: readonly string[]) => string[] | Promise<string[]>;
 };

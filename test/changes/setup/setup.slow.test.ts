@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { PROJECTS } from "../../support/changes/projects.ts";
-import { git } from "../../support/changes/repository.ts";
+import { type Files, git } from "../../support/changes/repository.ts";
 import { SANDBOXES, type Sample, expectOwnCodeTested, openProject } from "../support/setup.ts";
 
 const python = PROJECTS["editable Python"];
@@ -58,6 +58,52 @@ const elsewhere = {
 
 test("an environment elsewhere is extended, so that its scripts import the worktree's code", () =>
   expectOwnCodeTested({ ...elsewhere, check: "pytest", steps: /Created a virtual environment/ }));
+
+test("Homebrew's Python has its packages, although it reaches them through links", () => {
+  // As in Homebrew, the interpreter's package directory is a link out of the Cellar, and sitecustomize follows it.
+  const install = `mkdir -p ../home/brew; cd ../home/brew; brew=$PWD; keg=$brew/Cellar/python/3
+    library=$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))'); own=$keg/lib/$(basename $library)
+    mkdir -p bin lib/packages $keg/bin $own; cp -L /usr/bin/python3 $keg/bin; ln -s $library/* $own
+    ln -s ../Cellar/python/3/bin/python3 bin; ln -s python3 bin/python; rm -f $own/sitecustomize.py
+    echo 'import os, sys; sys.path[:] = [p and os.path.realpath(p) for p in sys.path]' > $own/sitecustomize.py
+    ln -s $brew/lib/packages $own/dist-packages; echo 'FIVE = 5' > lib/packages/brewed.py; bin/python3 -B -c 'import brewed'`;
+  const tests = "import brewed, sample\nassert sample.add(2, 3) == brewed.FIVE\n";
+  return expectOwnCodeTested({
+    ...python,
+    files: { ...python.files, "tests/test_add.py": tests },
+    install,
+    check: "python3 tests/test_add.py",
+    shell: { HOME: "ROOT/home", PATH: "ROOT/home/brew/bin" },
+    isGiven: true,
+  });
+});
+
+const withScripts = (scripts: object, more: Files = {}): Sample => ({
+  ...PROJECTS.npm,
+  files: { ".gitignore": "dist/\n", "package.json": JSON.stringify({ main: "dist/add.js", scripts }), ...more },
+  install: "mkdir dist",
+});
+
+test("a build that fails is not reported as a failure of the tests", async () => {
+  const scripts = { build: "node --check add.js && mkdir dist && cp add.js dist", test: "node dist/add.js" };
+  const { check } = await (await openProject(withScripts(scripts, { "add.js": "" }))).createWorktree("work");
+  const unbuilt = await check({ "add.js": "not JavaScript" });
+  expect(unbuilt).toMatchObject({
+    status: "failed",
+    reason: "the tests did not run, because the build failed: npm run build exited with 1",
+    output: expect.stringContaining("SyntaxError"),
+  });
+  expect(unbuilt.exitCode).toBeUndefined();
+  expect(await check({ "add.js": "process.exit(3)" })).toMatchObject({ status: "failed", exitCode: 3 });
+});
+
+test("a test script that watches for changes is refused", async () => {
+  const { check } = await (await openProject(withScripts({ test: "node --test --watch" }))).createWorktree("work");
+  expect(await check({ "add.js": "" })).toMatchObject({
+    status: "cannot-run",
+    reason: expect.stringMatching(/^node --watch waits for changes/),
+  });
+});
 
 test("tests that import the checkout after a declared setup do not pass", async () => {
   const files = { ...python.files, ...python.fix };

@@ -17,6 +17,8 @@ export type Sample = Project & {
   readonly shell?: Readonly<Record<string, string>>;
   /** The declared setup, as a shell script. */
   readonly setup?: string;
+  /** More commands for `cotal.yaml`. */
+  readonly commands?: object;
   /** Whether `check` is given, instead of detected. */
   readonly isGiven?: boolean;
   /** Matches the steps of the setup. */
@@ -34,7 +36,11 @@ export async function openProject(sample: Sample) {
     vi.stubEnv(name, name === "PATH" ? `${value}${delimiter}${process.env["PATH"]}` : value);
   }
   rmSync(repository, { recursive: true });
-  const commands = { test: shell(sample.check), ...(sample.setup && { setup: shell(sample.setup) }) };
+  const commands = {
+    test: shell(sample.check),
+    ...(sample.setup && { setup: shell(sample.setup) }),
+    ...sample.commands,
+  };
   await buildProject(repository, { ...sample, files: { ...sample.files, "cotal.yaml": JSON.stringify({ commands }) } });
 
   async function createWorktree(name: string, isSandboxed = false) {
@@ -56,7 +62,7 @@ export async function openProject(sample: Sample) {
 }
 
 /** Describes everything that a setup must not change: the checkout's files, and Git's settings and hooks. */
-async function fingerprint(repository: string): Promise<string> {
+export async function fingerprint(repository: string): Promise<string> {
   const script = String.raw`find . .git/config .git/hooks -path ./.git -prune -o ! -type d -exec ls -lid --full-time {} +`;
   return (await execa("sh", ["-c", script], { cwd: repository })).stdout;
 }

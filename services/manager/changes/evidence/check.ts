@@ -19,8 +19,9 @@ import { type Reads, type Watch, recordReads } from "./observe/access-times.ts";
 import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
 import { digestInstalled } from "../setup/installed.ts";
 import { type SetupOutcome, refreshSetup, siteOf } from "../setup/prepare.ts";
+import type { Variables } from "../../../../shared/changes/setup/site.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
-import { buildBeforeCheck, findLeaks } from "../setup/index.ts";
+import { buildBeforeCheck, describeBuildFailure, findLeaks, isBuildFailure, planSingleRun } from "../setup/index.ts";
 import type { Preparation } from "../worktrees/records.ts";
 
 const STREAM_CHARACTERS = 4000;
@@ -62,25 +63,32 @@ function runTests(
   tools: Tools,
   checkout: Copy,
   { command, signal, watch = NO_FILES }: CheckRequest,
+  singleRun: Variables,
 ): Promise<{ readonly result: ExecResult; readonly reads?: Reads }> {
   return oneAtATime(checkout.repository, async () => {
     const isInferred = tools.commands.find("setup") === undefined;
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
     if (failedBuild !== undefined) return { result: failedBuild };
     return recordReads(tools.git, checkout.path, watch, (variables) =>
-      tools.commands.run(command, commandDirectory(tools, checkout), { signal, variables, keepBytes: SEARCHED_BYTES }),
+      tools.commands.run(command, commandDirectory(tools, checkout), {
+        signal,
+        variables: { ...singleRun, ...variables },
+        keepBytes: SEARCHED_BYTES,
+      }),
     );
   });
 }
 
 export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<CheckResult> {
   const { signal, onSetup } = request;
+  const { refusal, variables } = planSingleRun(await siteOf(tools, given, { signal }), request.command.command);
+  if (refusal !== undefined) return { run: { status: "cannot-run", reason: refusal, output: "" } };
   const { preparation, error } = await refreshSetup(tools, given, { signal });
   const checkout = Object.keys(preparation).length === 0 ? given : onSetup(preparation);
   // The tests would run with the dependencies of other manifests.
   if (error !== undefined && given.dependencies !== undefined)
     return { run: { status: "failed", reason: "the dependencies cannot be installed", output: error.message } };
-  const { result, reads } = await runTests(tools, checkout, request);
+  const { result, reads } = await runTests(tools, checkout, request, variables);
   onSetup({ installed: await digestInstalled(checkout) });
   const run = await describeRun(tools, checkout, request, result, error);
   return result.ok
@@ -112,6 +120,8 @@ async function describeRun(
     const reason = `the dependencies cannot be installed; ${error.next}`;
     return { status: "cannot-run", reason, output: `${error.message}\n${output}` };
   }
+  if (isBuildFailure(result) && missingProgram(result.stderr) === undefined)
+    return describeBuildFailure(result, output);
   if (result.stopped !== undefined) return { status: "failed", reason: `stopped (${result.stopped})`, output };
   const missing = missingProgram(result.stderr) ?? missingProgram(result.stdout);
   if ((missing === undefined && !NOT_STARTED.includes(result.exitCode ?? 0)) || isToBeWritten(tools, checkout, missing))

@@ -20,7 +20,7 @@ import type { Preparation } from "../worktrees/records.ts";
 
 const INCLUDE_FILE = ".worktreeinclude";
 /** These choose a tool's version, and are often ignored. */
-const VERSION_FILES = [".python-version", ".node-version", ".nvmrc", ".tool-versions"];
+const VERSION_FILES = [".python-version", ".node-version", ".nvmrc", ".ruby-version", ".php-version", ".tool-versions"];
 const QUOTED_CHARACTERS = 700;
 
 /** Separates the bytes that `od` prints, as in ` 2e 65 6e 76`. */

@@ -7,7 +7,7 @@ import type { Site } from "../../../../shared/changes/setup/site.ts";
 
 /** The names of the files that can tell a build or test where code is, such as `Makefile` and `jest.config.js`. */
 const SETTINGS =
-  /^(?:go\.(?:mod|work)|Cargo\.toml|(?:GNUm|M|m)akefile|[Jj]ustfile|package\.json|pnpm-workspace\.yaml|tsconfig\.json|(?:jest|vite|vitest)\.config\.\w+|pyproject\.toml|setup\.cfg|(?:pytest|tox)\.ini|conftest\.py)$/;
+  /^(?:go\.(?:mod|work)|Cargo\.toml|(?:GNUm|M|m)akefile|[Jj]ustfile|package\.json|pnpm-workspace\.yaml|tsconfig\.json|(?:jest|vite|vitest)\.config\.\w+|pyproject\.toml|setup\.cfg|(?:pytest|tox)\.ini|conftest\.py|Gemfile|Rakefile|composer\.json|phpunit\.xml(?:\.dist)?)$/;
 /** These take effect even if Git ignores them. */
 const LOCAL_SETTINGS = ["go.work", ".cargo/config.toml"];
 

@@ -2,13 +2,15 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
+import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
+import { isWithin } from "../../../../shared/core/paths.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import type { CopyRequest } from "../../runner/copy/main.ts";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-import { readText } from "../../../../shared/changes/setup/files.ts";
-import type { RunOptions, Site } from "../../../../shared/changes/setup/site.ts";
+import { readText, withoutFinalSlash } from "../../../../shared/changes/setup/files.ts";
+import type { BuildFailure, RunOptions, Site } from "../../../../shared/changes/setup/site.ts";
 
 const QUOTED_CHARACTERS = 1200;
 const MAX_RECORD_BYTES = 4096;
@@ -23,8 +25,19 @@ export function requireSuccess(result: ExecResult, what: string, next: string): 
   throw new CotalError(ErrorCode.FailedPrecondition, message, { next });
 }
 
+/** Runs one command of the build before the tests. Returns nothing if it succeeds. */
+export async function runBuild(
+  site: Site,
+  command: readonly string[],
+  options?: RunOptions,
+  label = command.join(" "),
+): Promise<BuildFailure | undefined> {
+  const result = await site.run(command, options);
+  return result.ok ? undefined : { ...result, build: label };
+}
+
 export const tryCopy = (site: Site, request: CopyRequest, options?: RunOptions): Promise<ExecResult> =>
-  site.run([process.execPath, runnerProgram("copy/main")], {
+  site.run([nodeProgram(), runnerProgram("copy/main")], {
     ...options,
     input: JSON.stringify(request),
     variables: { NODE_OPTIONS: "" },
@@ -89,6 +102,36 @@ export async function copyIgnored(site: Site, name: string, paths: readonly stri
     const ignored = await ignoredAmong(site, present);
     await copyFromCheckout(site, ignored);
     return ignored.length === 0 ? [] : [`Copied ${keepStart(ignored.join(", "), 200)} from your checkout`];
+  });
+}
+
+/**
+ * Copies those of the paths that the checkout has and in which Git tracks nothing, the first time only. In the files
+ * that match `rewrite`, the checkout's path becomes the worktree's. Returns the step.
+ */
+export async function copyUntracked(
+  site: Site,
+  name: string,
+  paths: readonly string[],
+  rewrite?: string,
+): Promise<string[]> {
+  const isTracked = (path: string): boolean => site.tracked.some((file) => isWithin(join("/", path), join("/", file)));
+  const present = [...new Set(paths.map(withoutFinalSlash))].filter(
+    (path) =>
+      isWithin(site.repository, join(site.repository, path)) &&
+      !isTracked(path) &&
+      existsSync(join(site.repository, path)),
+  );
+  if (present.length === 0) return [];
+  return once(site, name, "copied", async () => {
+    await copy(site, {
+      from: site.repository,
+      to: site.path,
+      paths: present,
+      replaces: true,
+      ...(rewrite && { rewrite }),
+    });
+    return [`Copied ${keepStart(present.join(", "), 200, "…")} from your checkout`];
   });
 }
 

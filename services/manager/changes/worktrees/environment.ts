@@ -4,7 +4,7 @@ import { isToolchainVariable } from "../../../../shared/changes/setup/toolchain-
 import { GIT_PARAMETERS, isGitVariable, joinParameters } from "../../../../shared/changes/worktrees/git-variables.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
-import type { Variables } from "../../../../shared/changes/setup/site.ts";
+import { PLACEHOLDER, type Variables } from "../../../../shared/changes/setup/site.ts";
 import { wrappedHooksParameter } from "./hook-settings.ts";
 import type { WorktreeRecord } from "./records.ts";
 
@@ -31,7 +31,8 @@ export function shellEnvironment(env: NodeJS.ProcessEnv, { shell }: Pick<Worktre
 export function withVariables(env: NodeJS.ProcessEnv, more: Variables = {}): Variables {
   const path = [more["PATH"], env["PATH"]].filter(Boolean).join(delimiter);
   const parameters = joinParameters(env[GIT_PARAMETERS], more[GIT_PARAMETERS]) || undefined;
-  const all = Object.entries({ ...env, ...more, PATH: path, [GIT_PARAMETERS]: parameters });
+  const given = Object.entries(more).filter(([name, value]) => value !== PLACEHOLDER || env[name] === undefined);
+  const all = Object.entries({ ...env, ...Object.fromEntries(given), PATH: path, [GIT_PARAMETERS]: parameters });
   return Object.fromEntries(
     all.flatMap(([name, value]) => (value === undefined || (value === "" && more[name] === "") ? [] : [[name, value]])),
   );

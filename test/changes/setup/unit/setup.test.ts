@@ -1,9 +1,8 @@
 /** The parts of a worktree's setup that need no package manager. */
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import {
   existsSync,
   lstatSync,
-  mkdtempSync,
   readFileSync,
   readdirSync,
   realpathSync,
@@ -11,9 +10,8 @@ import {
   symlinkSync,
   truncateSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import {
   buildBeforeCheck,
   cacheVariables,
@@ -22,38 +20,9 @@ import {
   findLeaks,
   installDependencies,
 } from "../../../../services/manager/changes/setup/index.ts";
-import type { Site } from "../../../../shared/changes/setup/site.ts";
-import { type Files, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
-
-/** `ROOT` in a file stands for the directory that holds the checkout and the worktree. */
-function newSite(files: Files, untracked: Files = {}) {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-setup-")));
-  onTestFinished(() => rmSync(root, { recursive: true }));
-  const [repository, path] = [join(root, "checkout"), join(root, "worktree")];
-  const texts = Object.entries(files).map(([name, text]) => [name, String(text).replaceAll("ROOT", root)]);
-  createRepository(repository, Object.fromEntries(texts));
-  git(repository, "worktree", "add", path);
-  writeFiles(repository, untracked);
-  const commands: string[] = [];
-  const site: Site = {
-    repository,
-    path,
-    directory: path,
-    scratch: join(root, "scratch"),
-    cache: join(root, "cache"),
-    shell: { PATH: process.env["PATH"] ?? "", HOME: root },
-    isSandboxed: false,
-    isPristine: true,
-    tracked: Object.keys(files),
-    run: async ([file = "", ...args], { cwd = path, input, variables } = {}) => {
-      commands.push(file);
-      const env = { ...site.shell, ...variables };
-      const { status, stdout, stderr } = spawnSync(file, args, { cwd, input, env, encoding: "utf8" });
-      return { ok: status === 0, exitCode: status, stdout, stderr };
-    },
-  };
-  return { ...site, root, commands };
-}
+import { findOtherVersions } from "../../../../services/manager/changes/setup/python/locked-versions.ts";
+import { newSite } from "../../support/site.ts";
+import { type Files, git, writeFiles } from "../../../support/changes/repository.ts";
 
 const json = JSON.stringify;
 const lockfile = (version: string): string => json({ packages: { "node_modules/dep": { version } } });
@@ -147,7 +116,7 @@ test("a build replaces earlier output, skips hook installers and returns its fai
     false,
   ]);
   writeFiles(site.path, { broken: "" });
-  expect(await buildBeforeCheck(site)).toMatchObject({ ok: false });
+  expect(await buildBeforeCheck(site)).toMatchObject({ ok: false, build: "npm run build" });
 });
 
 test.each<[Files, string, RegExp]>([
@@ -197,3 +166,50 @@ test.runIf(existsSync("/usr/bin/python3"))(
     expect(await leaks("make test")).toEqual([]);
   },
 );
+
+test.each([
+  ["1.4.0", "Copied node_modules from your checkout"],
+  ["0.9.0", "Ran npm install"],
+])("without a lockfile, the version %s of a dependency on 1.x leads to: %s", async (version, step) => {
+  const site = newSite(
+    { "package.json": withDependency["package.json"] },
+    { "node_modules/dep/package.json": json({ version }), "../bin/npm": "#!/bin/sh\n" },
+  );
+  Object.assign(site.shell, { PATH: `${site.root}/bin:${site.shell["PATH"]}` });
+  expect((await installDependencies(site)).steps).toEqual([step]);
+});
+
+test.each<[string, string, string, RegExp]>([
+  ["bun.lock", "", ".package-lock.json", /installed by npm, which does not read bun's lockfile/],
+  ["package-lock.json", "", ".modules.yaml", /installed by pnpm, which does not read npm's lockfile/],
+  ["pnpm-lock.yaml", "", ".modules.yaml", /^$/],
+  ["yarn.lock", "# yarn lockfile v1", ".package-lock.json", /^$/],
+])("the doubts about %s with %j and node_modules/%s match %s", async (name, text, marker, doubts) => {
+  const site = newSite({ "package.json": "{}", [name]: text });
+  writeFiles(site.path, { [`node_modules/${marker}`]: "" });
+  expect((await findLeaks(site, ["npm", "test"])).join()).toMatch(doubts);
+});
+
+test("Python's packages are compared with the lockfile, however their names and versions are spelled", () => {
+  const site = newSite({ "poetry.lock": '[[package]]\nname = "my-dep"\nversion = "2024.7.10"' });
+  const compare = (...versions: string[]) =>
+    findOtherVersions(
+      site,
+      versions.map((version) => ({ name: "My_Dep", version })),
+    );
+  expect(compare("2024.07.10.0+cpu", "1")).toEqual([]);
+  expect(compare("2024.7.1", "2024.7.10")).toEqual(["Python has my-dep 2024.7.1, but poetry.lock has 2024.7.10."]);
+});
+
+test("Yarn gets a placeholder for a registry's variables, but for no others", async () => {
+  const site = newSite(
+    {
+      "package.json": json({ packageManager: "yarn@1.22.22" }),
+      ".npmrc": "a=${NPM_TOKEN}\nb=${LD_LIBRARY_PATH}\nc=${OPTIONAL_TOKEN:-}\n# ${OLD_TOKEN}",
+    },
+    { "../.npmrc": "d=${ARTIFACTORY_USER}", "../bin/yarn": "#!/bin/sh\n" },
+  );
+  Object.assign(site.shell, { PATH: `${site.root}/bin` });
+  const withheld = Object.entries(await cacheVariables(site)).filter(([, value]) => value === "withheld-by-cotal");
+  expect(withheld.map(([name]) => name)).toEqual(["NPM_TOKEN", "ARTIFACTORY_USER"]);
+});

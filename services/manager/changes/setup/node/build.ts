@@ -1,7 +1,6 @@
 /** Rebuilds what a Node project's tests load instead of its source, and finds packages that come from elsewhere. */
 import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { tryListFolder } from "../../../../../shared/core/files.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
 import {
@@ -18,8 +17,9 @@ import {
   nodeProjects,
   withoutHookInstallers,
 } from "../../../../../shared/changes/setup/node-project.ts";
-import { copy, ignoredAmong, removePaths } from "../run.ts";
-import type { Site } from "../../../../../shared/changes/setup/site.ts";
+import { copy, ignoredAmong, removePaths, runBuild } from "../run.ts";
+import { addonsOf, compileAddon } from "./addons.ts";
+import type { BuildFailure, Site } from "../../../../../shared/changes/setup/site.ts";
 
 /** A command that installs Git hooks, such as `husky install` or `git config core.hooksPath hooks`. */
 const HOOK_INSTALLER = /husky|lefthook|git-?hooks|hooksPath|pre-commit|install[-_:]?hooks|hooks[-_:]?install|is-ci/i;
@@ -111,7 +111,7 @@ function scriptCommand(site: Site, project: NodeProject, { directory, manifest }
   return [["sh", "-c", `PATH="$0:$PATH"; ${rest.filter((part) => part.trim()).join("&&")}`, programs.join(":")]];
 }
 
-async function buildProject(site: Site, project: NodeProject): Promise<ExecResult | undefined> {
+async function buildProject(site: Site, project: NodeProject): Promise<BuildFailure | undefined> {
   const tracked = new Set(site.tracked.flatMap(upwards));
   const imported = new Set(project.packages.flatMap(namesUsedBy));
   const packages = inBuildOrder(project.packages);
@@ -127,7 +127,7 @@ async function buildProject(site: Site, project: NodeProject): Promise<ExecResul
   });
   const ignored = await ignoredAmong(site, candidates.flat());
   const stale: string[] = [];
-  const commands: { cwd: string; command: string[] }[] = [];
+  const commands: { directory: string; name: string; command: string[] }[] = [];
   let needsRootBuild = false;
   for (const [index, each] of packages.entries()) {
     const { directory, manifest } = each;
@@ -139,8 +139,8 @@ async function buildProject(site: Site, project: NodeProject): Promise<ExecResul
     const needsBuild = outputs.length > 0 || (needsRootBuild && directory === project.root);
     const preparesByBuilding = RUNS_BUILD.test(manifest.scripts["prepare"] ?? "");
     const scripts = ["postinstall", "prepare", ...(needsBuild && !preparesByBuilding ? ["build"] : [])];
-    for (const command of scripts.flatMap((name) => scriptCommand(site, project, each, name)))
-      commands.push({ cwd: join(site.path, directory), command });
+    for (const name of scripts)
+      commands.push(...scriptCommand(site, project, each, name).map((command) => ({ directory, name, command })));
     // A compiler leaves the output of a deleted file, and skips its work if its own record is still there.
     if (outputs.length > 0 && (hasBuild || isBuiltByRoot || "prepare" in manifest.scripts))
       stale.push(
@@ -151,21 +151,27 @@ async function buildProject(site: Site, project: NodeProject): Promise<ExecResul
       );
   }
   if (stale.length > 0) {
-    const result = await site.run(["git", "--literal-pathspecs", "clean", "-fdXq", "--", ...stale], { cwd: site.path });
-    if (!result.ok) return result;
+    const clean = ["git", "--literal-pathspecs", "clean", "-fdXq", "--", ...stale];
+    const failure = await runBuild(site, clean, { cwd: site.path }, "git clean");
+    if (failure !== undefined) return failure;
   }
-  for (const { cwd, command } of commands) {
+  for (const addon of addonsOf(site, project)) {
+    const failure = await compileAddon(site, addon, project);
+    if (failure !== undefined) return failure;
+  }
+  for (const { directory, name, command } of commands) {
     await refreshCopies(site, project);
     // A build may read Git's settings.
-    const variables = { ...withoutHookInstallers(site), ...(command.at(-1) === "build" && { GIT_CONFIG: "" }) };
-    const result = await site.run(command, { cwd, variables });
-    if (!result.ok) return result;
+    const variables = { ...withoutHookInstallers(site), ...(name === "build" && { GIT_CONFIG: "" }) };
+    const label = `${project.tool} run ${name}${directory === "." ? "" : ` in ${directory}`}`;
+    const failure = await runBuild(site, command, { cwd: join(site.path, directory), variables }, label);
+    if (failure !== undefined) return failure;
   }
   await refreshCopies(site, project);
   return undefined;
 }
 
-export async function buildNode(site: Site): Promise<ExecResult | undefined> {
+export async function buildNode(site: Site): Promise<BuildFailure | undefined> {
   for (const project of nodeProjects(site)) {
     const failure = await buildProject(site, project);
     if (failure !== undefined) return failure;

@@ -1,12 +1,11 @@
 /** Compiles a Python project's extension modules before its tests. */
 import { dirname, extname, join } from "node:path";
-import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { hasExtensionModules } from "../../../../../shared/changes/setup/python-manifests.ts";
 import { pythonProjects } from "../../../../../shared/changes/setup/python-project.ts";
-import type { Site } from "../../../../../shared/changes/setup/site.ts";
+import type { BuildFailure, Site } from "../../../../../shared/changes/setup/site.ts";
 import { tryListFolder } from "../../../../../shared/core/files.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
-import { removePaths } from "../run.ts";
+import { removePaths, runBuild } from "../run.ts";
 
 const SOURCE_EXTENSIONS = [".py", ".pyx", ".c", ".cpp"];
 
@@ -21,16 +20,17 @@ export function builtExtensions(site: Site, root: string, project: string): stri
 }
 
 /** Builds extension modules in place. The old ones go first, because some projects ignore a failed compilation. */
-export async function buildExtensions(site: Site): Promise<ExecResult | undefined> {
+export async function buildExtensions(site: Site): Promise<BuildFailure | undefined> {
   for (const project of pythonProjects(site)) {
     if (!hasExtensionModules(site.path, project) || !site.tracked.includes(join(project, "setup.py"))) continue;
     const old = builtExtensions(site, site.path, project);
     const hasTrackedBuild = site.tracked.some((path) => path.startsWith(join(project, "build/")));
     await removePaths(site, hasTrackedBuild ? old : [...old, join(project, "build")]);
     const command = ["python", "setup.py", "--quiet", "build_ext", "--inplace", "--force"];
-    const result = await site.run(command, { cwd: join(site.path, project) });
+    const failure = await runBuild(site, command, { cwd: join(site.path, project) });
     // If it never worked here, the tests may still run without them, and `leaks` reports that.
-    if (!result.ok && old.length + builtExtensions(site, site.repository, project).length > 0) return result;
+    if (failure !== undefined && old.length + builtExtensions(site, site.repository, project).length > 0)
+      return failure;
   }
   return undefined;
 }

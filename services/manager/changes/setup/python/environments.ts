@@ -14,7 +14,7 @@ const RELOCATED = String.raw`/pyvenv\.cfg$|/bin/[^/]+$|/site-packages/(?:[^/]+\.
 const PYTHON_SHEBANG = /^#! ?(\/\S*python[\d.]*)\s/;
 
 /** pyenv's shims choose a version by a file that the worktree may not have. */
-const asInCheckout = (site: Site): RunOptions => ({
+export const asInCheckout = (site: Site): RunOptions => ({
   variables: { PATH: site.shell["PATH"] ?? "", PYENV_DIR: join(site.repository, relative(site.path, site.directory)) },
 });
 

@@ -13,7 +13,11 @@ export const python: Ecosystem = {
   leaks: findPythonLeaks,
   variables(site) {
     if (!site.tracked.some((path) => path.endsWith(".py"))) return {};
-    const caches = { UV_CACHE_DIR: join(site.scratch, "uv"), PIP_CACHE_DIR: join(site.scratch, "pip") };
+    const caches = {
+      UV_CACHE_DIR: join(site.scratch, "uv"),
+      PIP_CACHE_DIR: join(site.scratch, "pip"),
+      POETRY_CACHE_DIR: join(site.scratch, "poetry"),
+    };
     // Bytecode would hide an edit that keeps a file's size and is made within the same second.
     return { PYTHONDONTWRITEBYTECODE: "1", UV_LINK_MODE: "copy", ...(site.isSandboxed && caches) };
   },

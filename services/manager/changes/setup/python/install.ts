@@ -14,6 +14,7 @@ import {
   type Module,
   PYTHON_FILES,
   activeEnvironment,
+  isVirtualEnvironment,
   modulesOf,
   ownModules,
   pythonProjects,
@@ -25,6 +26,7 @@ import { keepStart } from "../../../../../shared/core/contract/shorten.ts";
 import { tryListFolder } from "../../../../../shared/core/files.ts";
 import { DECLARE_SETUP, copyIgnored, ignoreDirectories, once, requireSuccess } from "../run.ts";
 import { FIX_ENVIRONMENT, createOverlay, mirrorEnvironment, shellInterpreter } from "./environments.ts";
+import { USE_ACTIVE_ENVIRONMENT, hasLockfile, installLocked, managedEnvironment, managedProject } from "./managers.ts";
 import { resultOf, runPython } from "./run.ts";
 
 /** A failure is only reported, because the tests may not need what is missing. */
@@ -54,7 +56,8 @@ function generatedFiles(site: Site, projects: readonly string[], modules: readon
   const versions = modules.flatMap(({ file }) =>
     ["_version.py", "version.py", "__version__.py"].map((name) => join(dirname(file), name)),
   );
-  return [...new Set([...metadata, ...versions])];
+  const lockfiles = projects.flatMap((project) => ["poetry.lock", "Pipfile.lock"].map((name) => join(project, name)));
+  return [...new Set([...metadata, ...versions, ...lockfiles])];
 }
 
 export async function installPython(site: Site): Promise<Partial<Setup>> {
@@ -82,6 +85,11 @@ export async function installPython(site: Site): Promise<Partial<Setup>> {
 
   const uv = enclosing(site).find((directory) => usesUv(join(site.path, directory), site.shell));
   const nearest = own.find(isUntracked);
+  const managed = uv === undefined ? managedProject(site) : undefined;
+  /** The user's environment, if it is outside the checkout. */
+  const elsewhere =
+    active ?? (nearest === undefined && managed !== undefined ? await managedEnvironment(site, managed) : undefined);
+  const hasEnvironment = (elsewhere ?? nearest) !== undefined;
   let main = nearest === undefined || (active !== undefined && !activePath) ? undefined : join(site.path, nearest);
   if (uv !== undefined) {
     main = join(site.path, uv, ".venv");
@@ -93,10 +101,12 @@ export async function installPython(site: Site): Promise<Partial<Setup>> {
     if (!result.ok) variables["UV_NO_SYNC"] = "1";
     steps.push(result.ok ? "Ran uv sync" : "Could not run uv sync");
   } else if (main === undefined) {
-    const python = active === undefined ? await shellInterpreter(site) : join(active, "bin/python");
+    const python = elsewhere === undefined ? await shellInterpreter(site) : join(elsewhere, "bin/python");
     if (python !== undefined) {
       const overlay = (main = join(site.scratch, "venv"));
-      steps.push(...(await once(site, "overlay", python, () => createOverlay(site, python, overlay))));
+      // An upgrade of Python may have deleted the interpreter to which it links.
+      const isLost = !isVirtualEnvironment(overlay);
+      steps.push(...(await once(site, "overlay", python, () => createOverlay(site, python, overlay), isLost)));
     }
   }
 
@@ -113,9 +123,11 @@ export async function installPython(site: Site): Promise<Partial<Setup>> {
 
   const project = nearestOf(site, projects);
   const files = trackedFiles(site, PYTHON_FILES);
-  const isCurrent =
-    (active ?? nearest) !== undefined && digestFiles(site.path, files) === digestFiles(site.repository, files);
-  if (uv === undefined && project !== undefined && !isCurrent)
+  const isCurrent = hasEnvironment && digestFiles(site.path, files) === digestFiles(site.repository, files);
+  if (managed !== undefined) Object.assign(variables, USE_ACTIVE_ENVIRONMENT);
+  if (managed !== undefined && hasLockfile(site, managed))
+    steps.push(await installLocked(site, managed, main, !hasEnvironment));
+  else if (uv === undefined && project !== undefined && !isCurrent)
     steps.push(...(await installMissing(site, join(main, "bin/python"), project)));
   return { steps, variables: { ...variables, VIRTUAL_ENV: main, PATH: join(main, "bin") } };
 }

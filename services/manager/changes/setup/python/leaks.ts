@@ -13,11 +13,17 @@ import type { Site } from "../../../../../shared/changes/setup/site.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
 import { shellScript } from "../../../../../shared/core/scripts.ts";
 import { builtExtensions } from "./build.ts";
+import { findOtherVersions } from "./locked-versions.ts";
 import { resultOf, runPython } from "./run.ts";
 
 const MAX_MODULES = 500;
 const INTERPRETER_OF = "services/manager/changes/setup/python/scripts/interpreter-of.sh";
-const Located = z.object({ origins: z.record(z.string(), z.string()), path: z.array(z.string()) });
+const Located = z.object({
+  origins: z.record(z.string(), z.string()),
+  path: z.array(z.string()),
+  installed: z.array(z.object({ name: z.string(), version: z.string() })),
+  isVirtual: z.boolean(),
+});
 
 /** An interpreter with its full path, such as `/usr/bin/python3`, but not `$(VENV)/bin/python`. */
 const ABSOLUTE_INTERPRETER = /(?<![\w.)}/-])\/[\w./-]{1,200}\/(?:python[\d.]*|pytest(?:-3)?)\b/g;
@@ -26,7 +32,7 @@ const WORD_SEPARATORS = /[\s;&|()"']+/;
 /** Matches `python3.12`, `pytest` and `py.test`. */
 const PYTHON_PROGRAM = /^(?:python[\d.]*|pytest(?:-3)?|py\.test)$/;
 /** A program that chooses the environment itself, such as `uv` or `.venv/bin/activate`. */
-const CHOOSES_ENVIRONMENT = /(?:^|\/)(?:uv|poetry|pdm|activate)$/;
+const CHOOSES_ENVIRONMENT = /(?:^|\/)(?:uv|poetry|pipenv|pdm|activate)$/;
 /** A file of an installed package, such as `.venv/lib/python3.12/site-packages/six.py`. */
 const INSTALLED_FILE = /\/(?:site|dist)-packages\//;
 /** A directory of an interpreter or environment, such as `.venv/lib/python3.12`. */
@@ -53,7 +59,8 @@ export async function findPythonLeaks(site: Site, commandLine: readonly string[]
     const name = virtualEnvironmentIn(join(site.path, directory));
     return name === undefined ? [] : join(site.path, directory, name, "bin");
   });
-  const isIndirect = named.length === 0 || words.some((word) => CHOOSES_ENVIRONMENT.test(word));
+  const choosesEnvironment = words.some((word) => CHOOSES_ENVIRONMENT.test(word));
+  const isIndirect = named.length === 0 || choosesEnvironment;
   const programs = isIndirect
     ? local
       ? [join(local, "python"), join(local, "pytest")]
@@ -85,6 +92,9 @@ export async function findPythonLeaks(site: Site, commandLine: readonly string[]
     }
     const searched = located.path.filter((path) => isInCheckout(site, path) && !LIBRARY_DIRECTORY.test(path));
     found.push(...searched.map((path) => `Python searches ${path}, which is in your checkout.`));
+    // Only then are these the packages that the tests saw.
+    const ranTests = isIndirect ? located.isVirtual && (choosesEnvironment || words.includes("make")) : true;
+    if (ranTests) found.push(...findOtherVersions(site, located.installed));
   }
   return found;
 }

@@ -63,8 +63,13 @@ def relocate_path_line(directory, line):
 
 
 def package_directories():
-    known = site.getsitepackages() + [site.getusersitepackages()]
-    return [path for path in sys.path if path in known]
+    """Homebrew's sitecustomize puts other names for these directories on the search path, so links are followed."""
+    known = [os.path.realpath(path) for path in site.getsitepackages() + [site.getusersitepackages()]]
+    return [
+        path
+        for path in sys.path
+        if os.path.isdir(path) and (os.path.realpath(path) in known or os.path.basename(path) == "site-packages")
+    ]
 
 
 def copy_path_files(directory, own_packages):
@@ -94,8 +99,9 @@ def copy_other_programs():
         own = overlay + "/bin/" + os.path.basename(path)
         if os.path.isfile(path) and os.path.getsize(path) < MAX_SCRIPT_BYTES and PYTHON_SHEBANG.match(read(path)):
             write_unless_present(own, "#!" + overlay_python + "\n" + relocate(read(path)))
-        elif not os.path.lexists(own):
-            os.symlink(path, own)
+        elif os.path.isfile(path) and os.access(path, os.X_OK):
+            # An installer that upgrades this program would write through a link, into the user's environment.
+            write_unless_present(own, "#!/bin/sh\nexec " + shlex.quote(path) + ' "$@"\n')
 
 
 directories = package_directories()

@@ -1,5 +1,6 @@
-"""Prints, as JSON, the search path and the file from which each of "names" would be imported. It runs none of them.
+"""Prints, as JSON, the file from which each of "names" would be imported. It runs none of them.
 
+It also prints the search path, and the version of each installed package.
 The first argument has "names" and "searchesDirectory", which is true for "python -m", as JSON.
 """
 import sys
@@ -40,6 +41,16 @@ def is_standard(origin):
     return is_within(standard_library, origin) and "-packages/" not in origin
 
 
+def installed_versions():
+    try:
+        from importlib import metadata
+    except ImportError:  # Python 3.7 and earlier
+        return []
+    packages = [{"name": each.metadata["Name"], "version": each.version} for each in metadata.distributions()]
+    return [each for each in packages if each["name"] and each["version"]]
+
+
+installed = installed_versions()
 if settings["searchesDirectory"]:
     sys.path.insert(0, os.getcwd())
 origins = {}
@@ -51,4 +62,5 @@ for name in settings["names"]:
     if origin and not is_standard(origin):
         origins[name] = os.path.realpath(origin)
 search_path = [os.path.realpath(each) for each in sys.path if os.path.isdir(each)]
-print(json.dumps({"origins": origins, "path": search_path}))
+is_virtual = sys.prefix != sys.base_prefix
+print(json.dumps({"origins": origins, "path": search_path, "installed": installed, "isVirtual": is_virtual}))
