@@ -69,12 +69,21 @@ async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings)
   ]);
   for (const result of results) scope.log.info("Retirement result", result);
   const held = results.filter(({ outcome }) => outcome === "held").map(({ agent }) => agent);
-  if (held.length === 0) return;
+  if (held.length === 0) return tearDownAll(context);
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `could not retire ${held.join(", ")}`,
     "run this again, or use cotal despawn --force",
   );
+}
+
+/** No later process of this manager would do it. */
+async function tearDownAll({ worktrees }: HostContext): Promise<void> {
+  const { reservations, teardowns } = worktrees.tools;
+  await Promise.all(reservations.all().map(({ path }) => teardowns.run(path)));
+  const [problem] = teardowns.problems();
+  if (problem !== undefined)
+    throw notExecuted(ErrorCode.FailedPrecondition, problem.message, "fix the cause in the log, and run this again");
 }
 
 async function retireRecord(context: HostContext, record: AgentRecord): Promise<Outcome> {

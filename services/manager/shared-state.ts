@@ -11,6 +11,7 @@ import { AuthorityRow, authorityKey } from "../../shared/identity/rows/authoriti
 import { parseRecordKey, recordFilter, recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
+import { RunStatus, runRecordKey } from "../../shared/workflows/rows/records.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
 
 export type SharedRow<T> = {
@@ -37,6 +38,8 @@ export type SharedState = {
   /** A row of the same kind that assigns a job or a worktree to a manager. */
   readonly placement: (goal: Omit<SpawnGoal, "args">) => SharedRow<LaunchRow>;
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
+  /** Whether a workflow run has ended and been cleaned up, or no longer exists. */
+  readonly hasRunEnded: (runId: string) => Promise<boolean>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
   /** The instance ids of the managers that have registered and not reported stopping. */
   readonly managers: () => Promise<string[]>;
@@ -52,7 +55,7 @@ export type SharedState = {
 };
 
 /** The part that hosting agents needs. A remote manager gets it through `relay`. */
-export type HostState = Pick<SharedState, "name" | "launch" | "hasResult"> & {
+export type HostState = Pick<SharedState, "name" | "launch" | "hasResult" | "hasRunEnded"> & {
   readonly personas: (owner: string) => Pick<ReturnType<SharedState["personas"]>, "read">;
 };
 
@@ -90,6 +93,12 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       if ((await readResult({ store, space }, goal)) !== undefined) return true;
       // Pruning removes a result together with its acceptance.
       return (await readGoalDecision({ store, space }, goal))?.decision !== "accepted";
+    },
+    hasRunEnded: async (runId) => {
+      const status = await row(RunStatus, runRecordKey("run", runId, "status")).read();
+      if (status !== undefined) return status.state === "completed" || status.state === "failed";
+      // A new run has no status yet, and a pruned one has no records at all.
+      return (await records.get(runRecordKey("run", runId, "spec"))) === undefined;
     },
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: () => readManagers(records),

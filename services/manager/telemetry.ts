@@ -20,6 +20,7 @@ export type Telemetry = {
   readonly ended: (state: FinalState) => void;
   /** `rejected` means that a command did not succeed, or that a change failed its checks or did not land. */
   readonly stepEnded: (step: Step["kind"], result: "ok" | "rejected" | "error") => void;
+  readonly tornDown: (result: "ok" | "failed") => void;
   readonly forgeAnswered: (result: RequestResult) => void;
   readonly repositoryChecked: (isUsable: boolean) => void;
 };
@@ -36,6 +37,7 @@ export const NO_TELEMETRY: Telemetry = {
   happened: ignore,
   ended: ignore,
   stepEnded: ignore,
+  tornDown: ignore,
   forgeAnswered: ignore,
   repositoryChecked: ignore,
 };
@@ -105,6 +107,11 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     help: "Ended `exec`, `diff`, `land` and forge steps. `rejected` is a command that did not succeed, or a change whose tests or hooks failed or that did not land.",
     labels: ["space", "command", "result"],
   });
+  const teardowns = metrics.counter({
+    name: `${prefix}worktree_teardowns_total`,
+    help: "Attempts to tear down a worktree: `ok` or `failed`. A failed one is retried.",
+    labels: ["space", "result"],
+  });
   const forgeRequests = metrics.counter({
     name: `${prefix}forge_requests_total`,
     help: "Requests to the API of GitHub or Gitea: `ok`, `refused`, `rate-limited` or `unavailable`.",
@@ -119,6 +126,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     // Prometheus sees no increase in a counter that first appears with the value 1.
     for (const state of FinalState.options) ends.inc({ space, state }, 0);
     for (const counter of Object.values(events)) counter.inc({ space }, 0);
+    teardowns.inc({ space, result: "failed" }, 0);
     return {
       sample: (agents, capacity) => {
         slots.set({ space }, Math.max(0, capacity - agents.length));
@@ -133,6 +141,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       happened: (event, times = 1) => events[event].inc({ space }, times),
       ended: (state) => ends.inc({ space, state }),
       stepEnded: (command, result) => steps.inc({ space, command, result }),
+      tornDown: (result) => teardowns.inc({ space, result }),
       forgeAnswered: (result) => forgeRequests.inc({ space, result }),
       repositoryChecked: (isUsable) => repository.set({ space }, Number(isUsable)),
     };

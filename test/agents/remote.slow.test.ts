@@ -227,6 +227,16 @@ test("a workflow runs a command and lands its change on its owner's remote manag
   await expect(byAnotherOwner).rejects.toMatchObject(NOT_FOUND);
 });
 
+test("a remote manager tears down the worktree of a run that ends without an agent", async () => {
+  const marker = join(space.root, "torn-down");
+  const commands = { touch: ["touch"], teardown: ["touch", marker] };
+  writeFileSync(join(space.root, "laptop/cotal.yaml"), JSON.stringify({ commands }));
+  const runs = runsOf(laptop.session);
+  const source = 'await cotal.exec("touch", { name: "touch", worktree: "kept", args: ["kept.txt"] });';
+  await runs.result((await runs.start({ source })).runId);
+  await expect.poll(() => existsSync(marker), POLL).toBe(true);
+});
+
 test.each([
   ["local", "none"],
   ["none", "local"],

@@ -13,6 +13,9 @@ import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes/processes.ts";
 import { readShell } from "../../../shared/changes/setup/shell.ts";
 import { worktreeRecords } from "./worktrees/records.ts";
+import { giveUp } from "./worktrees/resources/give-up.ts";
+import { Reservations } from "./worktrees/resources/reservations.ts";
+import { Teardowns } from "./worktrees/resources/teardown.ts";
 import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
@@ -42,7 +45,13 @@ export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees
   const git = new Git(run, root);
   const onRequest = settings.telemetry?.forgeAnswered;
   const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
-  const tools = { git, remotes, commands, workspace, data, root, shellOf, copies };
+  const reservations = new Reservations({ ...settings, root }, commands);
+  const teardowns = new Teardowns({
+    ...settings,
+    reservations,
+    giveUp: (reservation) => giveUp({ ...settings, tools, records }, reservation),
+  });
+  const tools: Tools = { git, remotes, commands, workspace, data, root, shellOf, copies, reservations, teardowns };
   return {
     worktrees: new Worktrees(tools, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),

@@ -13,7 +13,7 @@ import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { noWorktreeError } from "../errors.ts";
 import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
-import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
+import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hasPassed } from "./evidence/check.ts";
 import { commandDirectory } from "./worktrees/checkouts.ts";
 import { diff, readPatch } from "./worktrees/diff.ts";
@@ -23,6 +23,7 @@ import { comment, listIssues } from "./forge/issues.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
 import type { Worktree, WorktreeRecord } from "./worktrees/records.ts";
+import { teardownSweep } from "./worktrees/resources/sweep.ts";
 import type { Creator } from "./worktrees/worktrees.ts";
 import { type SandboxLimits, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { personaDirectory } from "../personas/defined.ts";
@@ -31,7 +32,10 @@ import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts"
 type Context = Pick<
   HostContext,
   "worktrees" | "jobs" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
-> & { readonly catalog: Pick<HostContext["catalog"], "load"> };
+> & {
+  readonly catalog: Pick<HostContext["catalog"], "load">;
+  readonly state: Pick<HostContext["state"], "hasRunEnded">;
+};
 type Operations = Pick<
   HostApi,
   "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
@@ -47,7 +51,8 @@ export function workspaceOperations(
   sandboxFor?: SandboxFor,
 ): Operations {
   const { worktrees, jobs, executor } = context;
-  void worktrees.recover();
+  const sweep = teardownSweep(worktrees, context.state.hasRunEnded);
+  void worktrees.recover().then(() => repeatMaintenance(context, SAMPLE_MS, sweep));
   void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
   void watchRepository(worktrees.tools, context);
   return {

@@ -8,6 +8,7 @@ import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } fro
 import type { Runner } from "../runner/control/handle.ts";
 import { type TranscriptRange, readTranscript } from "../runner/transcript.ts";
 import { rootProblems } from "../changes/worktrees/checkouts.ts";
+import { MAX_PROBLEMS } from "../changes/processes/commands.ts";
 import { workspaceOperations } from "../changes/operations.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
@@ -185,8 +186,8 @@ function summarise(
   for (const { state, ended } of infos) {
     if (ended === undefined || Date.now() - ended.at < HOUR_MS) states[state] = (states[state] ?? 0) + 1;
   }
-  const problems = [...rootProblems(worktrees.tools), ...worktrees.tools.commands.problems()];
-  const { remotes } = worktrees.tools;
+  const { remotes, teardowns, commands } = worktrees.tools;
+  const problems = [...rootProblems(worktrees.tools), ...teardowns.problems(), ...commands.problems()];
   const forgeProblems = [...remotes.problems.values()].flat();
   return {
     instanceId: executor.instanceId,
@@ -195,7 +196,7 @@ function summarise(
     states,
     knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
-    ...(problems.length > 0 && { commandProblems: problems }),
+    ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),
     ...(remotes.settings.repository !== undefined && { pushes: true }),
     ...(forgeProblems.length > 0 && { forgeProblems }),
   };

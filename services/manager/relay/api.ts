@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { ApprovalRequest, Checkpoint } from "../../../shared/checkpoints/contract/shapes.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
 import { LaunchRow, NameRow, SpawnGoal } from "../../../shared/agents/rows.ts";
 import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/delegation/contract/commands.ts";
@@ -31,6 +32,7 @@ export const RELAY_OPERATIONS = {
   advanceLaunch: [z.object({ goal: SpawnGoal, next: LaunchRow }), LaunchRow.nullable()],
   /** Whether the goal has finished. Also true if it is not assigned to the caller. */
   hasResult: [SpawnGoal, z.boolean()],
+  hasRunEnded: [z.string().regex(ID_TOKEN), z.boolean()],
   personas: [nothing, PersonasRow.nullable()],
   /** The pools that the caller's agents may work on. */
   pools: [nothing, z.array(PoolInfo)],

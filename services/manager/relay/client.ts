@@ -38,6 +38,7 @@ function relayedState(relay: Relay): HostServices["state"] {
       },
     }),
     hasResult: (goal) => relay("hasResult", goal),
+    hasRunEnded: (runId) => relay("hasRunEnded", runId),
     personas: () => ({ read: async () => (await relay("personas", null)) ?? undefined }),
   };
 }

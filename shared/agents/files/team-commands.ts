@@ -12,6 +12,8 @@ const TeamCommand = z.strictObject({
   repeatable: z.stringbool("expected true or false").default(false),
   /** Whether `cotal do` runs it after each turn, and its tests only before the question. */
   quick: z.stringbool("expected true or false").optional(),
+  /** Whether, as a check, it may run at the same time as other checks that declare this. */
+  parallel: z.stringbool("expected true or false").optional(),
   /** In milliseconds. */
   timeout: turnTimeout,
   env,

@@ -1,5 +1,6 @@
 /** A manager's workspace operations on a real repository, without a broker. */
 import { randomBytes } from "node:crypto";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { JobOutcome, Step } from "../../../services/manager/host-api.ts";
 import { createCatalog } from "../../../services/manager/personas/catalog.ts";
@@ -39,7 +40,8 @@ export function openTestWorkspace(root: string, subdirectory = "", more: Partial
   const executor = { instanceId: "0".repeat(26), processEpoch: 0 };
   const opened = openWorkspace(settings);
   const catalog = createCatalog([settings.personas], { personas: () => ({ read: async () => undefined }) }, settings);
-  const context = { ...settings, ...opened, catalog, executor, telemetry: NO_TELEMETRY };
+  const state = { hasRunEnded: async (run: string) => existsSync(join(root, `${run}.ended`)) };
+  const context = { ...settings, ...opened, catalog, state, executor, telemetry: NO_TELEMETRY };
   const operations = workspaceOperations(context, () => false);
   const folder = worktreeFolder(settings.worktreeRoot, repository);
   const outcomeOf = async (step: Step, jobId = newJobId()): Promise<JobOutcome> =>
@@ -70,6 +72,8 @@ export function openTestWorkspace(root: string, subdirectory = "", more: Partial
       await diff(worktree);
       return join(folder, worktree);
     },
+    /** Ends a workflow run, also for a manager that opens this root later. */
+    endRun: (run: string): void => writeFileSync(join(root, `${run}.ended`), ""),
     close: () => closing.abort(new Error("the workspace was closed")),
   };
 }

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. The status is `passed` only if the dependencies match the manifests, and nothing leads to the user's checkout.
- * 2. A repository's checks run one at a time. Two that use one port would fail, or test each other's server.
+ * 2. A repository's checks run one at a time, unless they declare `parallel`. See `../worktrees/check-queue.ts`.
  */
 import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path";
@@ -11,11 +11,11 @@ import { z } from "zod";
 import { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
-import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { type Report, missingProgram, ranNoTests, readReport, readResults } from "./check-output.ts";
 import { excerptOfFailure, excerptOfSuccess } from "./excerpt.ts";
 import { type Reads, type Watch, recordReads } from "./observe/access-times.ts";
+import { createCheckQueue } from "../worktrees/check-queue.ts";
 import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
 import { digestInstalled } from "../setup/installed.ts";
 import { type SetupOutcome, refreshSetup, siteOf } from "../setup/prepare.ts";
@@ -29,7 +29,7 @@ const STREAM_CHARACTERS = 4000;
 const SEARCHED_BYTES = 4 * 1024 * 1024;
 const NOT_STARTED = [126, 127];
 
-const oneAtATime = createKeyedTaskQueue();
+const inTurn = createCheckQueue();
 
 /** Its `failures` are all the names as printed, unless it `isPartial` because the output was too long. */
 export const FullRun = CheckRun.extend({ isPartial: z.boolean().optional() });
@@ -65,7 +65,7 @@ function runTests(
   { command, signal, watch = NO_FILES }: CheckRequest,
   singleRun: Variables,
 ): Promise<{ readonly result: ExecResult; readonly reads?: Reads }> {
-  return oneAtATime(checkout.repository, async () => {
+  return inTurn(checkout.repository, command.parallel === true, async () => {
     const isInferred = tools.commands.find("setup") === undefined;
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
     if (failedBuild !== undefined) return { result: failedBuild };

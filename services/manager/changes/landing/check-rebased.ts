@@ -1,15 +1,16 @@
 /** Tests a change again after landing has rebased it in a temporary worktree. */
+import { basename } from "node:path";
 import type { CheckStatus } from "../../../../shared/changes/contract/evidence.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { type CheckResult, hasPassed, runCheck } from "../evidence/check.ts";
 import type { Watch } from "../evidence/observe/access-times.ts";
 import { confirmChange } from "../evidence/observe/confirm.ts";
 import { planForChange } from "../evidence/observe/plan.ts";
-import { type Tools, addCheckout, discardCheckout } from "../worktrees/checkouts.ts";
+import type { Tools } from "../worktrees/checkouts.ts";
 import { doubtLostTests } from "../evidence/compare-runs.ts";
-import { prepareCheckout } from "../setup/prepare.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import type { Preparation, WorktreeRecord } from "../worktrees/records.ts";
+import { prepareTemporary, withTemporaryCheckout } from "../worktrees/temporary.ts";
 
 const STREAM_CHARACTERS = 8000;
 
@@ -23,7 +24,7 @@ type Request = {
   readonly signal: AbortSignal;
 };
 
-/** Returns the status of the tests, or why the change must not land. It may leave the checkout at another commit. */
+/** Returns the status of the tests, or why the change must not land. */
 export async function checkRebased(
   tools: Tools,
   checkout: Copy,
@@ -32,27 +33,30 @@ export async function checkRebased(
   const command = tools.commands.require(check);
   const tree = await tools.git.treeOf(record.repository, commit);
   const earlier = record.tested?.tree === tree && record.tested.check === check ? record.tested : undefined;
-  const onSetup = (preparation: Preparation): Copy => Object.assign(checkout, preparation);
   const wasConfirmed = earlier?.status === "passed" || earlier?.status === "flaky";
   const rebased = await tools.git.run(checkout.path, ["rev-parse", "HEAD"]);
   const plan = await planForChange({ git: tools.git, repository: record.repository, commit: rebased }, tip);
-  const test = (watch?: Watch): Promise<CheckResult> =>
-    runCheck(tools, checkout, { command, signal, onSetup, watch, streamCharacters: STREAM_CHARACTERS });
+  const test = (copy: Copy, watch?: Watch): Promise<CheckResult> => {
+    const onSetup = (preparation: Preparation): Copy => Object.assign(copy, preparation);
+    return runCheck(tools, copy, { command, signal, onSetup, watch, streamCharacters: STREAM_CHARACTERS });
+  };
 
-  onSetup(await prepareCheckout(tools, checkout, { signal }));
+  await prepareTemporary(tools, checkout, signal);
   if (checkout.dependencies === undefined && record.dependencies !== undefined)
     return { problem: `the setup ${checkout.setup?.join("\n")}` };
   const known = wasConfirmed ? "confirmed-before" : undefined;
-  let run = await confirmChange({ tools, original: checkout, command, signal, plan, known }, await test(plan.watch));
+  const result = await test(checkout, plan.watch);
+  let run = await confirmChange({ tools, original: checkout, command, signal, plan, known }, result);
   if (run.counts === undefined) run = doubtLostTests(earlier?.counts, run);
   else if (run.status === "passed" && run.counts.skipped > 0) {
     // Only the branch's own tests show whether the change is what skips them.
-    await discardCheckout(tools, checkout);
-    onSetup({ variables: undefined, copied: undefined, dependencies: undefined, builds: undefined });
-    await addCheckout(tools, checkout, ["--detach", tip]);
+    const branch = { original: checkout, name: `${basename(checkout.path)}-base`, commit: tip };
     try {
-      onSetup(await prepareCheckout(tools, checkout, { signal }));
-      run = doubtLostTests((await test()).run.counts, run);
+      const before = await withTemporaryCheckout(tools, branch, async (copy) => {
+        await prepareTemporary(tools, copy, signal);
+        return test(copy);
+      });
+      run = doubtLostTests(before.run.counts, run);
     } catch (thrown) {
       // The setup may work only with the change.
       if (toCotalError(thrown).code !== ErrorCode.FailedPrecondition) throw thrown;

@@ -8,22 +8,20 @@
  * 3. A rebase and its check happen in a temporary worktree.
  * 4. With `COTAL_MANAGER_REPOSITORY`, the target is the remote's branch, so commits of the local one are never pushed.
  */
-import { join } from "node:path";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import type { LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
-import { type Tools, addCheckout, discardCheckout } from "../worktrees/checkouts.ts";
+import type { Tools } from "../worktrees/checkouts.ts";
 import { fitPaths } from "../worktrees/diff.ts";
 import { type Git, GitError, withWorktreeList } from "../processes/git.ts";
 import { checkRebased } from "./check-rebased.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
 import { signCommits } from "./signing.ts";
-import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
 import { openPullRequest } from "../forge/pull-request.ts";
 import { pushTarget } from "../forge/push.ts";
 import type { Landing, WorktreeRecord } from "../worktrees/records.ts";
+import { withTemporaryCheckout } from "../worktrees/temporary.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 
 /** How often landing starts again because something else moved the target meanwhile. */
@@ -174,18 +172,13 @@ async function rebaseAndCheck(
   tip: string,
   request: LandRequest,
 ): Promise<Candidate | LandResult> {
-  const { repository, target, sandbox, shell } = record;
+  const { repository, target } = record;
   const { change, check, signal, manager } = request;
-  const git = tools.git.forShell(shell);
-  // No worktree's name has a `+`. Some tools skip a directory whose name starts with a dot.
+  const git = tools.git.forShell(record.shell);
   const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
-  const checkout: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };
   const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
-  // An interrupted attempt leaves the directory behind.
-  await discardCheckout(tools, checkout);
-  try {
-    tools.copies.add(checkout);
-    await addCheckout(tools, checkout, ["--detach", await squashed(git, record, request, "or-merges")]);
+  const commit = await squashed(git, record, request, "or-merges");
+  return withTemporaryCheckout(tools, { original: record, name, commit }, async (checkout) => {
     try {
       await git.run(checkout.path, ["rebase", "--quiet", "--merge", "--onto", tip, change.base], { settings });
     } catch (thrown) {
@@ -200,10 +193,7 @@ async function rebaseAndCheck(
     const result = await checkRebased(tools, checkout, { record, commit: change.commit, tip, check, signal });
     if ("tests" in result) return { as: rebased, ...result };
     return notLanded("check-failed", `after the rebase onto ${target}, ${result.problem}`);
-  } finally {
-    tools.copies.delete(checkout);
-    await discardCheckout(tools, checkout);
-  }
+  });
 }
 
 /**

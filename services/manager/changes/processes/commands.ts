@@ -16,7 +16,8 @@ import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./proces
 const DEFAULT_TIMEOUT_MS = 1_800_000;
 /** Further commands wait, and their timeouts begin when they start. */
 const CONCURRENCY = 16;
-const MAX_PROBLEMS = 20;
+/** As many as a manager's status may have. */
+export const MAX_PROBLEMS = 20;
 const KEPT_BYTES = 64 * 1024;
 /** Both streams must fit in the result of a goal. */
 const KEPT_JSON_BYTES = 100 * 1024;

@@ -13,6 +13,8 @@ import { type Git, unlessGitFails, withWorktreeList } from "../processes/git.ts"
 import type { Remotes } from "../forge/remotes.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
 import type { Worktree, WorktreeRecord } from "./records.ts";
+import type { Reservations } from "./resources/reservations.ts";
+import type { Teardowns } from "./resources/teardown.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
@@ -27,6 +29,8 @@ export type Tools = {
   readonly shellOf: (persona: string) => Shell | undefined;
   /** The temporary checkouts that exist now. */
   readonly copies: Set<Copy>;
+  readonly reservations: Reservations;
+  readonly teardowns: Teardowns;
 };
 
 const CHOOSE_ROOT = "set COTAL_MANAGER_WORKTREES to a writable directory outside the repository, and restart the space";

@@ -7,12 +7,13 @@ import { isWithin } from "../../../../shared/core/paths.ts";
 import { PLACEHOLDER, type Variables } from "../../../../shared/changes/setup/site.ts";
 import { wrappedHooksParameter } from "./hook-settings.ts";
 import type { WorktreeRecord } from "./records.ts";
+import { resourceVariables } from "./resources/variables.ts";
 
-export type WorktreeSettings = Pick<WorktreeRecord, "repository" | "path" | "shell" | "variables">;
+export type WorktreeSettings = Pick<WorktreeRecord, "repository" | "path" | "shell" | "variables" | "resources">;
 
 /** Returns what an agent's runner needs of a record. That excludes the user's means of signing. */
-export function settingsOf({ repository, path, shell, variables }: WorktreeRecord): WorktreeSettings {
-  return { repository, path, shell: shell && { ...shell, signing: {} }, variables };
+export function settingsOf({ repository, path, shell, variables, resources }: WorktreeRecord): WorktreeSettings {
+  return { repository, path, shell: shell && { ...shell, signing: {} }, variables, resources };
 }
 
 /** Returns `env` as the user's shell has it, if the worktree was created for one. */
@@ -50,7 +51,10 @@ export function worktreeEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSe
       name === "PATH" || name === "GOWORK" || (isToolchainVariable(name) && !/CA_?(?:BUNDLE|INFO)/.test(name));
     return [name, isPaths ? value.split(delimiter).map(moved).join(delimiter) : value] as const;
   });
-  return withVariables(Object.fromEntries(entries), worktree.variables);
+  return withVariables(Object.fromEntries(entries), {
+    ...worktree.variables,
+    ...resourceVariables(worktree.resources),
+  });
 }
 
 /** An agent's own Git commands run the hooks as Cotal's do. See `hooks.ts`. */

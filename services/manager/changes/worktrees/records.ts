@@ -9,6 +9,7 @@ import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { writePrivateInSharedFolder } from "../../../../shared/identity/keys/folder.ts";
 import { Shell } from "../../../../shared/changes/setup/shell.ts";
+import { Resources } from "./resources/variables.ts";
 
 export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
 export type Worktree = z.infer<typeof Worktree>;
@@ -57,6 +58,8 @@ const Preparation = z
   .partial();
 export type Preparation = z.infer<typeof Preparation>;
 
+export const SandboxRecord = z.object({ hosts: z.array(z.string()).readonly().optional() });
+
 const WorktreeRecord = Worktree.extend({
   ...Preparation.shape,
   v: z.literal(1),
@@ -96,7 +99,11 @@ const WorktreeRecord = Worktree.extend({
   aside: z.array(z.string()).optional(),
   shell: Shell.optional(),
   /** Set once a sandboxed agent has had the worktree. Git and commands there are then confined too. */
-  sandbox: z.object({ hosts: z.array(z.string()).readonly().optional() }).optional(),
+  sandbox: SandboxRecord.optional(),
+  /** Its id and its latest ports. It holds them only while it has a reservation. See `resources/reservations.ts`. */
+  resources: Resources.optional(),
+  /** Set from the start of a teardown, or a change of its ports, until the command `setup` has succeeded again. */
+  needsSetup: z.literal(true).optional(),
   /** Stored before the target branch moves. */
   landing: Landing.optional(),
   /** Stored after it has moved. */

@@ -7,6 +7,7 @@
  * 3. A worktree is not removed while an agent or a step uses it.
  * 4. Its record has `sandbox` before a sandboxed agent or its `setup` starts there, and until its branch is deleted.
  * 5. While a step has other files than the work in the directory, the record has `restoreTo`. See `temporarily`.
+ * 6. A directory is not removed until its teardown has succeeded. See `resources/give-up.ts`.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -23,6 +24,7 @@ import { newestOf } from "../forge/fetch.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./records.ts";
+import { setUpWorktree } from "./resources/set-up.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox/settings.ts";
 import { hasOwnDirectory } from "../../sandbox/repository.ts";
@@ -67,7 +69,7 @@ export class Worktrees {
   readonly #log: Log;
   /** The steps that are using a worktree now. */
   readonly #uses = new Set<{ readonly path: string }>();
-  /** The paths that `release` skipped because they were in use. */
+  /** The paths that `release` skipped because they were in use, or their teardown had not succeeded. */
   readonly #releaseLater = new Set<string>();
 
   constructor(tools: Tools, records: WorktreeRecords, log: Log) {
@@ -193,9 +195,10 @@ export class Worktrees {
   /**
    * Removes what is no longer needed of a worktree that is not in use. If all its work has landed, that is the
    * directory and the branch. Otherwise it is the directory, and only if it has no uncommitted or ignored files.
+   * It is torn down in any case.
    */
   release(worktree: Worktree): Promise<void> {
-    const { git } = this.tools;
+    const { git, teardowns } = this.tools;
     const { path, repository, branch } = worktree;
     return this.exclusively(path, async () => {
       if (this.isInUse(path)) return void this.#releaseLater.add(path);
@@ -203,14 +206,26 @@ export class Worktrees {
       await this.#restore(path);
       const record = this.records.get(path);
       const hasLanded = record?.landed !== undefined && record.landed.commit === (await git.tipOf(repository, branch));
-      if (record?.state !== "disposable" && existsSync(path)) {
-        if (!isCheckedOut(worktree) || (await git.currentBranch(path)) !== branch) return;
-        if (!(await isCommitted(git, record ?? worktree, hasLanded ? "skip" : "count"))) return;
-      }
+      // This comes first, because what the teardown writes is not work.
+      const isKept =
+        record?.state !== "disposable" && existsSync(path) && (await this.#mayHaveWork(record ?? worktree, hasLanded));
+      if (!(await teardowns.runBriefly(path))) return void this.#releaseLater.add(path);
+      if (isKept) return;
       // An agent of an earlier release has a worktree without a record.
       if (record === undefined) await discardCheckout(this.tools, worktree);
       else if (record.state !== "deleted") await this.#delete(record, hasLanded);
     });
+  }
+
+  async #mayHaveWork(worktree: Worktree, hasLanded: boolean): Promise<boolean> {
+    const { git } = this.tools;
+    try {
+      if (!isCheckedOut(worktree) || (await git.currentBranch(worktree.path)) !== worktree.branch) return true;
+      return !(await isCommitted(git, worktree, hasLanded ? "skip" : "count"));
+    } catch (err) {
+      this.#log.warn("Could not examine a worktree; keeping it", { path: worktree.path, err });
+      return true;
+    }
   }
 
   tryRelease(worktree: Worktree): Promise<void> {
@@ -219,7 +234,15 @@ export class Worktrees {
     );
   }
 
-  /** Deletes the directory and the branch, with any work in them. */
+  /** Continues the releases that waited for a teardown. */
+  async releasePostponed(): Promise<void> {
+    for (const record of [...this.#releaseLater].flatMap((path) => this.records.get(path) ?? [])) {
+      const isWaiting = this.isInUse(record.path) || this.tools.reservations.get(record.path) !== undefined;
+      if (!isWaiting) await this.tryRelease(record);
+    }
+  }
+
+  /** Deletes the directory and the branch, with any work in them. Throws, and keeps both, if the teardown fails. */
   remove(record: WorktreeRecord): Promise<RemovedWorktree> {
     const { name, path, repository, branch } = record;
     const assertUnused = (): void => {
@@ -230,6 +253,7 @@ export class Worktrees {
     assertUnused();
     return this.exclusively(path, async () => {
       assertUnused();
+      await this.tools.teardowns.require(path);
       const commit = await this.tools.git.tipOf(repository, branch);
       await this.#delete(record, true);
       return { branch, commit };
@@ -260,6 +284,7 @@ export class Worktrees {
 
   async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
     assertOwnPath(worktree, this.records.get(worktree.path));
+    await this.tools.teardowns.settle(worktree.path);
     await this.#restore(worktree.path);
     let record = this.records.get(worktree.path);
     const earlier = record?.state === "deleted" ? undefined : record?.sandbox;
@@ -272,7 +297,7 @@ export class Worktrees {
       record = this.records.save(record, { sandbox });
     if (record === undefined || !["checked-out", "ready"].includes(record.state) || !isCheckedOut(worktree))
       record = await this.#create(worktree, { ...creator, sandbox }, record);
-    return record.state === "ready" ? record : this.#prepare(record, signal);
+    return setUpWorktree(this, record, (reserved) => this.#prepare(reserved, signal), signal);
   }
 
   /** Gives a new checkout its copied files and its dependencies. */

@@ -3,19 +3,18 @@
  *
  * Invariants
  * 1. A failure counts only if it quotes the breakage, or if the same checkout passes without it.
- * 2. A manager has at most one such checkout of a repository. One that a crash leaves is removed when the next is made.
+ * 2. A manager uses one such checkout of a repository at a time.
  */
 import { join } from "node:path";
 import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
-import { worktreeFolder } from "../../../../../shared/changes/worktrees/folder.ts";
 import { digestHex, digestOf } from "../../../../../shared/core/contract/canonical.ts";
 import { ErrorCode, toCotalError } from "../../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../../shared/core/scripts.ts";
 import { createKeyedTaskQueue } from "../../../../../shared/identity/server/keyed-queue.ts";
 import type { Copy } from "../../../sandbox/worktree.ts";
-import { prepareCheckout } from "../../setup/prepare.ts";
-import { type Tools, addCheckout, discardChanges, discardCheckout } from "../../worktrees/checkouts.ts";
+import { type Tools, discardChanges } from "../../worktrees/checkouts.ts";
 import type { Preparation } from "../../worktrees/records.ts";
+import { prepareTemporary, withTemporaryCheckout } from "../../worktrees/temporary.ts";
 import { type FullRun, runCheck } from "../check.ts";
 import { breakageOf } from "./breakage.ts";
 import { languageOf } from "./file-kinds.ts";
@@ -53,24 +52,17 @@ export function tryBreaking(
   requirements: readonly Requirement[],
 ): Promise<Map<Requirement, Reaction>> {
   const { tools, original, revision, signal } = request;
-  const { repository, sandbox, shell } = original;
-  // No worktree's name has a `+`.
   const name = `scratch+${digestHex(digestOf(tools.data)).slice(0, 12)}`;
-  const copy: Copy = { repository, sandbox, shell, path: join(worktreeFolder(tools.root, repository), name) };
-  return oneAtATime(copy.path, async () => {
+  return oneAtATime(`${name} ${original.repository}`, async () => {
     const reactions = new Map<Requirement, Reaction>();
-    await discardCheckout(tools, copy);
     try {
-      tools.copies.add(copy);
-      await addCheckout(tools, copy, ["--detach", revision.commit]);
-      Object.assign(copy, await prepareCheckout(tools, copy, { signal }));
-      await collectReactions({ ...request, copy }, requirements, reactions);
+      await withTemporaryCheckout(tools, { original, name, commit: revision.commit }, async (copy) => {
+        await prepareTemporary(tools, copy, signal);
+        await collectReactions({ ...request, copy }, requirements, reactions);
+      });
     } catch (thrown) {
       // The setup or Git failed in the copy. The caller reports the requirements that have no reaction.
       if (toCotalError(thrown).code !== ErrorCode.FailedPrecondition) throw thrown;
-    } finally {
-      tools.copies.delete(copy);
-      await discardCheckout(tools, copy);
     }
     return reactions;
   });

@@ -1,0 +1,53 @@
+/** Checkouts that exist for a part of one step, such as the check of a rebased change. */
+import { join } from "node:path";
+import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
+import type { Copy } from "../../sandbox/worktree.ts";
+import { prepareCheckout } from "../setup/prepare.ts";
+import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
+
+export type TemporaryRequest = {
+  /** The checkout whose sandbox and shell the new one gets. */
+  readonly original: Pick<Copy, "repository" | "sandbox" | "shell">;
+  /**
+   * The directory's name. It must have a `+`, which no worktree's name has, and differ from that of other managers. Some
+   * tools skip a directory whose name has a dot.
+   */
+  readonly name: string;
+  readonly commit: string;
+};
+
+/** Runs `task` in a new checkout of a commit. That is then torn down and deleted, after a crash by the next manager. */
+export async function withTemporaryCheckout<T>(
+  tools: Tools,
+  { original: { repository, sandbox, shell }, name, commit }: TemporaryRequest,
+  task: (checkout: Copy) => Promise<T>,
+): Promise<T> {
+  const { reservations, teardowns, copies } = tools;
+  const usual = join(worktreeFolder(tools.root, repository), name);
+  const isLeftOver = ![...copies].some(({ path }) => path === usual) && !teardowns.hasFailed(usual);
+  if (isLeftOver) await teardowns.runBriefly(usual);
+  // A checkout stays until its teardown has succeeded.
+  let path = usual;
+  for (let number = 2; reservations.get(path) !== undefined; number += 1) path = `${usual}-${number}`;
+
+  const checkout: Copy = { repository, sandbox, shell, path };
+  reservations.saveTemporary(checkout);
+  copies.add(checkout);
+  try {
+    // An earlier release left the directory behind when it was interrupted.
+    await discardCheckout(tools, checkout);
+    await addCheckout(tools, checkout, ["--detach", commit]);
+    return await task(checkout);
+  } finally {
+    copies.delete(checkout);
+    await teardowns.runBriefly(path);
+  }
+}
+
+/** Gives a temporary checkout its id, its ports and its dependencies. Throws if the command `setup` fails. */
+export async function prepareTemporary(tools: Tools, checkout: Copy, signal: AbortSignal): Promise<void> {
+  Object.assign(checkout, { resources: await tools.reservations.reserve(checkout) });
+  Object.assign(checkout, await prepareCheckout(tools, checkout, { signal }));
+  // The teardown needs the variables that the setup added.
+  tools.reservations.saveTemporary(checkout);
+}
