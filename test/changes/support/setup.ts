@@ -3,7 +3,7 @@ import { rmSync } from "node:fs";
 import { delimiter } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, vi } from "vitest";
-import { detectTestCommand } from "../../../cli/changes/setup/detect-tests.ts";
+import { findCandidates } from "../../../cli/changes/setup/candidates.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { type Project, buildProject } from "../../support/changes/projects.ts";
 import { type Files, git, writeFiles } from "../../support/changes/repository.ts";
@@ -70,7 +70,7 @@ export async function fingerprint(repository: string): Promise<string> {
 /** The checkout has the fix while the breaking change is tested, so that a test of the wrong tree would pass. */
 export async function expectOwnCodeTested(sample: Sample, sandboxes = SANDBOXES): Promise<void> {
   const { repository, createWorktree } = await openProject(sample);
-  if (sample.isGiven !== true) expect(detectTestCommand(repository)).toBe(sample.check);
+  if (sample.isGiven !== true) expect(findCandidates(repository).usualCheck).toBe(sample.check);
   for (const isSandboxed of sandboxes) {
     let before = await fingerprint(repository);
     const worktree = await createWorktree(isSandboxed ? "confined" : "free", isSandboxed);
