@@ -134,7 +134,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     writable.some((path) => value.includes(path));
   const gitSettings = joinParameters(request.env[GIT_PARAMETERS], ...GIT_SETTINGS.map(singleQuote));
   const variables = Object.entries<string | undefined>({ ...request.env, [GIT_PARAMETERS]: gitSettings });
-  args.push(...variables.filter(isInner).flatMap(([name, value]) => ["--setenv", name, value]));
+  args.push(...variables.filter(isInner).flatMap(([name, value]) => ["--setenv", name, value ?? ""]));
   const outer = Object.fromEntries(variables.filter((variable) => !isInner(variable))) as Record<string, string>;
   args.push("--", ...start, request.file, ...request.args);
   return {

@@ -85,7 +85,7 @@ test.each(["pnpm", "pnpm@9"])("%s can add a package to the copied node_modules",
 });
 
 describe.each<[string, Files]>([
-  ["yarn@1", { ".npmrc": "//registry.example.invalid/:_authToken=${NPM_TOKEN}\n" }],
+  ["yarn@1", { ".npmrc": "//packages.example.invalid/:_auth=${NPM_TOKEN}\n" }],
   [
     "@yarnpkg/cli-dist@4",
     {
