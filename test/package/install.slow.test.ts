@@ -52,8 +52,13 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     expect(await project.run("npx", "-c", "node -p process.execPath")).not.toContain("node_modules");
   });
 
-  test("ships licence notices, and no tests or TypeScript source", () => {
-    expect(globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file))).toEqual([]);
+  test("ships licence notices, and no tests or TypeScript source other than the workflows", () => {
+    const sources = globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file));
+    expect(sources).toContain("dist/workflows/do.ts");
+    // The workflows import this one.
+    expect(sources.filter((file) => !file.startsWith("dist/workflows/"))).toEqual([
+      "dist/shared/core/contract/shorten.ts",
+    ]);
     const notices = readFileSync(join(installed, "dist", "THIRD-PARTY-NOTICES.txt"), "utf8");
     expect(notices).toContain("Copyright The NATS Authors");
     for (const name of ["commander", "fastify", "zod"]) {
