@@ -18,6 +18,8 @@ import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { parseChecklist } from "../../cli/changes/plan/checklist/parse.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
+import { parseCommands } from "../../shared/agents/files/team-commands.ts";
+import { parseYamlFile } from "../../shared/agents/files/yaml-file.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { codeBlocks, commandsOf } from "../support/programs/documented.ts";
@@ -213,6 +215,7 @@ test.each(SPACES)("the examples in %s work", { timeout: 300_000 }, async (_title
     else if (language === "js") saveProgram(text);
     else if (language === "text") expectLines(output, text);
     else if (language === "json") JSON.parse(text);
+    else if (language === "yaml") parseCommands(parseYamlFile(text, "cotal.yaml"));
     else if (language === "markdown") (text.startsWith("---") ? parsePersona : parseChecklist)(text, "example.md");
     else throw new Error(`cannot run a block of language "${language}"`);
   }

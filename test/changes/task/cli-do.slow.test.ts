@@ -36,7 +36,7 @@ function inTerminal(...args: string[]): Terminal {
 
 beforeAll(async () => {
   mkdirSync(bin);
-  for (const name of ["git", "sh", "rm", "mkdir", "grep", "xargs"]) {
+  for (const name of ["git", "sh", "rm", "mkdir", "mv", "chmod", "grep", "xargs"]) {
     symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
   }
   createRepository(cwd);
@@ -273,8 +273,9 @@ test("attempts are ranked by their evidence, and only the picked one lands, with
   const before = head();
   const options = ["--attempts", "4", "--attach", join(home, "Screen shot.png"), "--check", "! test -f broken.txt"];
   const terminal = inTerminal(...plannedTask({ turns: [script] }), ...options);
+  // The check never reads the image that attempt 2 adds.
   expect(await terminal.answer("v")).toMatch(
-    /short\.txt[^]*Pick attempt 3.*\s+Attempt 3.*passed.*\s+Attempt 2.*passed.*\s+Attempt 1.*tests fail.*\s+Attempt 4.*changed nothing/,
+    /short\.txt[^]*Pick attempt 3.*\s+Attempt 3.*passed.*\s+Attempt 2.*unconfirmed.*\s+Attempt 1.*tests fail.*\s+Attempt 4.*changed nothing/,
   );
   const branches = () => git(cwd, "branch", "--list", "*attempt-*").match(/attempt-\d/g);
   expect(branches()).toHaveLength(4);
@@ -287,7 +288,7 @@ test("attempts are ranked by their evidence, and only the picked one lands, with
 });
 
 test("a follow-up continues the attempt that was shown last, after a note has changed the ranking", async () => {
-  const turns = ["echo 1 > ${PWD##*.}.txt", "echo 2 >> ${PWD##*.}.txt"];
+  const turns = ["echo 1 > ${PWD##*--}.txt", "echo 2 >> ${PWD##*--}.txt"];
   const terminal = inTerminal(...plannedTask({ turns }), "--coder", "planned,planned", "--check", "true");
   expect(await terminal.answer("n")).toContain("Pick attempt 1");
   await terminal.next("Enter to go back");
