@@ -8,7 +8,7 @@
  *   `# press y at each question` all of them. `ID` is the id of the one open approval.
  * - `js` is saved under the name in its first line, and a later `sh` block must run it.
  * - `text` lists lines that the preceding block must print. `…` matches anything.
- * - `json` and `markdown` (a persona or a plan) illustrate a format and must parse.
+ * - `json`, `yaml` (commands) and `markdown` (a persona or a plan) illustrate a format and must parse.
  * - A block after `<!-- not run: REASON -->` is skipped.
  */
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

@@ -9,6 +9,7 @@ import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { identify } from "../../../shared/daemon/process/process-identity.ts";
 import { sigkill, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { commitFiles, createRepository, git, worktreesOf, writeFiles } from "../../support/changes/repository.ts";
+import { longOnly } from "../../support/harness/long-only.ts";
 import { WORKSPACE_CHILD, newWorkspace, shell } from "../support/workspace-fixture.ts";
 import { newJobId, openTestWorkspace } from "../support/workspace.ts";
 
@@ -81,7 +82,7 @@ test("a kill before or after each write of land gives one commit", { timeout: 60
     const killedAt = await expectOneCommit("before", nth);
     if (killedAt === undefined) break;
     writes.push(killedAt);
-    for (const when of killedAt.includes(" merge ") ? ["during", "after"] : ["after"])
+    for (const when of killedAt.includes(" merge ") ? ["during", "after"] : longOnly(["after"]))
       expect(await expectOneCommit(when, nth)).toBeDefined();
   }
   expect(writes.join("\n")).toMatch(/worktree add.*rebase.* merge .*worktree remove.*branch --quiet -D/s);
@@ -89,15 +90,17 @@ test("a kill before or after each write of land gives one commit", { timeout: 60
 
 test(
   "a kill after each write of a rebase, squash and test loses no work and commits no output",
-  { timeout: 600_000 },
+  { timeout: 1_200_000 },
   async () => {
     const step = {
       kind: "diff",
       args: { worktree: "fix", message: "Fix it", rebase: true, squash: true, check: "test" },
     } as const;
     const commands = { test: shell("touch output; test ! -f tests/b || test -f b.txt") };
+    // Each kill repeats the whole step, so CI tries every fifth write.
+    const [stride = 5] = longOnly([1]);
     let nth = 1;
-    for (; ; nth += 1) {
+    for (; ; nth += stride) {
       const { root, repository, create, close } = newWorkspace(commands);
       const path = await create("fix");
       commitFiles(path, { "b.txt": "committed" });
