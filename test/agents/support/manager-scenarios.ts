@@ -52,6 +52,7 @@ export async function expectNothingLeft({ state, url, agents }: ManagedSpace, pr
     "jobs",
     "lock",
     "processes",
+    "reservations",
     "worktrees",
   ]);
   await expect.poll(() => processesUsing(data), { timeout: 30_000 }).toEqual([]);
