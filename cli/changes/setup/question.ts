@@ -15,7 +15,7 @@ import type { Candidate, Candidates } from "./candidates.ts";
 /** `check` is null for no tests. Without `setup`, the manager infers one. */
 export type Commands = { readonly check: string | null; readonly setup: string | undefined };
 
-export type Asker = BudgetOption & {
+export type QuestionSettings = BudgetOption & {
   readonly context: Context;
   readonly candidates: Candidates;
   /** The coder's stored persona, and its name for people. */
@@ -37,24 +37,31 @@ const SHOWN_OUTPUT_LENGTH = 1200;
 const NEVER = new AbortController().signal;
 
 /** Returns why the commands do not work on the last commit, or nothing if they do. */
-export async function verify({ context, persona }: Asker, { check, setup }: Commands): Promise<Doubt | undefined> {
+export async function verify(
+  { context, persona }: QuestionSettings,
+  { check, setup }: Commands,
+): Promise<Doubt | undefined> {
   if (check === null) return { text: "no test command is chosen", output: "", mayKeep: false };
   context.out.note(`Trying the tests on your last commit: ${oneLine(check)}`);
   declareSetup(context.target, setup);
   return checkBase(agentsOf(context.session), { persona, name: declareCheck(context.target, check), label: check });
 }
 
-export async function askUntilVerified(asker: Asker, first: Commands, firstDoubt: Doubt): Promise<Commands> {
+export async function askUntilVerified(
+  settings: QuestionSettings,
+  first: Commands,
+  firstDoubt: Doubt,
+): Promise<Commands> {
   let commands = first;
   let doubt = firstDoubt;
   while (true) {
-    const { out } = asker.context;
+    const { out } = settings.context;
     out.lines("", `How should Cotal test this project? It asks because ${oneLine(doubt.text)}.`, ...outputLines(doubt));
-    const choice = await pick(out, choicesFor(asker, commands, doubt), "Test with: ");
+    const choice = await pick(out, choicesFor(settings, commands, doubt), "Test with: ");
     const next = await choice.choose();
     if (next === undefined) continue;
     commands = next;
-    const nextDoubt = choice.isFinal === true ? undefined : await verify(asker, commands);
+    const nextDoubt = choice.isFinal === true ? undefined : await verify(settings, commands);
     if (nextDoubt === undefined) return commands;
     doubt = nextDoubt;
   }
@@ -92,25 +99,32 @@ function typed(question: string, choose: (command: string) => Commands): Choice 
   return { key: "t", text: "type a command", choose: read };
 }
 
-function choicesFor(asker: Asker, current: Commands, doubt: Doubt): Choice[] {
+function choicesFor(settings: QuestionSettings, current: Commands, doubt: Doubt): Choice[] {
   const withCheck = (check: string | null): Commands => ({ ...current, check });
-  const choices: Choice[] = [...numbered(asker.candidates.checks, withCheck), typed("Test command: ", withCheck)];
+  const choices: Choice[] = [...numbered(settings.candidates.checks, withCheck), typed("Test command: ", withCheck)];
   if (doubt.mayKeep) {
     const text = `keep ${current.check}, for example because the task is to make it pass`;
     choices.unshift({ key: "k", text, isFinal: true, choose: () => current });
   }
-  if (asker.mayChooseSetup) {
+  if (settings.mayChooseSetup) {
     const text = `change how dependencies are installed (now: ${current.setup ?? "inferred"})`;
-    choices.push({ key: "s", text, choose: () => chooseSetup(asker, current) });
+    choices.push({ key: "s", text, choose: () => chooseSetup(settings, current) });
   }
   choices.push(
-    { key: "a", text: `have ${asker.coderName} work it out`, choose: () => chooseWithAgent(asker, current, doubt) },
+    {
+      key: "a",
+      text: `have ${settings.coderName} work it out`,
+      choose: () => chooseWithAgent(settings, current, doubt),
+    },
     { key: "n", text: "no tests", isFinal: true, choose: () => withCheck(null) },
   );
   return choices;
 }
 
-async function chooseSetup({ context, candidates }: Asker, current: Commands): Promise<Commands | undefined> {
+async function chooseSetup(
+  { context, candidates }: QuestionSettings,
+  current: Commands,
+): Promise<Commands | undefined> {
   const withSetup = (setup: string | undefined): Commands => ({ ...current, setup });
   const choices = [
     ...numbered(candidates.setups, withSetup),
@@ -121,8 +135,12 @@ async function chooseSetup({ context, candidates }: Asker, current: Commands): P
 }
 
 /** The commands run with the user's rights and without approvals, so the user sees them first. */
-async function chooseWithAgent(asker: Asker, current: Commands, doubt: Doubt): Promise<Commands | undefined> {
-  const { context, persona, candidates, budget, coderName, mayChooseSetup } = asker;
+async function chooseWithAgent(
+  settings: QuestionSettings,
+  current: Commands,
+  doubt: Doubt,
+): Promise<Commands | undefined> {
+  const { context, persona, candidates, budget, coderName, mayChooseSetup } = settings;
   const problem = `${doubt.text}\n${doubt.output}`.trim();
   // A setup that fails would keep the agent from getting a worktree.
   declareSetup(context.target, undefined);

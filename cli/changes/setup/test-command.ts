@@ -23,7 +23,7 @@ import type { Context } from "../task/task.ts";
 import { type PackageAnswer, declareCheck, declareSetup, readAnswers, saveAnswer } from "./answers.ts";
 import type { Doubt } from "./base-check.ts";
 import { type Candidates, findCandidates } from "./candidates.ts";
-import { type Asker, type Commands, askUntilVerified, verify } from "./question.ts";
+import { type QuestionSettings, type Commands, askUntilVerified, verify } from "./question.ts";
 import { addCommands } from "./team-file.ts";
 
 /** `name` is what a workflow passes to the manager. `label` is for people. */
@@ -123,9 +123,9 @@ async function findCommands(
   // Nobody pays for the scripted agent, so its demonstration starts at once.
   if (!isInteractive || (coder.isScripted && !reconfigure)) return { ...usual, isForPackage };
 
-  const asker = { context, candidates, persona: coder.persona, coderName: coder.program, mayChooseSetup, budget };
+  const settings = { context, candidates, persona: coder.persona, coderName: coder.program, mayChooseSetup, budget };
   try {
-    return { ...(await settleCommands(asker, project, usual, reconfigure)), isForPackage };
+    return { ...(await settleCommands(settings, project, usual, reconfigure)), isForPackage };
   } catch (thrown) {
     declareSetup(context.target, setup);
     throw thrown;
@@ -137,17 +137,22 @@ function stillHolds(earlier: PackageAnswer, { usualCheck }: Candidates): boolean
   return (earlier.isChosen && earlier.check !== null) || earlier.usualCheck === usualCheck;
 }
 
-async function settleCommands(asker: Asker, project: string, usual: Commands, reconfigure: boolean): Promise<Commands> {
-  const { context, candidates } = asker;
+async function settleCommands(
+  settings: QuestionSettings,
+  project: string,
+  usual: Commands,
+  reconfigure: boolean,
+): Promise<Commands> {
+  const { context, candidates } = settings;
   const path = candidates.packagePath;
-  const doubt = doubtBeforeTrying(candidates, reconfigure) ?? (await verify(asker, usual));
-  const commands = doubt === undefined ? usual : await askUntilVerified(asker, usual, doubt);
+  const doubt = doubtBeforeTrying(candidates, reconfigure) ?? (await verify(settings, usual));
+  const commands = doubt === undefined ? usual : await askUntilVerified(settings, usual, doubt);
   const answer = { path, check: commands.check, isChosen: doubt !== undefined, usualCheck: candidates.usualCheck };
   saveAnswer(context.target, path, answer, commands.setup);
   if (doubt === undefined) return commands;
   context.out.lines("Cotal will remember this. To choose again, add --reconfigure.");
   // The command `test` of `cotal.yaml` is for the whole project.
-  if (path === "") await offerToWrite(context, join(project, TEAM_FILE), commands, asker.mayChooseSetup);
+  if (path === "") await offerToWrite(context, join(project, TEAM_FILE), commands, settings.mayChooseSetup);
   return commands;
 }
 
