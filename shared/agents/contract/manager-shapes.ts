@@ -102,6 +102,8 @@ export const AgentInfo = z.object({
   personaVersion: z.string(),
   /** The persona that it continues with, because a quota ended. `agent` and `model` are then that persona's. */
   fallback: unlisted(z.string()),
+  /** Present while it waits because its provider's usage limit is reached. `resetsAt` is absent if that is unknown. */
+  usageLimit: unlisted(z.object({ resetsAt: count.optional() })),
   /** The preset, such as `gemini`. */
   agent: z.string(),
   role: z.string().optional(),
