@@ -1,5 +1,6 @@
 /** Reads the input of a plan's run, which `cotal do --plan` writes. */
 import type { Check } from "../lib/worktrees.ts";
+import { TASK_SOURCE } from "./task-source.ts";
 
 export type Input = {
   readonly goal: string;
@@ -24,21 +25,20 @@ export type Input = {
 type Given = Partial<Pick<Input, "planner" | "jobs" | "pr" | "commitPrefix">> & {
   task?: unknown;
   tasks?: readonly unknown[] | null;
-  taskSource?: unknown;
   taskInput?: Partial<Pick<Input, "coder" | "check">>;
   approve?: "each" | "end";
 };
 
 export function readInput(): Input {
   const given = (cotal.input ?? {}) as Given;
-  const { task: goal, taskSource, taskInput = {}, pr = false } = given;
-  assert(typeof goal === "string" && typeof taskSource === "string", "start this workflow with cotal do --plan");
+  const { task: goal, taskInput = {}, pr = false } = given;
+  assert(typeof goal === "string" && TASK_SOURCE !== null, "start this workflow with cotal do --plan");
   const { coder = "coder", check = "test" } = taskInput;
   return {
     goal,
     givenTasks: given.tasks ?? null,
     planner: given.planner ?? "planner",
-    taskSource,
+    taskSource: TASK_SOURCE,
     taskInput,
     coder,
     check,

@@ -1,8 +1,6 @@
 /** Prepares the run of a plan, for `cotal do --plan` and the console. */
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
-import { shippedFile } from "../../../shared/core/shipped-files.ts";
-import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { PLAN_WORKFLOW, type PlanTask } from "../../../shared/changes/contract/plan.ts";
 import { isLocal } from "../../agents/team-personas.ts";
@@ -10,6 +8,7 @@ import { checkAgents, installAgent } from "../task/agents.ts";
 import type { Chosen } from "../task/earlier.ts";
 import { prepareTask } from "../task/prepare.ts";
 import type { Context, TaskOptions } from "../task/task.ts";
+import { planSource } from "./program.ts";
 
 export const DEFAULT_JOBS = 3;
 /** The workflow's own limit is lower. This one keeps the request small enough to reach it. */
@@ -53,16 +52,16 @@ export async function preparePlan(
   const planner = await installAgent(place, "planner", options.planner ?? chosen.reviewer);
   await checkAgents(place, { planner: planner.persona }, out);
   const commitPrefix = taskInput["coderName"] === "scripted" ? "[scripted] " : "";
-  const input = { task, tasks, planner: planner.persona, jobs, approve, pr, commitPrefix, taskInput, taskSource };
+  const input = { task, tasks, planner: planner.persona, jobs, approve, pr, commitPrefix, taskInput };
   if (Buffer.byteLength(JSON.stringify(input)) > LIMITS.valueBytes) {
     throw badRequest(
-      `the plan and the workflow of its tasks together have more than ${LIMITS.valueBytes / 1024} KiB`,
+      `the plan and its goal together have more than ${LIMITS.valueBytes / 1024} KiB`,
       "split the plan, or put details in a committed file",
     );
   }
   return {
     ...prepared,
-    args: { source: readWorkflow(shippedFile("workflows/do-plan.ts")).source, name: PLAN_WORKFLOW, input, budget },
+    args: { source: planSource(taskSource), name: PLAN_WORKFLOW, input, budget },
     plan: [
       ...(tasks === null ? [["planner", planner.label]] : []),
       ...prepared.plan,

@@ -1,12 +1,12 @@
 /** The scheduling of do-plan.ts on a virtual clock. */
 import { expect, test } from "vitest";
+import { planSource } from "../../../../cli/changes/plan/program.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
 import { LIMITS, compile } from "../../../../shared/workflows/language/index.ts";
 import { dryRun } from "../../../../shared/workflows/language/simulation/dry-run.ts";
 import { releasedDo } from "../../support/released-workflows.ts";
 
 const BUILT_IN_TASK = readWorkflow("workflows/templates/do.js").source;
-const program = compile(readWorkflow("workflows/do-plan.ts").source, "do-plan.js");
 /** A task's text is its duration in seconds, and then what it does. */
 const TASK = `const { task, partOfPlan: { id } } = cotal.input;
   if (task.includes("asks")) await cotal.signal("events", { id, state: "needs-you" }, { name: "s", to: "parent" });
@@ -15,9 +15,12 @@ const TASK = `const { task, partOfPlan: { id } } = cotal.input;
 const task = (id: string, text = "1", ...after: string[]) => ({ id, text, check: "", after });
 const many = (count: number, text = "1") => Array.from({ length: count }, (_, n) => task(`t${n}`, text));
 
-async function simulate(tasks: unknown, input = {}, script = {}) {
+const PROGRAM = compile(planSource(TASK), "do-plan.js");
+
+async function simulate(tasks: unknown, { taskSource = "", ...input }: Record<string, any> = {}, script = {}) {
+  const program = taskSource === "" ? PROGRAM : compile(planSource(taskSource), "do-plan.js");
   const options = {
-    input: { task: "Goal", tasks, taskSource: TASK, ...input },
+    input: { task: "Goal", tasks, ...input },
     script: new Map(Object.entries(script)),
   };
   const { result, steps } = await dryRun(program, { ...options, defaults: true });
@@ -97,7 +100,12 @@ test("the largest plan stays within a run's limits", { timeout: 120_000 }, async
   );
   const padding = "x".repeat(JSON.stringify(BUILT_IN_TASK).length);
   const input = { jobs: 16, taskSource: `${taskSource}//${padding}` };
-  expect(150_000 + JSON.stringify(input).length).toBeLessThan(LIMITS.valueBytes);
   const { state, error } = await simulate(tasks, input);
   expect([state, error]).toEqual(["completed", undefined]);
+});
+
+test("a task's program may hold any line separator, and one that is too large for a plan is refused", async () => {
+  const taskSource = `${TASK}\r\n// "\u2028" \n//# imported`;
+  expect(await simulate([task("a")], { taskSource })).toMatchObject({ state: "completed", starts: "a@0" });
+  expect(() => planSource(`//${"x".repeat(LIMITS.sourceBytes - 10_000)}`)).toThrow("more than 256 KiB");
 });
