@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { LongestFirst } from "./scripts/test/sequencer.ts";
 import { LONG_TAG, projects } from "./scripts/test/suites.ts";
+import { WAIT_LIMIT_MS } from "./test/support/until.ts";
 
 // Workers and the hundreds of processes that they start share one cache of compiled code.
 process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules", ".cache", "cotal");
@@ -17,9 +18,9 @@ export default defineConfig({
     globalSetup: ["test/support/harness/global-setup.ts"],
     setupFiles: ["test/support/harness/setup.ts"],
     // Timeouts only stop a test that hangs. They are generous so that a busy machine does not reach them.
-    testTimeout: 90_000,
-    hookTimeout: 120_000,
+    testTimeout: 240_000,
+    hookTimeout: 240_000,
     teardownTimeout: 60_000,
-    expect: { poll: { timeout: 20_000 } },
+    expect: { poll: { timeout: WAIT_LIMIT_MS } },
   },
 });

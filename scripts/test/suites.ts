@@ -50,7 +50,7 @@ const files = (include: string, ...exclude: string[]) => ({
 });
 // Without isolation, a worker imports the source once instead of once per file.
 const quick = { ...group(1, WORKERS), isolate: false, execArgv: ["--min-semi-space-size=32"] };
-const slow = { ...group(2, Math.min(2 * availableParallelism() + 1, 11)), testTimeout: 240_000 };
+const slow = { ...group(2, Math.min(2 * availableParallelism() + 1, 11)), testTimeout: 360_000 };
 
 const PROJECTS = {
   integration: { ...quick, env: shortTimings, ...files("test/**/*.test.ts", "**/unit/**", SLOW, LONG) },

@@ -25,7 +25,7 @@ function startExample() {
   let output = "";
   child.all.on("data", (bytes: Buffer) => (output += bytes.toString()));
   return {
-    prints: (text: string) => until(`it prints ${text}`, () => output.includes(text) || output, 60_000),
+    prints: (text: string) => until(`it prints ${text}`, () => output.includes(text) || output),
     kill: async () => void (child.kill("SIGKILL") && (await child)),
   };
 }
@@ -50,7 +50,7 @@ beforeAll(async () => {
   await space.json("actor", "grant", "deployer", "--capability", `serve,${ENDPOINT}`);
   example = startExample();
   await example.prints("built");
-}, 120_000);
+});
 afterAll(async () => {
   await example.kill();
   await space.stop();
@@ -65,7 +65,7 @@ test("the example finishes its goal after SIGKILL", async () => {
   expect((await space.run("goal", "show", "v12", ...AS)).out).toMatch(
     /deploy: succeeded \(.*attempt \d\)\n"released 1.2"/,
   );
-}, 90_000);
+});
 
 test("submit prints progress as it happens, and only the result on standard output", async () => {
   const following = space.start(...submit("live"));
@@ -78,12 +78,12 @@ test("submit prints progress as it happens, and only the result on standard outp
     "progress",
     "goal",
   ]);
-}, 60_000);
+});
 
 test.for([
   ["cancelled", "cancel"],
   ["permission-denied", "resume", "--deny"],
-])("a goal that ends with %s makes its follower exit with 1", { timeout: 60_000 }, async ([id = "", ...command]) => {
+])("a goal that ends with %s makes its follower exit with 1", async ([id = "", ...command]) => {
   expect((await space.run(...submit(id), "--detach")).out).toBe(`${id}\n`);
   await waitsAtCheckpoint(id);
   expect(await space.json("goal", "list", "--open", ...AS)).toMatchObject([{ id, state: "waiting" }]);
@@ -99,7 +99,7 @@ test("mistakes are explained", async () => {
   expect((await space.run("goal", "show", "a.b")).code).toBe(2);
   expect((await space.run("call", ENDPOINT, "deploy", ...AS)).err).toContain("use cotal submit");
   expect((await space.run(...submit("v12"))).err).toContain("already used for a different request");
-}, 60_000);
+});
 
 test("cotal_invoke returns a waiting goal, and resumes it", async () => {
   await space.json("actor", "grant", "model", "--capability", ENDPOINT);
@@ -110,7 +110,7 @@ test("cotal_invoke returns a waiting goal, and resumes it", async () => {
   expect(await rows("invoke", { endpoint: ENDPOINT, command: "resume", goal: waiting?.["goal"] })).toEqual([
     { result: "released 3" },
   ]);
-}, 90_000);
+});
 
 test("after a restore, results and anchors are readable, open goals are uncertain and ids still deduplicate", async () => {
   const folder = mkdtempSync(join(tmpdir(), "cotal-goals-"));
@@ -134,4 +134,4 @@ test("after a restore, results and anchors are readable, open goals are uncertai
   await assign();
   example = startExample();
   await example.prints("released 1.2");
-}, 180_000);
+});

@@ -10,7 +10,7 @@ import { until } from "../support/until.ts";
 let space: TestSpace;
 beforeAll(async () => {
   space = await startSpace();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 test("goals that run or are submitted while the broker is killed all finish", async () => {
@@ -34,7 +34,7 @@ test("goals that run or are submitted while the broker is killed all finish", as
   await space.broker.restart();
   expect(await Promise.all([...early, ...late])).toEqual(texts.map((text) => ({ text })));
   await expectSettled(await space.store(), endpoint);
-}, 120_000);
+});
 
 test("W134.07 W134.10 a crash before or after any write leaves one decision and one result", async () => {
   await space.provisioner.kill("SIGTERM");
@@ -44,4 +44,4 @@ test("W134.07 W134.10 a crash before or after any write leaves one decision and 
     const stop = await runJournal(space, { ...point, kill });
     return { crashed: promise.then(stop) };
   });
-}, 240_000);
+});

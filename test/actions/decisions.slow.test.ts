@@ -55,7 +55,7 @@ beforeAll(async () => {
   jobs = await jobsEndpoint(space, "jobs");
   await jobs.host(job);
   alice = await jobs.caller("alice");
-}, 60_000);
+});
 afterAll(async () => {
   await jobs.close();
   await space.stop();
@@ -168,7 +168,7 @@ test("PD.11 an accepted command whose target is gone is recorded as cancelled, a
   const accepted = encodeJson({ ...(await decisionOf("template")), id: "orphan", target });
   await createWriter({ nc: store }).create(names.epf, decisionSubject("main", ref("orphan")), accepted);
   await expect
-    .poll(() => readEffect({ store, space: "main" }, ref("orphan")), { timeout: 25_000 })
+    .poll(() => readEffect({ store, space: "main" }, ref("orphan")))
     .toMatchObject({ outcome: "cancelled", cancelled: { target: target.lifecycleUid } });
   expect(runs).not.toContain("orphan");
   expect(await readEffect({ store, space: "main" }, ref("template"))).toMatchObject({ outcome: "ran" });

@@ -30,7 +30,7 @@ beforeAll(async () => {
   jobs = await jobsEndpoint(space, "jobs");
   await jobs.host((args, goal) => (behaviours.get(goal.goalId) ?? echo)(args, goal));
   alice = await jobs.caller("alice");
-}, 60_000);
+});
 afterAll(async () => {
   await jobs.close();
   await space.stop();
@@ -203,7 +203,7 @@ describe.concurrent("a checkpoint", () => {
     await host(job);
     await patient.result();
     expect(started).toEqual(["before", "patient"]);
-  }, 60_000);
+  });
 
   test("W136A.07 goals are submitted, answered and cancelled while no instance runs", async ({
     expect,

@@ -454,7 +454,7 @@ test("PB.04 a launch is settled once its spawn has a result", async () => {
       parseJson(data),
     );
   await expect.poll(launches, POLL).toContainEqual(expect.objectContaining({ phase: "settled" }));
-}, 90_000);
+});
 
 test("W61.05 W61.06 W61.08 W61.11 a manager answers probes only while connected, as a new instance each time", async () => {
   const probe = async () => (await space.session.liveness(ProbedService.Manager)).instance;
@@ -480,4 +480,4 @@ test("W61.05 W61.06 W61.08 W61.11 a manager answers probes only while connected,
   link.resume();
   await untilInstances(3);
   await second.kill("SIGTERM");
-}, 180_000);
+});

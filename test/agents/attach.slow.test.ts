@@ -29,7 +29,7 @@ beforeAll(async () => {
   space = await startManagedSpace();
   space.writePersona("shell", "agent: terminal", "command: [/bin/sh]");
   await Promise.all(["shell", "helper"].map((persona) => space.agents.spawn({ persona })));
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 function emulator() {
@@ -207,4 +207,4 @@ test("W136H.12 viewers continue after their manager is killed, and are told why 
   await space.agents.despawn("helper");
   expect(await shell.ended).toEqual({ type: "end", reason: "process-exit" });
   expect(await helper.ended).toEqual({ type: "end", reason: "target-despawn" });
-}, 120_000);
+});

@@ -1,7 +1,7 @@
 /** Agents survive the loss of their program, runner or manager, and a shutdown. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Agents, agentFailure } from "../../shared/agents/client/index.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { matching, processesUsing } from "../support/programs/cli.ts";
@@ -14,7 +14,6 @@ import {
 } from "./support/manager-scenarios.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 
-vi.setConfig({ testTimeout: 180_000 });
 const POLL = { timeout: 60_000, interval: 200 };
 
 let space: ManagedSpace;

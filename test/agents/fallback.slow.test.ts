@@ -1,12 +1,11 @@
 /** What a manager does when an agent's quota ends or it stalls. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Agents } from "../../shared/agents/client/index.ts";
 import { type ManagedSpace, collect, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { killManager } from "./support/manager-scenarios.ts";
 
-vi.setConfig({ testTimeout: 180_000 });
 const POLL = { timeout: 60_000, interval: 100 };
 
 let space: ManagedSpace;

@@ -117,9 +117,9 @@ beforeAll(async () => {
   };
   agents = agentsOf(session);
   resident = await agents.spawn({ persona: "coder", name: "resident", on: "laptop" });
-}, 180_000);
+});
 
-afterAll(() => cleanup.disposeAsync(), 120_000);
+afterAll(() => cleanup.disposeAsync());
 
 test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and resolves no path", async () => {
   expect(await space.agents.managers()).toMatchObject({
@@ -171,7 +171,7 @@ test("W9.26 every persona path gets the same refusal, wherever the spawn is subm
     await stock.submit("manager", "spawn", args, { id, goalId: id });
     const last_by_subj = `cotal.main.epf.manager.dec.${stock.caller}.${id}`;
     await expect
-      .poll(async () => (await stock.jsm.streams.getMessage("EPF_main", { last_by_subj }))?.json(), { timeout: 30_000 })
+      .poll(async () => (await stock.jsm.streams.getMessage("EPF_main", { last_by_subj }))?.json())
       .toMatchObject({ decision: "rejected", error: { code: refusal.code, detail: message } });
   }
 });

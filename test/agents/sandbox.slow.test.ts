@@ -14,7 +14,7 @@ import { type Server, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { socketPath } from "../../services/manager/runner/files.ts";
 import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { cli } from "../support/programs/cli.ts";
@@ -22,8 +22,6 @@ import { localSpaceAt } from "../support/spaces/local-space.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { createRepository, git, worktreesOf, writeFiles } from "../support/changes/repository.ts";
 import { TESTS_SANDBOX } from "./support/sandbox.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const PATIENCE = { timeout: 60_000 };
 const PROBE = join(import.meta.dirname, "support/sandbox-probe.mjs");

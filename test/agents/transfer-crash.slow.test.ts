@@ -2,7 +2,7 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Objm } from "@nats-io/obj";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { openBucket } from "../../services/manager/transfers/bucket.ts";
 import { removeIdleUploads } from "../../services/manager/transfers/command.ts";
@@ -19,8 +19,6 @@ import { CHUNK_BYTES, ReceiveAnswer, TRANSFER_CLUSTER } from "../../shared/agent
 import { type ManagedSpace, collect, startManagedSpace } from "../support/spaces/managed-space.ts";
 import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
 import { until } from "../support/until.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 });
 
 const START = { offset: 0, chunks: 0, seq: 0 };
 const crashPoints = (writes: number): WriteCrashPoint[] =>
@@ -91,7 +89,7 @@ test("cotal spawn --resume continues an agent's log and conversation on another 
     readFileSync(join(space.workspace, "prompts.log"), "utf8")
       .split("\n")
       .filter((line) => line.includes("session/prompt"));
-  await expect.poll(() => prompts().map((line) => line.includes("quince")), { timeout: 30_000 }).toEqual([true, false]);
+  await expect.poll(() => prompts().map((line) => line.includes("quince"))).toEqual([true, false]);
   await expect(space.agents.spawn({ persona: "helper", resume: "0".repeat(64) })).rejects.toThrow(
     "not have the transcript",
   );

@@ -124,7 +124,7 @@ beforeAll(async () => {
   broker = await startBroker({
     configFile: async (port) => String((await trust("init", "--host", "127.0.0.1", "--port", String(port)))["config"]),
   });
-}, 240_000);
+});
 afterAll(async () => {
   await broker?.stop();
   rmSync(folder, { recursive: true, force: true });
@@ -160,7 +160,7 @@ describe("A.07 restore crashes", () => {
     }
     // Every run past that step recreated the queue.
     expect(created.size).toBe(4);
-  }, 120_000);
+  });
 
   test("W81.21 W81.13 a restore is rejected while the store has connections", async () => {
     await begin();
@@ -170,7 +170,7 @@ describe("A.07 restore crashes", () => {
       message: "the store of this space has other connections (1)",
     });
     await looking.close();
-  }, 30_000);
+  });
 
   test("a verified restore is handed to the daemons without refilling", async () => {
     await fill();
@@ -183,7 +183,7 @@ describe("A.07 restore crashes", () => {
     expect(published).toMatchObject({ kind: "space-trust" });
     expect(await begin()).toMatchObject({ kind: "error", code: "already-exists" });
     await looking.close();
-  }, 60_000);
+  });
 
   test("the restore credential is rejected afterwards", async () => {
     const file = join(state, "spaces", "main", "operator", "restore.creds");

@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { type InboxItem, connect } from "../../shared/sdk/index.ts";
@@ -23,8 +23,6 @@ import { backstopOf, copiesOf, markerOf, rowsOf } from "../support/messaging/sto
 import { until } from "../support/until.ts";
 import type { Minted } from "../support/spaces/clients.ts";
 import { type LocalSpace, localSpaceAt } from "../support/spaces/local-space.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 240_000 });
 
 const ALL = { subscribe: [">"], publish: [">"] };
 const folder = mkdtempSync(join(tmpdir(), "cotal-backup-"));

@@ -1,5 +1,5 @@
 /** The web console in Chromium, against a real space. The cases share one space and run in this order. */
-import { describe, vi } from "vitest";
+import { describe } from "vitest";
 import { accessCases } from "./cases/access.ts";
 import { agentCases } from "./cases/agents.ts";
 import { conversationCases } from "./cases/conversations.ts";
@@ -12,7 +12,6 @@ import { runCases } from "./cases/runs.ts";
 import { shareSpace } from "./cases/shared.ts";
 import { streamCases } from "./cases/stream.ts";
 
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 });
 shareSpace();
 
 describe("first page", () => {

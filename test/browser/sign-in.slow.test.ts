@@ -62,4 +62,4 @@ test("a person signs in at the identity provider, has an expired token renewed, 
   await click(page, "Sign out");
   await expectText(page, "h1", "Sign in to Cotal");
   expect(await status()).toBe(401);
-}, 180_000);
+});

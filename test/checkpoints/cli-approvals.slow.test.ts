@@ -1,14 +1,12 @@
 /** `cotal approvals`, `approve`, `deny` and `watch` in a space with sign-in, and what a restore keeps of their data. */
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { approvalId, connect } from "../../shared/sdk/index.ts";
 import type { CheckpointRequest, Host } from "../../shared/sdk/endpoint/index.ts";
 import { cli } from "../support/programs/cli.ts";
 import { DEPLOY, deployed, hostDeploy, release } from "../support/endpoints/deploy-endpoint.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let space: LocalSpace;
 let host: Host;

@@ -34,7 +34,7 @@ beforeAll(async () => {
   alice = await sessions.minted({ actor: "alice", capabilities: ["approve"] });
   agent = await sessions.minted({ actor: "agent" });
   stranger = await sessions.minted({ owner: "other", actor: "eve", capabilities: ["approve", "serve"] });
-}, 60_000);
+});
 afterAll(async () => {
   await host.drain();
   await space.stop();
@@ -143,7 +143,7 @@ test("a wait survives a provisioner restart, and aborting another wait does not 
   await space.provisioner.restart();
   await approvalsOf(alice).approve(approvalId(asked));
   expect((await kept).state).toBe("resumed");
-}, 60_000);
+});
 
 test("a damaged checkpoint does not hide other approvals", async () => {
   for (const token of ["damaged", "intact"]) await checkpoints.create({ token, deadline, approval: question() });

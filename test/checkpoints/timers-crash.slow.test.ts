@@ -15,4 +15,4 @@ test("W136A.10 timers settle once each with two provisioners and a broker crash"
     brokers: [space.broker],
     store: space.store,
   });
-}, 120_000);
+});

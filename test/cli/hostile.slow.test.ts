@@ -35,7 +35,7 @@ test("deprovision with the operator's credential alone is refused before anythin
   const key = kvKey(records, ledgerKey.head(agent.view.principal));
   const head = await leaderLast(await space.store(), bucketStream(records), key);
   expect(JSON.parse(new TextDecoder().decode(head?.data))).toMatchObject({ state: "active" });
-}, 60_000);
+});
 
 test("a member's id with control characters reaches the terminal as an escape", async () => {
   const space = await startSpace({ auth: "open" });
@@ -47,4 +47,4 @@ test("a member's id with control characters reaches the terminal as an escape", 
   const { code, out } = await cotal(space, folder(), "who", "--as", "reader");
   expect(code).toBe(0);
   expect(out).not.toContain("\u001b");
-}, 60_000);
+});

@@ -204,7 +204,7 @@ test("W12.01 duty 13: joins durably, or reports a live join when the backstop is
   expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "shortfall", subject: "team.durable" }));
   space.delivery.restart();
   await space.delivery.ready();
-}, 60_000);
+});
 
 test("W12.01 duty 14: the current read list limits history", async () => {
   await alice.send("team.backend", "readable");

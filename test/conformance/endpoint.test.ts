@@ -67,7 +67,7 @@ beforeAll(async () => {
   digests = Object.fromEntries(
     descriptor.commands.map(({ name, inputDigest, outputDigest }) => [name, { inputDigest, outputDigest }]),
   );
-}, 60_000);
+});
 beforeEach(async () => {
   // A caller can get its reply before the copy of its request arrives here.
   await root.flush();

@@ -185,94 +185,90 @@ describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
   }, 600_000);
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  test.each(["open", "static", "user"] as const)(
-    "W12.04: interoperates with the SDK: auth %s",
-    { timeout: 240_000 },
-    async (mode) => {
-      const space = await createLocalSpace();
-      onTestFinished(() => space.stop());
-      const withAgents = ["--personas", folder, withDaemons("manager", "workflow")];
-      await space.up(["--auth", mode, ...(mode === "user" ? withAgents : [])], { COTAL_MANAGER_WORKSPACE: folder });
-      // `cotal up` returns only when `describe` works.
-      expect(await space.call("describe", undefined, { endpoint: "delivery" })).toMatchObject({ endpoint: "delivery" });
-      await space.audit();
+  test.each(["open", "static", "user"] as const)("W12.04: interoperates with the SDK: auth %s", async (mode) => {
+    const space = await createLocalSpace();
+    onTestFinished(() => space.stop());
+    const withAgents = ["--personas", folder, withDaemons("manager", "workflow")];
+    await space.up(["--auth", mode, ...(mode === "user" ? withAgents : [])], { COTAL_MANAGER_WORKSPACE: folder });
+    // `cotal up` returns only when `describe` works.
+    expect(await space.call("describe", undefined, { endpoint: "delivery" })).toMatchObject({ endpoint: "delivery" });
+    await space.audit();
 
-      // Steps 1 to 3: connect, write presence and join.
-      const bobLogin = await provision(space, mode, "bob", "reviewer");
-      const alice = await startSdk(space, await provision(space, mode, "alice", "planner"));
-      const bob = await startGo(program, space, bobLogin);
-      await alice.session.join(CHANNEL);
-      const delivery = mode === "open" ? { delivery: "live", shortfall: NO_COPIES } : { delivery: "durable" };
-      expect(await bob.run(`join ${CHANNEL}`, "joined")).toEqual({ event: "joined", channel: CHANNEL, ...delivery });
-      await until("each sees the other online", async () => {
-        const peers = (await bob.run("who", "roster"))["peers"] as Record<string, string>;
-        const roster = await alice.session.roster();
-        return peers[alice.id] === "idle" && roster.some(({ id, status }) => id === bob.id && status === "idle");
-      });
+    // Steps 1 to 3: connect, write presence and join.
+    const bobLogin = await provision(space, mode, "bob", "reviewer");
+    const alice = await startSdk(space, await provision(space, mode, "alice", "planner"));
+    const bob = await startGo(program, space, bobLogin);
+    await alice.session.join(CHANNEL);
+    const delivery = mode === "open" ? { delivery: "live", shortfall: NO_COPIES } : { delivery: "durable" };
+    expect(await bob.run(`join ${CHANNEL}`, "joined")).toEqual({ event: "joined", channel: CHANNEL, ...delivery });
+    await until("each sees the other online", async () => {
+      const peers = (await bob.run("who", "roster"))["peers"] as Record<string, string>;
+      const roster = await alice.session.roster();
+      return peers[alice.id] === "idle" && roster.some(({ id, status }) => id === bob.id && status === "idle");
+    });
 
-      // Steps 4 to 6, in both directions.
-      await alice.session.send(CHANNEL, "post from the SDK");
-      await alice.session.dm(bob.id, "dm from the SDK");
-      const asked = await alice.session.ask("reviewer", "request from the SDK");
-      const fromAlice = { from: alice.id, historical: false };
-      expect(await bob.next({ text: "post from the SDK" })).toMatchObject({
-        ...fromAlice,
-        kind: "channel",
-        target: CHANNEL,
-      });
-      expect(await bob.next({ text: "dm from the SDK" })).toMatchObject({ ...fromAlice, kind: "dm" });
-      expect(await bob.next({ text: "request from the SDK" })).toMatchObject({ ...fromAlice, kind: "anycast" });
-      const status = mode === "open" ? undefined : await alice.session.asked.status(asked);
-      expect(status?.state === "taken" && status.taker.id).toBe(mode !== "open" && bob.id);
-      await bob.run(`post ${CHANNEL} post from Go`, "sent");
-      await bob.run(`dm ${alice.id} dm from Go`, "sent");
-      await bob.run("anycast planner request from Go", "sent");
-      const fromBob = { from: { id: bob.id }, historical: false };
-      expect(await alice.next("post from Go")).toMatchObject({ ...fromBob, kind: "chat", channel: CHANNEL });
-      expect(await alice.next("dm from Go")).toMatchObject({ ...fromBob, kind: "dm" });
-      expect(await alice.next("request from Go")).toMatchObject({ ...fromBob, kind: "ask" });
+    // Steps 4 to 6, in both directions.
+    await alice.session.send(CHANNEL, "post from the SDK");
+    await alice.session.dm(bob.id, "dm from the SDK");
+    const asked = await alice.session.ask("reviewer", "request from the SDK");
+    const fromAlice = { from: alice.id, historical: false };
+    expect(await bob.next({ text: "post from the SDK" })).toMatchObject({
+      ...fromAlice,
+      kind: "channel",
+      target: CHANNEL,
+    });
+    expect(await bob.next({ text: "dm from the SDK" })).toMatchObject({ ...fromAlice, kind: "dm" });
+    expect(await bob.next({ text: "request from the SDK" })).toMatchObject({ ...fromAlice, kind: "anycast" });
+    const status = mode === "open" ? undefined : await alice.session.asked.status(asked);
+    expect(status?.state === "taken" && status.taker.id).toBe(mode !== "open" && bob.id);
+    await bob.run(`post ${CHANNEL} post from Go`, "sent");
+    await bob.run(`dm ${alice.id} dm from Go`, "sent");
+    await bob.run("anycast planner request from Go", "sent");
+    const fromBob = { from: { id: bob.id }, historical: false };
+    expect(await alice.next("post from Go")).toMatchObject({ ...fromBob, kind: "chat", channel: CHANNEL });
+    expect(await alice.next("dm from Go")).toMatchObject({ ...fromBob, kind: "dm" });
+    expect(await alice.next("request from Go")).toMatchObject({ ...fromBob, kind: "ask" });
 
-      // Step 6: with a reviewer of each kind, each request reaches exactly one.
-      const carol = await startSdk(space, await provision(space, mode, "carol", "reviewer"));
-      const requests = [asked.id];
-      for (const n of [1, 2, 3, 4]) requests.push((await alice.session.ask("reviewer", `request ${n}`)).id);
-      const store = await space.store();
-      await until("every request is acknowledged", async () => {
-        const info = await store.request("$JS.API.STREAM.INFO.TASK_main", "", { timeout: 20_000 });
-        return info.json<{ state: { messages: number } }>().state.messages === 0;
-      });
+    // Step 6: with a reviewer of each kind, each request reaches exactly one.
+    const carol = await startSdk(space, await provision(space, mode, "carol", "reviewer"));
+    const requests = [asked.id];
+    for (const n of [1, 2, 3, 4]) requests.push((await alice.session.ask("reviewer", `request ${n}`)).id);
+    const store = await space.store();
+    await until("every request is acknowledged", async () => {
+      const info = await store.request("$JS.API.STREAM.INFO.TASK_main", "", { timeout: 20_000 });
+      return info.json<{ state: { messages: number } }>().state.messages === 0;
+    });
 
-      // Step 7: a late joiner of each kind gets history, and then live posts.
-      const dave = await startGo(program, space, await provision(space, mode, "dave"));
-      expect(await dave.run(`join ${CHANNEL}`, "joined")).not.toHaveProperty("historyError");
-      await carol.session.join(CHANNEL);
-      expect(await carol.next("post from Go")).toMatchObject({ from: { id: bob.id }, historical: true });
-      await alice.session.send(CHANNEL, "after the join");
-      await Promise.all([dave, bob].map((client) => client.next({ text: "after the join" })));
-      expect([await dave.stop(), await bob.stop()]).toEqual([0, 0]);
-      expect(dave.messages("channel")).toMatchObject([
-        { text: "post from the SDK", historical: true },
-        { text: "post from Go", historical: true },
-        { text: "after the join", historical: false },
-      ]);
-      expect(bob.messages("channel").filter(({ from }) => from === alice.id)).toHaveLength(2);
-      const taken = [...bob.messages("anycast"), ...carol.items.filter(({ kind }) => kind === "ask")];
-      expect(taken.map(({ id }) => String(id)).toSorted()).toEqual(requests.toSorted());
-      await expectEndpoints(program, space, mode);
-      if (mode === "user") await expectAgentsAndRuns(program, space);
-      if (mode === "open") return;
+    // Step 7: a late joiner of each kind gets history, and then live posts.
+    const dave = await startGo(program, space, await provision(space, mode, "dave"));
+    expect(await dave.run(`join ${CHANNEL}`, "joined")).not.toHaveProperty("historyError");
+    await carol.session.join(CHANNEL);
+    expect(await carol.next("post from Go")).toMatchObject({ from: { id: bob.id }, historical: true });
+    await alice.session.send(CHANNEL, "after the join");
+    await Promise.all([dave, bob].map((client) => client.next({ text: "after the join" })));
+    expect([await dave.stop(), await bob.stop()]).toEqual([0, 0]);
+    expect(dave.messages("channel")).toMatchObject([
+      { text: "post from the SDK", historical: true },
+      { text: "post from Go", historical: true },
+      { text: "after the join", historical: false },
+    ]);
+    expect(bob.messages("channel").filter(({ from }) => from === alice.id)).toHaveLength(2);
+    const taken = [...bob.messages("anycast"), ...carol.items.filter(({ kind }) => kind === "ask")];
+    expect(taken.map(({ id }) => String(id)).toSorted()).toEqual(requests.toSorted());
+    await expectEndpoints(program, space, mode);
+    if (mode === "user") await expectAgentsAndRuns(program, space);
+    if (mode === "open") return;
 
-      // A post to an offline member arrives as a durable copy, which passes the sender check.
-      await alice.session.send(CHANNEL, "while offline");
-      const returned = await startGo(program, space, bobLogin);
-      expect(await returned.next({ text: "while offline" })).toMatchObject({
-        ...fromAlice,
-        kind: "channel",
-        target: CHANNEL,
-      });
-      // A refused subscription is not reported as a join.
-      expect((await returned.run("join private", "error"))["message"]).toMatch(/permissions violation/i);
-      expect(await returned.stop()).toBe(1);
-    },
-  );
+    // A post to an offline member arrives as a durable copy, which passes the sender check.
+    await alice.session.send(CHANNEL, "while offline");
+    const returned = await startGo(program, space, bobLogin);
+    expect(await returned.next({ text: "while offline" })).toMatchObject({
+      ...fromAlice,
+      kind: "channel",
+      target: CHANNEL,
+    });
+    // A refused subscription is not reported as a join.
+    expect((await returned.run("join private", "error"))["message"]).toMatch(/permissions violation/i);
+    expect(await returned.stop()).toBe(1);
+  });
 });

@@ -22,7 +22,7 @@ describe.each(cluster ? ["user"] : ["open", "static", "user"])("auth mode %s", (
   let space;
   beforeAll(async () => {
     space = await startMembers({ auth: mode, cluster });
-  }, 180_000);
+  });
   afterAll(() => space.stop());
 
   test("W12.04 W10.02 W9.06 the interoperability scenario passes between the SDK and stock nats.js", async () => {

@@ -71,7 +71,7 @@ beforeAll(async () => {
   rival = await space.stock("rival", { capabilities: [SHOP, QUEUE] });
   narrow = await space.stock("narrow", { capabilities: ["order", "sold", "worker"].map((name) => `${SHOP}:${name}`) });
   outsider = await space.stock("outsider");
-}, 180_000);
+});
 afterAll(() => space.stop());
 
 const read = async (client, stream, last_by_subj) =>
@@ -371,7 +371,7 @@ test("W131.04 W132.09 a command runs only for a target whose lifecycle is curren
   await expectExpired(target, []);
   expect((await call(successor, "successor")).data).toBe("successor");
   expect(poked).toEqual(["pinned", "pinned", "successor"]);
-}, 90_000);
+});
 
 test("W132.09 only an actor that may host the endpoint can check a target, and only as itself", async () => {
   const [owner, actor] = ann.id.split(".");
@@ -429,29 +429,16 @@ test("PC.01 an endpoint is virtual, and described without an instance, only whil
 });
 
 // Views need sign-in. `../agents/remote.slow.test.ts` runs these probes on one broker.
-test.runIf(cluster)(
-  "W9.12 another actor has none of the permissions of a manager's view",
-  async () => {
-    const signIn = (actor) => space.sdkCredentials(actor, { capabilities: ["spawn", "supervise"] });
-    await expectViewsSeparated(space.servers.at(-1), await signIn("first"), await signIn("second"));
-  },
-  90_000,
-);
+test.runIf(cluster)("W9.12 another actor has none of the permissions of a manager's view", async () => {
+  const signIn = (actor) => space.sdkCredentials(actor, { capabilities: ["spawn", "supervise"] });
+  await expectViewsSeparated(space.servers.at(-1), await signIn("first"), await signIn("second"));
+});
 
 // `../identity/views.slow.test.ts` runs these probes on one broker.
-test.runIf(cluster)(
-  "W9.09 an uploader gets its last chunk and record, and another actor does not",
-  async () => {
-    const admin = await space.sdkCredentials("uploader", { capabilities: ["admin"] });
-    await expectUploadReadable(
-      space.servers.at(-1),
-      await space.store(),
-      admin,
-      await space.sdkCredentials("onlooker"),
-    );
-  },
-  90_000,
-);
+test.runIf(cluster)("W9.09 an uploader gets its last chunk and record, and another actor does not", async () => {
+  const admin = await space.sdkCredentials("uploader", { capabilities: ["admin"] });
+  await expectUploadReadable(space.servers.at(-1), await space.store(), admin, await space.sdkCredentials("onlooker"));
+});
 
 test("W136A.05 a repeated goal gets its result, or after retention its tombstone, and never looks rejected", async () => {
   const [decision, result] = [`${FACTS}.dec.${ann.caller}.a6`, `${FACTS}.goal.${ann.caller}.g6.result`];
@@ -470,4 +457,4 @@ test("W136A.05 a repeated goal gets its result, or after retention its tombstone
   expect(await read(ann, "EPF_main", decision)).toMatchObject({ decision: "accepted", tombstone });
   expect(await submit()).toMatchObject([{ decision: "accepted" }, tombstone]);
   expect(shipped.filter((what) => what === "once")).toHaveLength(1);
-}, 90_000);
+});

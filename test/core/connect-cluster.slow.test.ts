@@ -43,7 +43,7 @@ beforeAll(async () => {
   );
   doors = await Promise.all(brokers.map(({ port }, at) => standBefore(port, fronts[at] ?? 0)));
   servers = fronts.map((port) => `nats://127.0.0.1:${port}`);
-}, 60_000);
+});
 
 afterEach(async () => {
   isDropping = false;
@@ -185,4 +185,4 @@ test("clients can connect during a rolling restart", async () => {
   isOver = true;
   await Promise.all(dials);
   expect(new Set(ends)).toEqual(new Set(["up"]));
-}, 60_000);
+});

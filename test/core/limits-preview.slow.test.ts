@@ -36,7 +36,7 @@ beforeAll(async () => {
   for (let n = 0; n < 12; n += 1) last = (await from.send("p.a", `a${n}`)).seq;
   for (let n = 0; n < 5; n += 1) last = (await from.send("p.b", `b${n}`)).seq;
   await until("the fan-out has passed it", async () => ((await markerOf(store))?.sequence ?? 0) >= last);
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const preview = async (args: object) => LimitsPreviewAnswer.parse(await space.call("limits-preview", args));
@@ -52,7 +52,7 @@ test("W8.12 defaults to 1,000 copies with no age limit, and setup keeps changes"
   expect(await shown()).toEqual({ maxAgeSeconds: 2 * HOUR, maxPerSubject: 500 });
   await space.call("limits-set", { store: "delivery", maxAgeSeconds: null });
   expect(await shown()).toEqual({ maxAgeSeconds: null, maxPerSubject: 500 });
-}, 30_000);
+});
 
 describe("W8.15 a dry run", () => {
   test.each([
@@ -78,7 +78,6 @@ describe("W8.15 a dry run", () => {
       expect(await markerOf(store)).toMatchObject({ v: 1 });
       expect(await backstopOf(store, (members[1] as Minted).view)).toMatchObject({ waiting: maxPerSubject });
     },
-    30_000,
   );
 });
 

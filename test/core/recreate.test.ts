@@ -11,7 +11,7 @@ async function* messages() {
   for (const seq of [5, 6, 8]) yield { seq, subject: "late.post", data: new Uint8Array() };
 }
 
-test("waits for a new stream that does not receive messages yet, as on a cluster", { timeout: 60_000 }, async () => {
+test("waits for a new stream that does not receive messages yet, as on a cluster", async () => {
   const broker = await startBroker();
   onTestFinished(() => broker.stop());
   const reconnect = { kind: "bounded", attempts: 20 };
@@ -28,7 +28,7 @@ test("waits for a new stream that does not receive messages yet, as on a cluster
   const before = nc.stats().inMsgs;
   const recreated = recreateStream({ nc, spec, maxPerSubject: -1, lastSeq: 8, gapSubject: "late.gap" }, messages());
   // The replies to the deletion, the creation, and three writes that nothing received.
-  await expect.poll(() => nc.stats().inMsgs - before, { timeout: 20_000 }).toBeGreaterThanOrEqual(5);
+  await expect.poll(() => nc.stats().inMsgs - before).toBeGreaterThanOrEqual(5);
   const { config } = await info();
   await apiRequest(nc, jsApi.streamUpdate(spec.name), "add the subjects", { ...config, subjects: ["late.*"] });
 

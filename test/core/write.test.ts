@@ -151,7 +151,7 @@ describe("outages and full stores", () => {
     await busy.up(20_000);
     const stored = async (): Promise<number> =>
       (await streamState(busy.nc, "DM_s").catch(() => ({ lastSeq: -1 }))).lastSeq;
-    await expect.poll(stored, { timeout: 20_000 }).toBeGreaterThanOrEqual(Math.max(...acked));
+    await expect.poll(stored).toBeGreaterThanOrEqual(Math.max(...acked));
     const last = await leaderGet(busy.nc, "DM_s", Math.max(...acked));
     expect(last?.subject).toBe("cotal.s.inst.a.b.c.d");
     await busy.close();

@@ -19,7 +19,7 @@ beforeAll(async () => {
   vi.stubEnv("OTEL_EXPORTER_OTLP_HEADERS", `x-api-key=${SECRET}`);
   vi.stubEnv("OTEL_BSP_SCHEDULE_DELAY", "20");
   space = await startWorkflowSpace("manager", "workflow").finally(() => vi.unstubAllEnvs());
-}, 180_000);
+});
 afterAll(async () => {
   await space.stop();
   receiver.close();
@@ -63,7 +63,7 @@ test("W133.06 one trace leads from a run through its turns to endpoint calls, wi
     expect(headers["x-api-key"]).toBe(SECRET);
     expect(body.toString()).not.toContain(SECRET);
   }
-}, 180_000);
+});
 
 test("a run joins its starter's trace, continues it after a crash, and reports only the code of an error", async () => {
   const traceId = "ab".repeat(16);
@@ -98,4 +98,4 @@ test("a run joins its starter's trace, continues it after a crash, and reports o
   });
   expect(failed.map(({ startTimeUnixNano }) => startTimeUnixNano)).toContain(`${createdAt}000000`);
   expect(JSON.stringify(failed)).not.toContain("busy");
-}, 180_000);
+});

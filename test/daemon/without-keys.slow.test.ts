@@ -22,8 +22,6 @@ import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
-
 const POLL = { timeout: 60_000, interval: 200 };
 const { secret, secretDigest } = newAgentSecret();
 

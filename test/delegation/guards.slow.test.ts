@@ -95,7 +95,7 @@ beforeAll(async () => {
   for (const trait of sdk.governedTraits(SHOP, [CLUSTER])) await traits.sign(trait, key);
   shop = await hostShop();
   [alice, boss] = [await member("alice", SHOP), await member("boss", "approve")];
-}, 60_000);
+});
 afterAll(async () => {
   await Promise.all([shop.drain(), policy.drain(), alice.close(), boss.close()]);
   await space.stop();
@@ -311,7 +311,7 @@ test("W133.06 the guard's call and the stored receipt have the submission's trac
   const query = { filter: "cotal.main.epf.*.receipt.*.*.*.traced.*", batch: 1 };
   const store = await space.store();
   const stored = async () => (await directPage(store, spaceNames("main").epf, query)).messages[0];
-  await expect.poll(async () => (await stored())?.headers?.get("traceparent"), { timeout: 30_000 }).toBe(traceparent);
+  await expect.poll(async () => (await stored())?.headers?.get("traceparent")).toBe(traceparent);
 });
 
 test("PG.01 the provisioner signs the receipt of a priced goal that it ends, and of no other", async () => {
@@ -378,13 +378,13 @@ test("W136A.13 a hold outlasts its instance and the provisioner, and an allow do
   shop = await hostShop({ verifyPayment: async ({ price }, { auth }) => auth === `coupon ${JSON.stringify(price)}` });
   await expectDenied("allowed", allowed.result(), "no longer");
   await expectDenied("dropped", dropped.result(), "while down");
-  await expect.poll(kept.status, { timeout: 30_000 }).toMatchObject({ state: "waiting", attempt: 2 });
+  await expect.poll(kept.status).toMatchObject({ state: "waiting", attempt: 2 });
   await approvalsOf(boss).approve(await held("kept"));
   expect(await kept.result()).toEqual({ id: "kept", count: 4 });
 
   await policy.drain();
   await expectDenied("unguarded", order("unguarded", "rush"), "gave no decision");
-}, 120_000);
+});
 
 test("PG.01 the payment hook replaces the signed proof", async () => {
   await expectDenied("signed", order("signed", "buy", pay("signed")), "costs 5");

@@ -100,7 +100,7 @@ beforeAll(async () => {
     handlers,
   });
   alice = await open("alice", ECHO);
-}, 120_000);
+});
 afterAll(async () => {
   await Promise.all([host.drain(), ...sessions.map((session) => session.close())]);
   await space.stop();
@@ -260,7 +260,7 @@ test("W136A.01 revoking a presented handle stops only the goals that reauthorize
     await alice.submit(ECHO, "watch", undefined, { auth: revoked, target }),
     await alice.submit(ECHO, "watch", undefined, { auth: valid, target }),
   ];
-  await expect.poll(() => holds.started, { timeout: 30_000 }).toBe(3);
+  await expect.poll(() => holds.started).toBe(3);
   await handlesOf(alice).revoke(revoked);
   holds.released.resolve("done");
   expect(await Promise.all(goals.map((goal) => goal.outcome()))).toMatchObject([

@@ -52,7 +52,7 @@ describe("with sign-in", () => {
   let local: LocalSpace;
   beforeAll(async () => {
     local = await startLocalSpace();
-  }, 60_000);
+  });
   afterAll(() => local.stop());
 
   /** Runs an example against the test space and streams its output. */
@@ -71,13 +71,13 @@ describe("with sign-in", () => {
 
   test("the echo agent needs no credential file where people sign in", async () => {
     const echo = running(join("examples", "echo-agent.ts"), local.url);
-    await expect.poll(echo.out, { timeout: 20_000 }).toMatch(/\.echo is here/);
+    await expect.poll(echo.out).toMatch(/\.echo is here/);
     await local.json("dm", "echo", "anybody?", "--as", "alice");
     const items = await local.json("tail", "--as", "alice", "--dm", "--count", "1", "--timeout", "20");
     expect(textsOf(items.filter(({ kind }) => kind === "dm"))).toEqual(["you said: anybody?"]);
     echo.child.kill("SIGTERM");
     expect(await echo.ended).toBe(0);
-  }, 60_000);
+  });
 
   test("PI.07 a granted actor can describe and call the sixty-line echo endpoint", async () => {
     const program = join("examples", "echo-endpoint.ts");
@@ -89,7 +89,7 @@ describe("with sign-in", () => {
     const early = await local.run("actor", "grant", "early", "--capability", "com.example.echo");
     expect(early.err).toContain("com.example.echo has not registered yet");
     const echo = running(program, local.url);
-    await expect.poll(echo.out, { timeout: 20_000 }).toMatch(/com\.example\.echo is served as/);
+    await expect.poll(echo.out).toMatch(/com\.example\.echo is served as/);
     await local.json("actor", "grant", "carol", "--capability", "com.example.echo");
 
     const [shown] = await local.json("describe", "com.example.echo", "--as", "carol");
@@ -104,5 +104,5 @@ describe("with sign-in", () => {
     expect(await local.run(...hello, "--as", "dave")).toMatchObject({ code: 1 });
     echo.child.kill("SIGTERM");
     expect(await echo.ended).toBe(0);
-  }, 60_000);
+  });
 });

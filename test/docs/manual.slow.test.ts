@@ -106,7 +106,7 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
     return {
       output: () => output,
       interrupt: () => child.kill("SIGINT"),
-      expectOutput: (text: string | RegExp) => expect.poll(() => output, { timeout: 60_000 }).toMatch(text),
+      expectOutput: (text: string | RegExp) => expect.poll(() => output).toMatch(text),
       expectSuccess: async () => expect((await child).exitCode, `${commands}\n${output}`).toBe(0),
     };
   }

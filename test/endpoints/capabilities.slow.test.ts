@@ -47,7 +47,7 @@ describe("static credentials", () => {
     known = personOf(await space.mint({ actor: "known" }));
     await putHead(space, echoHead);
     await putHead(space, headOf(JOB, [{ command: "say" }, { command: "stop", modes: ["self", "owner"] }]));
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   const mintArgs = (over: Partial<MintArgs> = {}): MintArgs => ({
@@ -257,7 +257,7 @@ describe("with sign-in", () => {
     auth = await startAuthService(space);
     ({ owner } = await auth.signIn("cli"));
     await putHead(space, echoHead);
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   const change = (command: "actor-grant" | "actor-narrow", actor: string, capabilities: readonly string[]) =>

@@ -3,14 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
 import { type Item, cli, stopAllProcesses, matching } from "../support/programs/cli.ts";
 import { type Foreign, NOTHING, startForeign } from "../support/endpoints/foreign-endpoint.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-
-// Each test runs several processes, so allow for slow machines.
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let space: LocalSpace;
 beforeAll(async () => {

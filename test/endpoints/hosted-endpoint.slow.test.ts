@@ -1,6 +1,6 @@
 /** A user's endpoint in a real space: registration, calls, renewal and takeover. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import {
   type Host,
@@ -16,9 +16,6 @@ import { startHosted } from "./support/hosted-process.ts";
 import { failure } from "../support/refusal.ts";
 import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
-
-// The predecessor's credential must expire, and the scan waits for pending logins.
-vi.setConfig({ testTimeout: 90_000, hookTimeout: 60_000 });
 
 const ENDPOINT = "com.example.echo";
 const SERVE_SECONDS = 6;

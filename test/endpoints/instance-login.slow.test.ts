@@ -1,5 +1,5 @@
 /** In a space with sign-in, endpoint instances connect through the auth callout, which can shut them out at once. */
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
 import {
@@ -10,8 +10,6 @@ import {
   signedInHosts,
 } from "../support/identity/signed-in-hosts.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
-
-vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
 let space: TestSpace;
 let auth: AuthService;

@@ -44,7 +44,7 @@ beforeAll(async () => {
   space = await startSpace();
   alice = await space.mint({ actor: "alice", subscribe: ["general"], publish: ["general"] });
   store = await space.store();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const describedTo = async (as?: Credential): Promise<ReturnType<typeof readDescriptor>> =>
@@ -320,7 +320,7 @@ describe("the service record", () => {
     expect(renewed?.registrationRevision).toBeGreaterThan(before?.registrationRevision ?? 0);
     expect(renewed?.clusterDigests).toEqual(contract.clusterDigests);
     expect((await describedTo(alice)).registrationRevision).toBe(renewed?.registrationRevision);
-  }, 60_000);
+  });
 
   test("listing is paged and skips invalid or deleted rows", async () => {
     const context = contextOver();
@@ -397,7 +397,7 @@ describe("an open space", () => {
       const descriptor = readDescriptor(await open.call("describe", undefined));
       const found = async () => EndpointsAnswer.parse(await open.call("endpoints", {})).endpoints;
       // A daemon serves before it is registered.
-      await expect.poll(async () => (await found()).length, { timeout: 30_000 }).toBe(2);
+      await expect.poll(async () => (await found()).length).toBe(2);
       const listing = await found();
       const own = { epoch: 1, state: "ready", owner: "local" };
       expect(listing.toSorted((a, b) => (a.endpoint < b.endpoint ? -1 : 1))).toEqual([
@@ -412,5 +412,5 @@ describe("an open space", () => {
     } finally {
       await open.stop();
     }
-  }, 60_000);
+  });
 });

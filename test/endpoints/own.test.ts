@@ -1,13 +1,10 @@
 /** A generic endpoint client calls the real provisioner with an agent's credential. */
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
 import { failure } from "../support/refusal.ts";
 import type { Sessions, TestSession } from "../support/spaces/sessions.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
-
-// Real processes on a machine that others use too.
-vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
 let space: TestSpace;
 let sessions: Sessions;

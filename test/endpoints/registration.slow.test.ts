@@ -28,7 +28,7 @@ beforeAll(async () => {
   space = await startSpace();
   store = await space.store();
   service = await space.mint({ actor: "service", capabilities: ["serve"] });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 type Loose = Readonly<Record<string, unknown>>;

@@ -29,7 +29,7 @@ beforeAll(async () => {
   space = await startSpace();
   store = await space.store();
   alice = await space.mint({ actor: "alice", subscribe: ["general"] });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const put = async (key: string, value: object): Promise<number> =>
@@ -63,7 +63,7 @@ const listed = async (id: string) => {
   return answer.endpoints.find(({ instanceId }) => instanceId === id);
 };
 const shows = (id: string, state: string) =>
-  until(`the listing says ${state}`, async () => (await listed(id))?.state === state, 30_000);
+  until(`the listing says ${state}`, async () => (await listed(id))?.state === state);
 
 describe("the status of an instance", () => {
   test("PA.08 PA.09 a reported status is listed and keeps the registration revision", async () => {
@@ -115,7 +115,7 @@ describe("the status of an instance", () => {
     await space.provisioner.restart();
     await shows(id, "last");
     expect(await listed(id)).toMatchObject({ epoch: 1, registrationRevision: revision });
-  }, 60_000);
+  });
 });
 
 describe("the caller view", () => {

@@ -131,7 +131,7 @@ describe("kill -9", () => {
     expect(ends.filter(([id, verdict]) => verdict.endsWith("not-executed") && said(`begin ${id}`))).toEqual([]);
     expect(ends.filter(([id, verdict]) => verdict === "ok" && !said(`end ${id}`))).toEqual([]);
     expect(new Set(ends.map(([, verdict]) => verdict)).has("ok")).toBe(true);
-    await expect.poll(() => ended(step("late", 0, 1500)), { timeout: 20_000 }).toBe("unavailable not-executed");
+    await expect.poll(() => ended(step("late", 0, 1500))).toBe("unavailable not-executed");
     expect(said("begin late")).toBe(false);
   });
 });

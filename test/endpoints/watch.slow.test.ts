@@ -22,7 +22,7 @@ beforeAll(async () => {
   const { text } = await space.mint({ actor: "deploy", capabilities: ["serve"] });
   host = await hostDeploy({ servers: [space.url], credentials: { kind: "static", text } });
   reader = await sessions.minted({ actor: "reader", capabilities: [DEPLOY] });
-}, 60_000);
+});
 afterAll(async () => {
   await host.drain();
   await space.stop();

@@ -50,7 +50,7 @@ beforeAll(async () => {
   nc = await broker.responder("main");
   answer = acceptAll(main.by, main.front);
   responder = await startResponder(nc, { by: main.by, answer: (request) => answer(request) });
-}, 60_000);
+});
 afterEach(() => {
   answer = acceptAll(main.by, main.front);
 });

@@ -43,7 +43,7 @@ describe("with real processes", () => {
     space = await startSpace({ auth: "user" });
     auth = await startAuthService(space);
     store = await space.store();
-  }, 60_000);
+  });
   afterEach(async () => {
     await Promise.all(open.splice(0).map((session) => session.close()));
   });
@@ -112,7 +112,7 @@ describe("with real processes", () => {
     expect(await rowOf(store, `lifecycle.${owner}.${actor}`, "records")).toMatchObject({ state: "retired" });
     expect(await rowOf(store, `${owner}.${actor}.${uid}`, "acl")).toBeUndefined();
     expect(ChatOwnerRow.parse(await rowOf(store, chatKey.owner(owner))).slots).toEqual([]);
-  }, 90_000);
+  });
 
   test("W10.30 the sweep completes an unfinished retirement", async () => {
     const { owner } = await auth.signIn("cli");
@@ -135,7 +135,7 @@ describe("with real processes", () => {
     expect(ChatOwnerRow.parse(await rowOf(store, chatKey.owner(owner))).slots).toEqual([]);
     space.delivery.restart();
     await space.delivery.ready();
-  }, 90_000);
+  });
 
   test("W10.27 the same hash resumes the same session after kill -9", async () => {
     const { owner } = await auth.signIn("cli");
@@ -173,7 +173,7 @@ describe("with real processes", () => {
         30_000,
       );
     expect((await Promise.all(secrets.map(retire))).map(({ status }) => status)).toEqual([200, 200, 200, 200]);
-  }, 120_000);
+  });
 
   test("the output contains no secrets or tokens", async () => {
     await granted((await auth.signIn("cli")).owner);
@@ -203,7 +203,7 @@ describe("the rows on a real broker", () => {
     store = await space.openStore();
     ({ nc } = store);
     await createAuthority(parts()).enrol({ owner: OWNER, actor: "cli" }, SIGN_IN);
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   /** A primary that crashes at the given write. */
@@ -264,7 +264,6 @@ describe("the rows on a real broker", () => {
       );
       expect(new Set(gates)).toEqual(new Set(["retired"]));
     },
-    120_000,
   );
 
   test("W10.30 a day after their expiry all rows are final, and a pass costs one read", async () => {
@@ -297,5 +296,5 @@ describe("the rows on a real broker", () => {
     expect(await holder("the last one")).toMatchObject({ state: "retired", end: "compacted" });
     expect(await failure(openChat(parts(), asked("the last one")))).toMatchObject({ code: "failed-precondition" });
     expect(ChatOwnerRow.parse(await rowOf(nc, chatKey.owner(OWNER))).slots).toEqual([]);
-  }, 90_000);
+  });
 });

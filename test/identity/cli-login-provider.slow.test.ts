@@ -42,9 +42,6 @@ import { freePort } from "../support/broker/nats-server.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { sleep } from "../support/programs/process-usage.ts";
 
-// Each test runs several processes, so allow for slow machines.
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
-
 let idp: IdentityProvider;
 let space: TestSpace;
 let auth: AuthService;

@@ -1,7 +1,7 @@
 /** CLI commands in a space with sign-in, started by `cotal up`. */
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { signedIn, withSecret } from "../../cli/signed-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import {
@@ -14,9 +14,6 @@ import {
   textsOf,
 } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-
-// Each test runs many processes, so allow for slow machines.
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let space: LocalSpace;
 beforeAll(async () => {

@@ -33,7 +33,7 @@ beforeAll(async () => {
   auth = await startAuthService(space);
   store = await space.store();
   secret = Buffer.from(readFileSync(join(space.state, "spaces", "main", "auth", "owner.secret"), "utf8").trim(), "hex");
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const rowOf = async <S extends z.ZodType>(of: string, key: string, schema: S): Promise<z.infer<S> | undefined> => {
@@ -97,7 +97,7 @@ describe("the provisioner's rows", () => {
     expect(after?.processEpoch).toBeGreaterThan(before?.processEpoch ?? 0);
     expect((await credentialsOf(uid)).length).toBe(4);
     await expect(space.call("space", {})).resolves.toMatchObject({ settings: { auth: "user" } });
-  }, 30_000);
+  });
 
   test("it waits for the auth service and logs why", async () => {
     await auth.kill();
@@ -107,7 +107,7 @@ describe("the provisioner's rows", () => {
     await auth.restart();
     await space.provisioner.ready();
     await expect(space.call("space", {})).resolves.toMatchObject({ settings: { auth: "user" } });
-  }, 60_000);
+  });
 });
 
 describe("authorization", () => {

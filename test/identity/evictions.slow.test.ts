@@ -16,7 +16,7 @@ beforeAll(async () => {
   space = await startSpace();
   store = await space.store();
   speaker = await space.sessions.minted({ actor: "speaker", subscribe: [">"], publish: [">"] });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const again = (member: Minted): Promise<TestSession> =>
@@ -74,13 +74,13 @@ describe("W8.14 eviction notices", () => {
     expect(copies).toHaveLength(1000);
     expect(new Set(copies.map((copy) => copy.limit))).toEqual(new Set(["1000"]));
     expect(await toldBy(member, "e1")).toEqual([expect.stringContaining("older messages may have been dropped")]);
-  }, 60_000);
+  });
 
   test("W8.14 998 copies after the first cause no notice", async () => {
     const member = await away("fewer", "e2");
     await post("e2", 999);
     expect(await toldBy(member, "e2")).toEqual([]);
-  }, 60_000);
+  });
 
   test("W8.13 W8.14 there is no notice without a limit", async () => {
     const member = await away("unlimited", "e3");
@@ -96,7 +96,7 @@ describe("W8.14 eviction notices", () => {
     expect(await toldBy(member, "e3")).toEqual([]);
     await limit(1000);
     await stamped(member, "e3", "1000");
-  }, 90_000);
+  });
 
   test("W8.13 W8.14 an unstamped copy implies a limit of 1,000", async () => {
     const member = await away("unstamped", "e4");
@@ -114,5 +114,5 @@ describe("W8.14 eviction notices", () => {
     await store.flush();
     await until("all are stored", async () => (await copiesOf(store, member.view)).length === 1000);
     expect(await toldBy(member, "e4")).toEqual([expect.stringContaining("may have been dropped")]);
-  }, 60_000);
+  });
 });

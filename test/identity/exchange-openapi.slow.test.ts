@@ -23,7 +23,7 @@ let exchangeFile: { url: string; capability: string };
 beforeAll(async () => {
   space = await startLocalSpace();
   exchangeFile = readJson(space.state, "run", "exchange-main.json") as typeof exchangeFile;
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 /** Sends a request with the documented method, and checks the response against the documented one for its status. */
@@ -44,7 +44,7 @@ async function expectDocumented(path: string, status: number, body?: object, cap
   return reply;
 }
 
-test("each documented route answers as documented", { timeout: 60_000 }, async () => {
+test("each documented route answers as documented", async () => {
   const { idToken } = await expectDocumented("/dev/token", 200, undefined, exchangeFile.capability);
   const person = { space: "main", actor: "scout", idToken };
   const { bearer, owner } = await expectDocumented("/exchange", 200, person, exchangeFile.capability);

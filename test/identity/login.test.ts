@@ -1,6 +1,6 @@
 /** A session outlives its ID tokens and closes when the sign-in ends. Uses a real provider and short-lived tokens. */
 import { rmSync } from "node:fs";
-import { type TestContext, expect, test, vi } from "vitest";
+import { type TestContext, expect, test } from "vitest";
 import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { type Session, type SessionEvent, connect } from "../../shared/sdk/index.ts";
@@ -10,8 +10,6 @@ import { type IdentityProvider, startIdentityProvider } from "../support/identit
 import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn } from "../support/identity/native-client.ts";
 import { type SignInServers, startSignInServers } from "./support/sign-in-servers.ts";
 import { until } from "../support/until.ts";
-
-vi.setConfig({ testTimeout: 120_000 });
 
 /** In seconds. ID tokens always expire before the next bearer renewal. */
 const ID_TOKEN_LIFE = 3;
@@ -63,7 +61,7 @@ test.concurrent("two sessions share refreshes and never present an expired ID to
   const { exchange, idp, open, refreshes } = await setUp(context);
   const [ann, bob] = await Promise.all([open("ann"), open("bob")]);
   // Each renews at least twice, always after its ID token expired.
-  await until("each has asked three times", () => exchange.shown.length >= 6, 60_000);
+  await until("each has asked three times", () => exchange.shown.length >= 6);
   const asked = exchange.shown.map(({ idToken, at }) => endOf(idToken) - at);
   expect(Math.min(...asked)).toBeGreaterThan(0);
   expect(refreshes()).toBeGreaterThanOrEqual(2);
@@ -84,12 +82,12 @@ test.concurrent("recovers from a provider outage that spans an expiry", async (c
     return true;
   };
   // The bearer token has expired, so the session cannot reconnect.
-  await until("it is down", () => told.some(({ type }) => type === "down"), 30_000);
+  await until("it is down", () => told.some(({ type }) => type === "down"));
   // It retried before expiry without calling the exchange.
   expect(requests.length).toBeGreaterThanOrEqual(2);
   expect(exchange.shown.length).toBe(1);
   idp.intercept = undefined;
-  await until("it is up", () => told.some(({ type }) => type === "up"), 60_000);
+  await until("it is up", () => told.some(({ type }) => type === "up"));
   expect(Math.min(...exchange.shown.map(({ idToken, at }) => endOf(idToken) - at))).toBeGreaterThan(0);
   expect(idp.refused).toEqual([]);
 });

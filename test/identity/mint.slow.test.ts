@@ -171,7 +171,7 @@ describe("a mint", () => {
   test("embeds limits in the credential, which the broker reports", async () => {
     const nc = await space.connect(await space.mint({ actor: "limited" }));
     // The first INFO has the server's limits, and the one after login has the credential's.
-    await expect.poll(() => nc.info?.max_payload, { timeout: 25_000 }).toBe(DEFAULT_LIMITS.agent.payload);
+    await expect.poll(() => nc.info?.max_payload).toBe(DEFAULT_LIMITS.agent.payload);
   });
 
   test("an active alias is not minted twice, unless it is the same request again", async () => {

@@ -60,9 +60,9 @@ beforeAll(async () => {
   // Alice's actor exists before her tokens have a name.
   await cotal({ sub: ALICE.sub }, "whoami");
   for (const person of [ALICE, NAMESAKE, BOB]) await cotal(person, "whoami");
-}, 120_000);
+});
 
-afterAll(() => space.stop(), 60_000);
+afterAll(() => space.stop());
 
 test("each person has their own name, which a rename at the provider does not change", async () => {
   expect((await cotal({ ...BOB, preferred_username: "alice" }, "whoami")).out).toMatch(/^name +bob$/m);
@@ -126,41 +126,37 @@ async function startChange(alice: Session, file: string) {
   return { runId, id };
 }
 
-test(
-  "review shows a colleague's run, with approve answers it, and gives no control",
-  { timeout: 120_000 },
-  async () => {
-    await space.json("actor", "grant", "alice.cli", "--add", "--capability", "run,spawn,approve");
-    await space.json("actor", "grant", "bob.cli", "--add", "--capability", "run,spawn,approve");
-    await space.json("actor", "grant", "alice-2.cli", "--add", "--capability", "review");
-    const [alice, before] = [await connectAs(ALICE), await connectAs(BOB)];
-    const { runId, id } = await startChange(alice, "first");
-    const { change } = await REVIEW.review({ session: alice }, { id });
-    const patch = (session: Session) => REVIEW.patch({ session }, { change, owner: alice.me.principal.owner });
-    await expect(patch(before)).rejects.toMatchObject(DENIED);
-    expect([await approvalsOf(before).list(), (await runsOf(before).list()).runs]).toEqual([[], []]);
+test("review shows a colleague's run, with approve answers it, and gives no control", async () => {
+  await space.json("actor", "grant", "alice.cli", "--add", "--capability", "run,spawn,approve");
+  await space.json("actor", "grant", "bob.cli", "--add", "--capability", "run,spawn,approve");
+  await space.json("actor", "grant", "alice-2.cli", "--add", "--capability", "review");
+  const [alice, before] = [await connectAs(ALICE), await connectAs(BOB)];
+  const { runId, id } = await startChange(alice, "first");
+  const { change } = await REVIEW.review({ session: alice }, { id });
+  const patch = (session: Session) => REVIEW.patch({ session }, { change, owner: alice.me.principal.owner });
+  await expect(patch(before)).rejects.toMatchObject(DENIED);
+  expect([await approvalsOf(before).list(), (await runsOf(before).list()).runs]).toEqual([[], []]);
 
-    expect((await cotal(NAMESAKE, "run", "list", "--search", "write FIRST")).out).toMatch(/Write first .* by alice/);
-    expect((await cotal(NAMESAKE, "run", "diff", runId)).out).toContain("from the run");
-    expect((await cotal(NAMESAKE, "run", "answer", runId)).err).toContain("--add --capability approve");
-    expect(await space.json("run", "list", "--operator", "--search", "first")).toEqual([]);
+  expect((await cotal(NAMESAKE, "run", "list", "--search", "write FIRST")).out).toMatch(/Write first .* by alice/);
+  expect((await cotal(NAMESAKE, "run", "diff", runId)).out).toContain("from the run");
+  expect((await cotal(NAMESAKE, "run", "answer", runId)).err).toContain("--add --capability approve");
+  expect(await space.json("run", "list", "--operator", "--search", "first")).toEqual([]);
 
-    await follow((await cotal(BOB, "run", "show", runId)).err);
-    const bob = await connectAs(BOB);
-    expect((await patch(bob)).text).toContain("from the run");
-    await expect(runsOf(bob).cancel(runId)).rejects.toMatchObject(DENIED);
-    await expect(runsOf(bob).fork(runId, { step: "accept" })).rejects.toMatchObject(DENIED);
-    await expect(bob.call("delivery", "dm-history", {})).rejects.toMatchObject(DENIED);
-    expect((await cotal(BOB, "approvals")).out).toContain(`(run ${runId}) for alice`);
-    await approvalsOf(bob).approve(id);
-    expect(await runsOf(alice).result(runId)).toMatchObject({ output: { landed: true } });
-    const { out } = await cotal(ALICE, "run", "show", runId);
-    expect(out).toMatch(/checkpoint accept .* approved by bob/);
-    expect(out).toContain(`log: ${"x".repeat(500)}… [shortened from 600 characters]`);
-  },
-);
+  await follow((await cotal(BOB, "run", "show", runId)).err);
+  const bob = await connectAs(BOB);
+  expect((await patch(bob)).text).toContain("from the run");
+  await expect(runsOf(bob).cancel(runId)).rejects.toMatchObject(DENIED);
+  await expect(runsOf(bob).fork(runId, { step: "accept" })).rejects.toMatchObject(DENIED);
+  await expect(bob.call("delivery", "dm-history", {})).rejects.toMatchObject(DENIED);
+  expect((await cotal(BOB, "approvals")).out).toContain(`(run ${runId}) for alice`);
+  await approvalsOf(bob).approve(id);
+  expect(await runsOf(alice).result(runId)).toMatchObject({ output: { landed: true } });
+  const { out } = await cotal(ALICE, "run", "show", runId);
+  expect(out).toMatch(/checkpoint accept .* approved by bob/);
+  expect(out).toContain(`log: ${"x".repeat(500)}… [shortened from 600 characters]`);
+});
 
-test("the inbox lists a completed run only if its change did not land", { timeout: 120_000 }, async () => {
+test("the inbox lists a completed run only if its change did not land", async () => {
   const session = await connectAs(ALICE);
   const { runId, id } = await startChange(session, "second");
   commitFiles(space.workspace, { second: "a conflict" });
@@ -171,7 +167,7 @@ test("the inbox lists a completed run only if its change did not land", { timeou
   ]);
 });
 
-test("a reviewer cannot raise a colleague's budget", { timeout: 120_000 }, async () => {
+test("a reviewer cannot raise a colleague's budget", async () => {
   const [alice, bob] = [await connectAs(ALICE), await connectAs(BOB)];
   const source = `await turn(await spawn("helper"), { name: "work", prompt: "work 600" });`;
   const { runId } = await runsOf(alice).start({ source, budget: "1s" });

@@ -38,7 +38,7 @@ beforeAll(async () => {
   store = await space.openStore();
   nc = store.nc;
   ledger = brokerLedgerStore(nc, createWriter({ nc }), "main");
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** A scanner with its own profile and no reconnects. */
@@ -104,7 +104,7 @@ describe("one scan", () => {
     const keys = await scanOver(scanner)(asked, (key) => key);
     expect([keys.length, new Set(keys).size, keys.includes(asked.after.key)]).toEqual([1200, 1200, false]);
     expect(await consumers()).toEqual([]);
-  }, 60_000);
+  });
 
   test("PD.13 concurrent scans run serially and each returns all its rows", async () => {
     const families = await Promise.all([3, 600, 1, 40].map(family));
@@ -119,9 +119,9 @@ describe("one scan", () => {
     const scan = scanOver(scanner);
     const found = await Promise.all(families.map((asked) => scan(asked, (_, row) => row.kind)));
     expect(found.map((kinds) => kinds.length)).toEqual([3, 600, 1, 40]);
-    await expect.poll(() => made.length, { timeout: 20_000 }).toBe(8);
+    await expect.poll(() => made.length).toBe(8);
     expect(made).toEqual(families.flatMap(() => [`CREATED ${NAME}`, `DELETED ${NAME}`]));
-  }, 60_000);
+  });
 
   test("PD.08 PD.13 rejects a stale replica and reports delete markers", async () => {
     const asked = await family(2);
@@ -138,7 +138,7 @@ describe("one scan", () => {
     const revision = await ledger.cas("auth", asked.after.key, {}, asked.after.revision);
     const now = { ...asked, after: { ...asked.after, revision } };
     expect(await scan(now, (_, row) => row.kind)).toEqual(["value", "marker"]);
-  }, 30_000);
+  });
 });
 
 describe("the primary's claim", () => {
@@ -196,7 +196,7 @@ describe("the primary's claim", () => {
       await setup.primary.close();
     }
     expect(await primaryRow()).toMatchObject({ state: "released" });
-  }, 90_000);
+  });
 
   test("PI.02 a claim that changes during a scan stops the primary before it revokes anything", async () => {
     const setup = await held();
@@ -216,7 +216,7 @@ describe("the primary's claim", () => {
       30_000,
     );
     await setup.primary.close();
-  }, 90_000);
+  });
 
   test("a primary whose scans fail hands over to the standby, which finishes its work", async () => {
     const setup = await held();
@@ -236,12 +236,12 @@ describe("the primary's claim", () => {
       await expectLost(setup);
       await streams.update(STREAM, config);
       await api.delete(STREAM, "occupant");
-      await expect.poll(standby.isPrimary, { timeout: 30_000 }).toBe(true);
+      await expect.poll(standby.isPrimary).toBe(true);
       expect(await standby.authority.retire(p, uid)).toEqual({ opId: `retire-${uid}` });
     } finally {
       await Promise.all([setup.primary.close(), standby.close()]);
     }
-  }, 90_000);
+  });
 
   test("PI.01 the primary rechecks its claim before each exclusive operation", async () => {
     const setup = await held();
@@ -265,7 +265,7 @@ describe("the primary's claim", () => {
     await heldAgain(setup.said);
     await authority.grant(grant);
     await setup.primary.close();
-  }, 90_000);
+  });
 });
 
 describe("the scanner pair", () => {
@@ -303,7 +303,7 @@ describe("the scanner pair", () => {
     revisions.unshift(7, 7);
     expect(await failure(next.scan(asked, (key) => key))).toMatchObject({ code: "unavailable" });
     await next.close();
-  }, 30_000);
+  });
 
   test("a corrupt row, or one outage during many scans, does not end the claim", async () => {
     const asked = await family(1);
@@ -320,7 +320,7 @@ describe("the scanner pair", () => {
       expect(await scanners.scan(asked, (key) => key)).toHaveLength(1);
     }
     await scanners.close();
-  }, 30_000);
+  });
 
   test("PI.02 closing either closes both", async () => {
     const asked = await family(1);
@@ -330,7 +330,7 @@ describe("the scanner pair", () => {
     expect(String(await scanners.ended)).toContain("the records scanner");
     expect(await failure(scanners.scan(asked, (key) => key))).toMatchObject({ code: "unavailable" });
     await scanners.close();
-  }, 30_000);
+  });
 });
 
 describe("a repair connection", () => {
@@ -360,5 +360,5 @@ describe("a repair connection", () => {
     expect(data.connections.length).toBeGreaterThan(0);
     expect(statuses).not.toContain("retrying");
     expect(statuses.filter((type) => type === "up")).toEqual([]);
-  }, 30_000);
+  });
 });

@@ -93,7 +93,6 @@ describe("W10.06 W131L.14 an enrolment that crashes", () => {
       // Actor, stage, uid, gate, head, three durables, read list, gate opened, root, gate touched, head stamped.
       expect(writes).toBe(13);
     },
-    60_000,
   );
 
   /** Either every row authorises the credential, or the head names none. */
@@ -218,7 +217,7 @@ describe("W131.18 retirement through the service", () => {
       await opened.close();
       await own.stop();
     }
-  }, 30_000);
+  });
 
   test.concurrent("W131L.01 cleanup reuses one recorded credential", async () => {
     const own = await startSpace({ auth: "user" });
@@ -245,7 +244,7 @@ describe("W131.18 retirement through the service", () => {
       await opened.close();
       await own.stop();
     }
-  }, 40_000);
+  });
 
   test("W131.18 §8 a role's queue is created before an existing actor is granted it", async () => {
     const p = { owner: OWNER, actor: "promoted" };
@@ -349,7 +348,7 @@ describe("one primary per space", () => {
     expect(await primaryRow()).toMatchObject({ claimId: second.claimId, generation: generation + 1 });
     await second.claim.stop();
     expect(await primaryRow()).toMatchObject({ state: "released" });
-  }, 30_000);
+  });
 
   test("a primary that loses a connection is elected again", async () => {
     const one = start();
@@ -364,7 +363,7 @@ describe("one primary per space", () => {
     expect(one.said).toEqual(["held", "lost", "held"]);
     expect((await primaryRow()).generation).toBeGreaterThan(before.generation);
     await one.claim.stop();
-  }, 30_000);
+  });
 
   test("one of many concurrent claims wins", async () => {
     const many = Array.from({ length: 6 }, start);
@@ -373,7 +372,7 @@ describe("one primary per space", () => {
     );
     expect(many.filter(({ claim }) => claim.held())).toHaveLength(1);
     await Promise.all(many.map(({ claim }) => claim.stop()));
-  }, 30_000);
+  });
 
   test("a holder keeps the claim until it is verified gone", async () => {
     const said: ClaimState["kind"][] = [];
@@ -395,7 +394,7 @@ describe("one primary per space", () => {
     await claim.stop();
     expect(said).toEqual(["inconclusive"]);
     await one.claim.stop();
-  }, 30_000);
+  });
 
   test("a connection counts as gone once it closes or its server stops", async () => {
     const watched = await looker();

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
 import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
 import { newAuthority } from "../support/http/certificates.ts";
@@ -11,8 +11,6 @@ import { ask } from "../support/identity/listeners.ts";
 import { type IdentityProvider, startIdentityProvider } from "../support/identity/identity-provider.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
-
-vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
 const authority = newAuthority();
 const folder = mkdtempSync(join(tmpdir(), "cotal-public-"));
@@ -180,7 +178,7 @@ describe("settings", () => {
     ["no space named", { COTAL_AUTH_PUBLIC: "127.0.0.1:0", COTAL_AUTH_PUBLIC_PLAIN: "true" }, "space=address:port"],
     ["no address", { COTAL_AUTH_PUBLIC: "main=nowhere", COTAL_AUTH_PUBLIC_PLAIN: "true" }, "COTAL_AUTH_PUBLIC"],
   ])("%s: exits immediately and names the setting", async (_, env, named) => {
-    const error: unknown = await startAuthService(space, { name: "unfit", env, waitMs: 20_000 }).then(
+    const error: unknown = await startAuthService(space, { name: "unfit", env }).then(
       (started) => started.stop(),
       (thrown: unknown) => thrown,
     );
@@ -198,7 +196,7 @@ describe("settings", () => {
         COTAL_IDP_ISSUER: idp.issuer,
         COTAL_IDP_AUDIENCE: "cotal",
       },
-      waitMs: 3000,
+      fails: "restarting after a delay",
     });
     const error: unknown = await second.catch((thrown: unknown) => thrown);
     expect(String(error)).toMatch(/can't listen on 127\.0\.0\.1:\d+ \(EADDRINUSE\)/);

@@ -25,7 +25,7 @@ beforeAll(async () => {
   requester = await sessions.minted({ actor: "requester" });
   await delivery.ready();
   await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound");
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** Sends a raw query. Returns the reply, or `silence` on timeout. */
@@ -68,7 +68,7 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
     expect(seen[0]).not.toBe(asked);
     all.unsubscribe();
     await root.flush();
-  }, 30_000);
+  });
 
   test("W61.03 drops and counts queries with a foreign or missing reply target", async () => {
     const root = await frontRoot(space, "main");
@@ -86,13 +86,13 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
     expect(JSON.parse(await raw(root, subject, `${subject}.reply.short`, 15_000))).toMatchObject({
       responder: "bound",
     });
-  }, 30_000);
+  });
 });
 
 describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
   test("W61.07 its own lease is bound, unready or absent is unbound, another's is stale, and unreadable is unknown", async () => {
     const asked = async () => (await requester.liveness("delivery")).responder;
-    const bound = () => until("it is bound", async () => (await asked()) === "bound", 40_000);
+    const bound = () => until("it is bound", async () => (await asked()) === "bound");
     // It reads the current row, before a renewal notices the change.
     const seen: string[] = [];
     // Reacquire the lease each time, so that the next renewal is seconds away.
@@ -114,20 +114,16 @@ describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
     });
     await put(store, LEASE, "", { "KV-Operation": "DEL" });
     await bound();
-  }, 120_000);
+  });
 
   test("W61.05 W61.08 each reconnect or restart gets a new random instance id", async () => {
     const bound = async (): Promise<string> => {
       let instance: string | undefined;
-      await until(
-        "it is bound",
-        async () => {
-          const grade = await requester.liveness("delivery").catch(() => undefined);
-          instance = grade?.responder === "bound" ? grade.instance : undefined;
-          return instance !== undefined;
-        },
-        30_000,
-      );
+      await until("it is bound", async () => {
+        const grade = await requester.liveness("delivery").catch(() => undefined);
+        instance = grade?.responder === "bound" ? grade.instance : undefined;
+        return instance !== undefined;
+      });
       return instance ?? "";
     };
     const first = await bound();
@@ -142,7 +138,7 @@ describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
     const third = await bound();
     expect(new Set([first, second, third]).size).toBe(3);
     for (const instance of [first, second, third]) expect(instance).toMatch(/^[A-Za-z0-9]{22,}$/);
-  }, 120_000);
+  });
 });
 
 describe("W61.09 W61.01 the client's verdict", () => {
@@ -153,7 +149,7 @@ describe("W61.09 W61.01 the client's verdict", () => {
     } finally {
       process.kill(delivery.pid(), "SIGCONT");
     }
-    await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound", 30_000);
+    await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound");
     await delivery.kill("SIGKILL");
     // The broker learns of it a moment later than we do.
     const graded = new Set<string>();
@@ -165,7 +161,7 @@ describe("W61.09 W61.01 the client's verdict", () => {
     expect([...graded].filter((one) => one !== "unknown")).toEqual(["unbound"]);
     delivery.restart();
     await delivery.ready();
-  }, 90_000);
+  });
 
   test("W61.01 W61.09 another service is refused before anything is published; an answer of the wrong service is unknown", async () => {
     const root = await frontRoot(space, "main");
@@ -186,11 +182,11 @@ describe("W61.09 W61.01 the client's verdict", () => {
     expect(published.filter((subject) => subject.includes(".auth."))).toEqual([]);
     live.unsubscribe();
     others.unsubscribe();
-  }, 30_000);
+  });
 
   test("W61.11 two daemons answer as distinct instances, one per query", async () => {
     // Only the lease holder serves, so two overlap only during a handover.
-    await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound", 40_000);
+    await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound");
     const root = await frontRoot(space, "main");
     const two = root.subscribe("cotal.main.live.delivery.*.*", {
       queue: "live.delivery",
@@ -204,5 +200,5 @@ describe("W61.09 W61.01 the client's verdict", () => {
     expect(instances.has("two")).toBe(true);
     expect(instances.size).toBe(2);
     two.unsubscribe();
-  }, 60_000);
+  });
 });

@@ -57,7 +57,7 @@ describe("one process, both roles", () => {
     auth = await startAuthService(space);
     store = await space.store();
     await comesIn(auth, "first");
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   test("W10.03 W10.06 W131L.01 W131L.11 a signed-in user connects, and each credential is recorded", async () => {
@@ -144,7 +144,7 @@ describe("one process, both roles", () => {
     const primary = PrimaryRow.parse(await rowOf(store, bucket.auth, "plane"));
     expect(primary).toMatchObject({ state: "held" });
     expect(primary.generation).toBeGreaterThan(generation);
-  }, 60_000);
+  });
 
   test("kill -9 during sign-ins leaves one incarnation per actor", async () => {
     const actors = Array.from({ length: 8 }, (_, at) => `storm_${at}`);
@@ -160,7 +160,7 @@ describe("one process, both roles", () => {
       const head = await rowOf(store, bucket.records, `lifecycle.${owner}.${actor}`);
       expect(head).toMatchObject({ lifecycleUid, state: "active" });
     }
-  }, 60_000);
+  });
 
   test("becomes the primary again after a broker restart", async () => {
     await space.broker.kill();
@@ -168,7 +168,7 @@ describe("one process, both roles", () => {
     await comesIn(auth, "after_the_broker");
     const primary = PrimaryRow.parse(await rowOf(await space.store(), bucket.auth, "plane"));
     expect(primary.state).toBe("held");
-  }, 60_000);
+  });
 
   test("the output contains no token, capability or seed", async () => {
     const { idToken } = DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body);
@@ -191,7 +191,7 @@ describe("two processes for one space", () => {
     first = await startAuthService(space, { name: "first" });
     await comesIn(first, "alice");
     second = await startAuthService(space, { name: "second" });
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   test("the standby serves enrolled actors and forwards new enrolments", async () => {
@@ -202,16 +202,16 @@ describe("two processes for one space", () => {
     const came = await second.signIn("newcomer");
     expect(came).toMatchObject({ actor: "newcomer" });
     expect(await first.signIn("newcomer")).toMatchObject({ lifecycleUid: came.lifecycleUid });
-  }, 30_000);
+  });
 
   test("when the first is killed the second proves it gone and becomes the primary", async () => {
     await first.kill();
     expect(await comesIn(second, "another")).toMatchObject({ actor: "another" });
     // Enrolment is available slightly before operator commands.
-    await expect.poll(() => second.log(), { timeout: 20_000 }).toContain("Became the primary auth process");
+    await expect.poll(() => second.log()).toContain("Became the primary auth process");
     const list = ActorListAnswer.parse(await say(space, "actor-list", {}));
     expect(list.actors.map(({ actor }) => actor)).toContain("another");
-  }, 30_000);
+  });
 });
 
 describe("separate edge processes", () => {
@@ -227,7 +227,7 @@ describe("separate edge processes", () => {
         startAuthService(space, { name, waitMs: 60_000, env: { COTAL_AUTH_ROLES: "edge" } }),
       ),
     );
-  }, 180_000);
+  });
   afterAll(() => space.stop());
 
   test("concurrent sign-ins at every edge enrol each actor once", async () => {
@@ -241,7 +241,7 @@ describe("separate edge processes", () => {
     if (answer === undefined) throw new Error("nobody came in");
     const connection = await primary.connect(answer);
     await connection.close();
-  }, 30_000);
+  });
 
   test("an edge enrols neither reserved names nor unknown managed agents", async () => {
     const [edge] = edges;
@@ -263,7 +263,7 @@ describe("separate edge processes", () => {
     expect(bearer.me.id).toBe(`${chat.owner}.${chat.actor}`);
     await bearer.close();
     await chat.retire();
-  }, 30_000);
+  });
 
   test("without a primary, enrolled actors connect and new ones must retry", async () => {
     await primary.kill();
@@ -274,7 +274,7 @@ describe("separate edge processes", () => {
     }
     await primary.restart();
     for (const edge of edges) await comesIn(edge, "late");
-  }, 60_000);
+  });
 });
 
 describe("a misconfigured store", () => {
@@ -297,5 +297,5 @@ describe("a misconfigured store", () => {
     expect(String(error)).toContain("allow_direct");
     expect(await rowOf(store, bucket.auth, "plane")).toBeUndefined();
     await space.stop();
-  }, 60_000);
+  });
 });

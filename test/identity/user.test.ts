@@ -1,5 +1,5 @@
 /** Signed-in sessions against a real token exchange and callout. */
-import { type TestContext, describe, expect, test, vi } from "vitest";
+import { type TestContext, describe, expect, test } from "vitest";
 import { type Session, type SessionEvent, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { type CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { failure } from "../support/refusal.ts";
@@ -8,8 +8,6 @@ import { ID_TOKEN, OWNER } from "./support/small-exchange.ts";
 import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { sleep } from "../support/programs/process-usage.ts";
-
-vi.setConfig({ testTimeout: 90_000 });
 
 type Opened = { readonly session: Session; readonly told: SessionEvent[]; readonly count: (type: string) => number };
 
@@ -124,7 +122,7 @@ describe.concurrent("bearer token expiry", () => {
     exchange.life = 8;
     const { session, told, count } = await open();
     const before = { ...session.me };
-    await until("the second end is over", () => count("up") === 2, 40_000);
+    await until("the second end is over", () => count("up") === 2);
     expect(session.me).toEqual(before);
     expect(told.filter(({ type }) => type === "down")).toMatchObject([{ expired: true }, { expired: true }]);
     expect([count("refused"), count("closed")]).toEqual([0, 0]);
@@ -141,17 +139,17 @@ describe.concurrent("bearer token expiry", () => {
     const { session, count } = await open();
     await exchange.stop();
     await away();
-    await until("it is down", () => count("down") === 1, 20_000);
+    await until("it is down", () => count("down") === 1);
     const log = broker.log().length;
     expect(exchange.seen).toHaveLength(1);
     const failures = (): number => count("unrenewed") + count("retrying");
     const before = failures();
-    await until("it has failed to sign in twice more", () => failures() >= before + 2, 40_000);
+    await until("it has failed to sign in twice more", () => failures() >= before + 2);
     // Not even a login without a credential reached the broker.
     expect(broker.log().slice(log)).not.toMatch(/authentication error|Authorization/i);
     await respond();
     await exchange.start();
-    await until("it is up", () => count("up") === 1, 40_000);
+    await until("it is up", () => count("up") === 1);
     expect(exchange.seen).toHaveLength(2);
     expect(count("unrenewed") + count("retrying")).toBeGreaterThan(0);
     session.stats();
@@ -185,7 +183,7 @@ describe.concurrent("bearer token expiry", () => {
     exchange.life = 6;
     const { session, count } = await open();
     exchange.refusal = { status: 503, body: { code: "unavailable", error: "away", next: "wait" } };
-    await until("it is down", () => count("down") === 1, 20_000);
+    await until("it is down", () => count("down") === 1);
     await session.close();
     expect(await session.closed).toBeUndefined();
     const asked = exchange.requestTimes.length;
@@ -236,7 +234,7 @@ describe.concurrent("callout denials", () => {
     expect(dials).toBeLessThanOrEqual(6);
     expect(exchange.requestTimes.length - asked).toBeGreaterThanOrEqual(dials - 1);
     exchange.denial = undefined;
-    await until("it is up", () => count("up") === 1, 40_000);
+    await until("it is up", () => count("up") === 1);
   });
 
   test("a bounded policy ends it with that cause", async (context) => {
@@ -259,7 +257,7 @@ describe.concurrent("callout denials", () => {
     await broker.restart();
     await respond();
     link.cut();
-    await until("it is up", () => count("up") === 1, 40_000);
+    await until("it is up", () => count("up") === 1);
     expect(exchange.requestTimes).toHaveLength(1);
   });
 });
@@ -287,12 +285,12 @@ describe.concurrent("W10.24: a 429 of the exchange", () => {
     await broker.kill();
     await broker.restart();
     await respond();
-    await until("the refusal is met", () => exchange.requestTimes.length === 2, 20_000);
+    await until("the refusal is met", () => exchange.requestTimes.length === 2);
     const hit = exchange.requestTimes[1] ?? 0;
     exchange.denial = undefined;
     exchange.refusal = undefined;
     const seen = exchange.seen.length;
-    await until("it is up", () => count("up") === 1, 40_000);
+    await until("it is up", () => count("up") === 1);
     expect(exchange.requestTimes).toHaveLength(3);
     expect((exchange.requestTimes[2] ?? 0) - hit).toBeGreaterThanOrEqual(3990);
     expect((exchange.seen[seen]?.at ?? 0) - hit).toBeGreaterThanOrEqual(3990);

@@ -72,7 +72,7 @@ beforeAll(async () => {
   store = await space.store();
   owner = await grant("cli", { capabilities: ["admin", "channels", "purge", "deploy", "spawn"] });
   await grant("peer", {});
-}, 60_000);
+});
 afterEach(async () => {
   await Promise.all(closers.splice(0).map((close) => close()));
 });
@@ -222,7 +222,7 @@ describe("admin", () => {
       message: expect.stringContaining("needs the scope admin") as string,
     });
     // Narrowing closes the connection and invalidates its token. The next one is an agent.
-    await expect.poll(() => stands.isUp(), { timeout: 20_000 }).toBe(false);
+    await expect.poll(() => stands.isUp()).toBe(false);
     const agent = await asView(signedIn("boss"));
     const prober = createProber(agent.nc);
     expect(await prober.isRefused({ op: "sub", subject: "cotal.main.inst.>" })).toBe(true);
@@ -491,7 +491,7 @@ describe("dm-reader", () => {
     await deleteConsumer(store, "DM_main", dmDurable({ owner, actor: "missing" }, reader.lifecycleUid));
     expect(await failure(reader.inbox()[Symbol.asyncIterator]().next())).toMatchObject({ code: "not-found" });
     expect(reader.state()).toBe("missing");
-  }, 60_000);
+  });
 
   test("W8.09 W9.11 W10.19 can only read its inbox, and returns unhandled messages", async () => {
     const { id, options } = await mailbox("read");
@@ -524,9 +524,7 @@ describe("dm-reader", () => {
     const { token } = await mailbox("probed");
     const viewed = await asView({ ...signedIn("probed", { view: "dm-reader" }), idToken: () => token() });
     const durable = dmDurable(viewed.me.principal, viewed.me.uid);
-    await expect
-      .poll(() => api(viewed.nc, `CONSUMER.INFO.${names.dm}.${durable}`), { timeout: 60_000 })
-      .toMatchObject({ name: durable });
+    await expect.poll(() => api(viewed.nc, `CONSUMER.INFO.${names.dm}.${durable}`)).toMatchObject({ name: durable });
     const wrong: Probe[] = [
       jsApi.info,
       jsApi.streamInfo(names.dm),
@@ -567,7 +565,7 @@ describe("dm-reader", () => {
     const link = await startLink(space.broker.port);
     const reader = await openDmReader({ ...options, servers: [link.url], limits: { pullExpiresMs: 20_000 } });
     closers.push(() => reader.close());
-    const hasPulled = () => expect.poll(link.forwardedText, { timeout: 20_000 }).toContain("CONSUMER.MSG.NEXT");
+    const hasPulled = () => expect.poll(link.forwardedText).toContain("CONSUMER.MSG.NEXT");
     await hasPulled();
     link.cut();
     await hasPulled();
@@ -588,7 +586,7 @@ describe("dm-reader", () => {
     const { value } = await next;
     expect(value?.text).toBe("after the restart");
     // A primary is elected again automatically.
-    await expect.poll(() => grant("after", {}).catch(() => undefined), { timeout: 20_000 }).toBe(owner);
+    await expect.poll(() => grant("after", {}).catch(() => undefined)).toBe(owner);
   });
 
   test("throws an exchange rejection before connecting, without leaking the token", async () => {

@@ -14,7 +14,7 @@ let serial = 0;
 
 beforeAll(async () => {
   space = await startSpace();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const fresh = (lead: string) => `${lead}${(serial += 1)}`;
@@ -75,7 +75,7 @@ describe("W81.02 W81.03 take validation", () => {
     await until("the one answer is heard", () => heard.length > 0);
     expect(heard).toHaveLength(1);
     expect(await alice.asked.status({ seq })).toMatchObject({ state: "taken", taker: { name: bob.me.actor } });
-  }, 30_000);
+  });
 
   test("W81.03 W81.05 a wrong principal, invalid name or malformed body is a mismatch", async () => {
     const role = fresh("role");
@@ -104,14 +104,14 @@ describe("W81.02 W81.03 take validation", () => {
     const longest = "名".repeat(128);
     expect(await bob.take(await bob.body(seq, id, named(longest)))).toBe("ok");
     expect(await alice.asked.status({ seq })).toMatchObject({ taker: { id: me, name: longest } });
-  }, 60_000);
+  });
 
   test("W81.03 a holder of another role cannot take the request", async () => {
     const [role, other] = [fresh("role"), fresh("role")];
     const [alice, bob] = await Promise.all([sender(), holder(other)]);
     const { seq, id } = await alice.ask(role, "x");
     expect(await bob.take(await bob.body(seq, id))).toBe("mismatch");
-  }, 30_000);
+  });
 
   test("W81.05 W81.15 taken, cancelled and gone match the broker, and cancelling dequeues the request", async () => {
     const role = fresh("role");
@@ -127,7 +127,7 @@ describe("W81.02 W81.03 take validation", () => {
     expect(await bob.take(await bob.body(two.seq, two.id))).toBe("cancelled");
     expect(await bob.take(await bob.body(999_999, "x"))).toBe("gone");
     expect(await alice.asked.cancel(two)).toMatchObject({ state: "cancelled", removal: "deleted" });
-  }, 30_000);
+  });
 
   test("W81.14 a third party reads unknown, cancels nothing, and an id pins the request", async () => {
     const role = fresh("role");
@@ -138,7 +138,7 @@ describe("W81.02 W81.03 take validation", () => {
     expect(await mallory.asked.cancel(asked)).toEqual({ state: "unknown", seq });
     expect(await alice.asked.cancel({ seq, id: "another" })).toEqual({ state: "unknown", seq });
     expect(await alice.asked.status(asked)).toMatchObject({ state: "waiting" });
-  }, 30_000);
+  });
 
   test("W81.17 detects a squatted notice id and still notifies the sender", async () => {
     const role = fresh("role");
@@ -154,7 +154,7 @@ describe("W81.02 W81.03 take validation", () => {
     expect(await bob.take(await bob.body(seq, id))).toBe("ok");
     await until("alice was told", hasNotices(alice, 1));
     expect(await noticesTo(alice)).toMatchObject([{ event: "taken", seq, id: squatted }]);
-  }, 30_000);
+  });
 });
 
 /** Retries, because the caller rejects replies from the older of the two processes. */
@@ -170,7 +170,7 @@ describe("W81.10 races over a real broker, two daemons", () => {
   beforeAll(async () => {
     second = space.startDelivery();
     await second.ready();
-  }, 60_000);
+  });
   afterAll(() => second.kill("SIGTERM"));
 
   test("W81.10 W81.17 take against cancel: one winner, a truthful status, one notice if it was taken and none if not", async () => {
@@ -198,7 +198,7 @@ describe("W81.10 races over a real broker, two daemons", () => {
     }
     await until("all are told", hasNotices(alice, taken.size));
     expect(new Set((await noticesTo(alice)).map(({ seq }) => seq))).toEqual(taken);
-  }, 120_000);
+  });
 
   test("W81.10 W81.17 two takes at once: one winner, and the one notice names it", async () => {
     const role = fresh("role");
@@ -213,7 +213,7 @@ describe("W81.10 races over a real broker, two daemons", () => {
     }
     await until("all are told", hasNotices(alice, winners.length));
     expect((await noticesTo(alice)).map(({ taker }) => taker.split(".")[1])).toEqual(winners);
-  }, 120_000);
+  });
 });
 
 describe("W81.16 W81.17 daemon kills", () => {
@@ -221,7 +221,7 @@ describe("W81.16 W81.17 daemon kills", () => {
   beforeAll(async () => {
     daemons = [space.delivery, space.startDelivery()];
     await daemons[1].ready();
-  }, 60_000);
+  });
   afterAll(() => daemons[1].kill("SIGTERM"));
 
   test(
@@ -267,7 +267,7 @@ describe("W81.16 W81.17 daemon kills", () => {
         expect(cancelled.state).toBe(took === "ok" ? "taken" : "cancelled");
       }
       const taken = ends.filter(({ took }) => took === "ok").map(({ seq }) => seq);
-      await until("all are told", hasNotices(alice, taken.length), 30_000);
+      await until("all are told", hasNotices(alice, taken.length));
       expect((await noticesTo(alice)).map(({ seq }) => seq).toSorted((a, b) => a - b)).toEqual(taken);
       const store = await space.store();
       for (const { seq, took } of ends) {
@@ -303,5 +303,5 @@ describe("W81.08 W81.13 a recreated queue", () => {
     expect(texts).toEqual(["after"]);
     expect(items[0]?.deliveries).toBe(2);
     expect(await patient(() => alice.asked.status(asked))).toMatchObject({ state: "taken", taker: { id: bob.me.id } });
-  }, 60_000);
+  });
 });

@@ -276,10 +276,10 @@ describe("in an authenticated space", () => {
     space.delivery.restart();
     await space.delivery.ready();
     // Both become durable automatically when the service returns.
-    await until("both are durable", () => bob.joined().every(({ state }) => state === "joined durable"), 40_000);
+    await until("both are durable", () => bob.joined().every(({ state }) => state === "joined durable"));
     expect(bob.joined().every(({ shortfall }) => shortfall === undefined)).toBe(true);
     expect(bob.seenEvents.filter(({ type }) => type === "joined-durable")).toHaveLength(2);
-  }, 90_000);
+  });
 
   test("W8.07: history outside the read list is refused, and two reads at once both complete", async () => {
     const bob = await sessions.minted({ actor: "bob3", subscribe: ["hist"], publish: ["hist"] });
@@ -297,7 +297,7 @@ describe("in an authenticated space", () => {
     expect(await bob.join("team.one")).toMatchObject({ state: "joined live" });
     space.delivery.restart();
     await space.delivery.ready();
-  }, 90_000);
+  });
 
   test("W7.07: with every daemon stopped a join still works, and the replay follows when one is back", async () => {
     const lists = { subscribe: ["late"], publish: ["late"] };
@@ -314,5 +314,5 @@ describe("in an authenticated space", () => {
     space.delivery.restart();
     await space.provisioner.restart();
     expect(await take(bob, 1)).toMatchObject([{ text: "before", historical: true }]);
-  }, 90_000);
+  });
 });

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
@@ -13,9 +13,6 @@ import { newKey } from "../../shared/core/keys/keys.ts";
 import { cli, eventually, including, matching, startCli, textsOf } from "../support/programs/cli.ts";
 import { until } from "../support/until.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-
-// Each test runs many processes, so allow for slow machines.
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let space: LocalSpace;
 beforeAll(async () => {

@@ -1,13 +1,10 @@
 /** The behaviour and warnings of `cotal up --open`. */
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { cli, eventually, matching, textsOf } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-
-// Each test runs many processes, so allow for slow machines.
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const FILLER = new Uint8Array(1e6);
 

@@ -1,9 +1,8 @@
 /** `cotal who CHANNEL` with real processes. */
-import { afterAll, describe, expect, test, vi } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
 import { stopAllProcesses, eventually, matching } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 });
 afterAll(stopAllProcesses);
 
 const hears = async (space: LocalSpace, ...args: readonly string[]) =>

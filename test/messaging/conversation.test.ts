@@ -135,9 +135,7 @@ describe("an authenticated space", () => {
     const holder = await sessions.minted({ actor: "h2", role: "reviewer" });
     await space.delivery.kill();
     // The broker takes a moment to notice a killed process.
-    await expect
-      .poll(() => alice.ask("reviewer", "look?"), { timeout: 25_000 })
-      .toMatchObject({ kind: "ask", waitsFor: "delivery" });
+    await expect.poll(() => alice.ask("reviewer", "look?")).toMatchObject({ kind: "ask", waitsFor: "delivery" });
     await holder.listen();
     expect(holder.seenEvents).toContainEqual(
       expect.objectContaining({ type: "takes-nothing", role: "reviewer", cause: "no-daemon" }),
@@ -145,7 +143,7 @@ describe("an authenticated space", () => {
     expect(holder.inboxState()).toMatchObject({ role: "closed" });
     space.delivery.restart();
     await space.delivery.ready();
-  }, 60_000);
+  });
 
   // Each drain takes two seconds: these two have agents of their own, and wait together.
   test.concurrent("W8.05: a session binds its provisioned inbox and leaves no pull after draining", async () => {
@@ -165,7 +163,7 @@ describe("an authenticated space", () => {
       expect(await take(again, 1)).toMatchObject([{ text: `round ${round}`, deliveries: 1 }]);
       await again.drain();
     }
-  }, 90_000);
+  });
 
   test.concurrent("a drain leaves no pull behind either while another session of the same credential stays", async () => {
     const alice = await sessions.minted({ actor: "two_alice" });
@@ -187,5 +185,5 @@ describe("an authenticated space", () => {
       expect(items.filter(({ deliveries }) => deliveries > 1)).toEqual([]);
       await next.drain();
     }
-  }, 90_000);
+  });
 });

@@ -19,7 +19,7 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startSpace();
   store = await space.store();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const passed = (seq: number) =>
@@ -53,7 +53,7 @@ describe("W4.04 a durable channel", () => {
     await settled(second);
     expect(texts(chat(await second.history("d1")))).toHaveLength(4);
     await second.close();
-  }, 30_000);
+  });
 
   test("W8.10 W4.09 one message on three paths is shown once, and its copy is acknowledged after it was handled", async () => {
     const from = await speaker();
@@ -72,7 +72,7 @@ describe("W4.04 a durable channel", () => {
     await settled(to);
     await inbox.return?.();
     await to.close();
-  }, 30_000);
+  });
 
   test("W4.04 redelivers a post after its handler fails", async () => {
     const from = await speaker();
@@ -89,7 +89,7 @@ describe("W4.04 a durable channel", () => {
     expect(seen).toBe(2);
     await handling.stop();
     await to.close();
-  }, 30_000);
+  });
 
   test("W7.12 after a leave nothing new comes; what was stored before it does", async () => {
     const credential = await space.mint({ actor: "leaving", ...all });
@@ -110,7 +110,7 @@ describe("W4.04 a durable channel", () => {
       ["d4.other", "joined"],
     ]);
     await second.close();
-  }, 30_000);
+  });
 
   test("W7.14 W7.15 a family is joined durable; a wildcard and the root say that they are live only", async () => {
     const to = await space.sessions.minted({ actor: "wide", ...all });
@@ -156,7 +156,7 @@ describe("W4.04 a durable channel", () => {
     await to.leave("w408.in");
     expect(await reach()).toEqual(["w408.in mention-reachable", "w408.out mention-reachable"]);
     await to.close();
-  }, 30_000);
+  });
 
   test("W8.13 W8.14 reports possibly evicted copies", async () => {
     await space.call("limits-set", { store: "delivery", maxPerSubject: 5 });
@@ -189,7 +189,7 @@ describe("W4.04 a durable channel", () => {
     expect((await copiesOf(store, second.me)).every(({ limit }) => limit === "5")).toBe(true);
     await second.close();
     await space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });
-  }, 30_000);
+  });
 
   test("a leave that failed can be retried", async () => {
     const member = await space.sessions.minted({ actor: "retrier", ...all });
@@ -217,10 +217,10 @@ describe("W4.04 a durable channel", () => {
     expect(await failure(to.call("delivery", "durable-list", {}))).toMatchObject({ code: "unavailable" });
     space.delivery.restart();
     await space.delivery.ready();
-    await until("it is durable", () => to.joined()[0]?.state === "joined durable", 40_000);
+    await until("it is durable", () => to.joined()[0]?.state === "joined durable");
     expect(to.seenEvents).toContainEqual({ type: "joined-durable", channel: "d6" });
     await to.close();
-  }, 60_000);
+  });
 });
 
 test("W4.04 an offline member gets every post once, in order, despite daemon and broker kills", async () => {
@@ -248,14 +248,10 @@ test("W4.04 an offline member gets every post once, in order, despite daemon and
   await until("sends go through again", async () => (await failureOf(say(1))) === undefined);
   const last = (await from.send("d7", "last")).seq;
   sent.push("last");
-  await until(
-    "the fan-out has passed it",
-    async () => {
-      const marker = await markerOf(store).catch(() => undefined);
-      return (marker?.sequence ?? 0) >= last;
-    },
-    40_000,
-  );
+  await until("the fan-out has passed it", async () => {
+    const marker = await markerOf(store).catch(() => undefined);
+    return (marker?.sequence ?? 0) >= last;
+  });
   const second = await again(credential);
   await second.join("d7", { replay: false });
   // An unacknowledged send may still be stored, so compare with the stream.
@@ -265,7 +261,7 @@ test("W4.04 an offline member gets every post once, in order, despite daemon and
   expect(got).toEqual(stored);
   expect(stored).toEqual(expect.arrayContaining(sent));
   await settled(second);
-}, 90_000);
+});
 
 async function failureOf(pending: Promise<unknown>): Promise<unknown> {
   try {
@@ -300,7 +296,7 @@ test("W4.11 W5.10 terminates invalid copies and delivers later ones", async () =
   expect(texts(await take(second, 1))).toEqual(["behind it"]);
   await settled(second);
   await second.close();
-}, 60_000);
+});
 
 test("W8.10 only a member can read and acknowledge its copies, and no client can write them", async () => {
   const victim = await space.mint({ actor: "victim", ...all });
@@ -327,7 +323,7 @@ test("W8.10 only a member can read and acknowledge its copies, and no client can
   expect(texts(await take(back, 1))).toEqual(["stored"]);
   await settled(back);
   await back.close();
-}, 30_000);
+});
 
 test("listing skips a malformed membership row", async () => {
   const member = await space.sessions.minted({ actor: "damaged", ...all });

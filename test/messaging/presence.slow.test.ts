@@ -31,7 +31,7 @@ describe("in an open space", () => {
     });
     await raw.flush();
     const bob = await sessions.open("beat");
-    await until("four heartbeats", () => records.length >= 4, 20_000);
+    await until("four heartbeats", () => records.length >= 4);
     await bob.drain();
     await until("the last record is in", () => records.at(-1)?.status === "offline");
     watch.unsubscribe();
@@ -43,7 +43,7 @@ describe("in an open space", () => {
     expect(records.at(-1)).toMatchObject({ status: "offline", runtime: first?.runtime });
     expect(records.at(-1)).not.toHaveProperty("statusSince");
     expect(new Set(records.slice(0, -1).map(({ statusSince }) => statusSince)).size).toBe(1);
-  }, 40_000);
+  });
 
   test.concurrent("W6.03: a silent peer goes offline when its record is stale", async () => {
     const alice = await sessions.open("p_alice");
@@ -52,17 +52,13 @@ describe("in an open space", () => {
     const watch = alice.watchRoster((change) => changes.push(change));
     await until("seen", () => watch.current() && watch.entries().some(({ id, live }) => id === "local.p_gone" && live));
     await gone.close();
-    await until(
-      "left",
-      () => changes.some((change) => change.type === "left" && change.entry.id === "local.p_gone"),
-      20_000,
-    );
+    await until("left", () => changes.some((change) => change.type === "left" && change.entry.id === "local.p_gone"));
     const entry = watch.entries().find(({ id }) => id === "local.p_gone");
     expect(entry).toMatchObject({ live: false, status: "offline" });
     expect(entry).not.toHaveProperty("statusSince");
     expect((await alice.roster()).some(({ id, live }) => id === "local.p_gone" && live)).toBe(false);
     watch.stop();
-  }, 40_000);
+  });
 
   test("W6.03 W6.13 W11.02: a watch survives invalid records and shows peers of other versions", async () => {
     const raw = await space.store();
@@ -125,11 +121,11 @@ describe("in an open space", () => {
     await space.broker.kill();
     await until("not current", () => !watch.current());
     await space.broker.restart();
-    await until("current again", () => watch.current(), 30_000);
-    await until("bob is seen", () => watch.entries().some(({ id, live }) => id === bob.me.id && live), 30_000);
+    await until("current again", () => watch.current());
+    await until("bob is seen", () => watch.entries().some(({ id, live }) => id === bob.me.id && live));
     expect(changes.filter((type) => type.includes("current"))).toEqual(["current", "not-current", "current"]);
     watch.stop();
-  }, 90_000);
+  });
 });
 
 describe("in an authenticated space", () => {
@@ -171,7 +167,7 @@ describe("in an authenticated space", () => {
     const nc = await space.connect(await space.mint({ actor: "server" }));
     const served = nc.subscribe("cotal.main.live.delivery.*.*");
     expect(await served.closed).toMatchObject({ name: "PermissionViolationError" });
-  }, 60_000);
+  });
 
   test("W6.10: every record of a session carries its lifecycle", async () => {
     const bob = await sessions.minted({ actor: "uid" });

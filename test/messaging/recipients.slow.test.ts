@@ -9,7 +9,7 @@ import { api } from "../support/broker/raw-jetstream.ts";
 import { stopProcess } from "../support/faults/stopped.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 let space: TestSpace;
 let alice: TestSession;

@@ -109,7 +109,6 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       await cotal("service", "revoke", "com.example.notes");
       expect(await cotal("service", "list", "--operator")).toContain("revoked");
     },
-    120_000,
   );
 
   describe.runIf(isTarball)("an endpoint finishes an action after SIGKILL", () => {
@@ -124,7 +123,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       await cotal("endpoint", "assign", ENDPOINT, "--owner", principal.split(".")[0] ?? "");
       await cotal("actor", "grant", "builder", "--capability", `serve,${ENDPOINT}`);
       await expectRecovery(server, server);
-    }, 120_000);
+    });
 
     test(
       "on three brokers, with static credentials",
@@ -145,13 +144,9 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     );
   });
 
-  test.runIf(isTarball)(
-    "the Serving guide's example starts one workflow run",
-    async () => {
-      await expectServingExample({ ...project, server });
-    },
-    180_000,
-  );
+  test.runIf(isTarball)("the Serving guide's example starts one workflow run", async () => {
+    await expectServingExample({ ...project, server });
+  });
 
   test("the exports share one CotalError class and the application's zod", async () => {
     expect(JSON.parse(await project.run("node", "instances.mjs"))).toEqual({
@@ -178,27 +173,23 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     await cotal("actor", "grant", "greeter", "--capability", "serve");
     await cotal("actor", "grant", "caller", "--capability", "com.example.greeter");
     expect(await project.run("node", "greeter.js", server)).toContain('{"text":"hello alice"}');
-  }, 120_000);
+  });
 
   // Last, because it replaces the grant of `cli`.
-  test.runIf(isTarball)(
-    "a remote manager runs an agent by the guide's commands",
-    async ({ onTestFinished }) => {
-      const block = (text: string): string =>
-        blockWith("guides/remote-manager.md", text).replaceAll("npx ", "node_modules/.bin/");
-      await project.run("bash", "-ec", block("actor grant"));
-      const manager = execa("bash", ["-c", `exec ${block("# keeps running")}`], {
-        cwd: project.directory,
-        env: project.env,
-        extendEnv: false,
-        reject: false,
-      });
-      onTestFinished(() => void manager.kill());
-      await once(manager.stdout, "data");
-      expect(await project.run("bash", "-ec", block("spawn coder"))).toMatch(/Started coder.*laptop .* 1\/8 +ready/s);
-      manager.kill("SIGINT");
-      expect(await manager).toMatchObject({ exitCode: 0 });
-    },
-    120_000,
-  );
+  test.runIf(isTarball)("a remote manager runs an agent by the guide's commands", async ({ onTestFinished }) => {
+    const block = (text: string): string =>
+      blockWith("guides/remote-manager.md", text).replaceAll("npx ", "node_modules/.bin/");
+    await project.run("bash", "-ec", block("actor grant"));
+    const manager = execa("bash", ["-c", `exec ${block("# keeps running")}`], {
+      cwd: project.directory,
+      env: project.env,
+      extendEnv: false,
+      reject: false,
+    });
+    onTestFinished(() => void manager.kill());
+    await once(manager.stdout, "data");
+    expect(await project.run("bash", "-ec", block("spawn coder"))).toMatch(/Started coder.*laptop .* 1\/8 +ready/s);
+    manager.kill("SIGINT");
+    expect(await manager).toMatchObject({ exitCode: 0 });
+  });
 });

@@ -44,27 +44,23 @@ async function landTask(task: string) {
 
 test("without a do.js", async () => {
   expect(await landTask("Add the first line")).toMatchObject({ isBuiltIn: true });
-}, 240_000);
+});
 
 test("with the do.js that init writes, and an option in it", async () => {
   await execa(cotal, ["init", "--agent", "scripted"], options);
   writeFileSync(doJs, readFileSync(doJs, "utf8").replace("// coder:", "coder:"));
   appendFileSync(doJs, 'log("The task has ended.");\n');
   expect(await landTask("Add a line")).toEqual({ isBuiltIn: true, screen: expect.stringContaining("task has ended") });
-}, 240_000);
+});
 
-test.each(["0.3.0", "0.4.0"] as const)(
-  "with the unedited copy from %s",
-  async (version) => {
-    writeFileSync(doJs, releasedDo(version));
-    const screen = expect.stringContaining(`unedited copy from Cotal ${version}`);
-    expect(await landTask(`Follow ${version}`)).toEqual({ isBuiltIn: true, screen });
-  },
-  240_000,
-);
+test.each(["0.3.0", "0.4.0"] as const)("with the unedited copy from %s", async (version) => {
+  writeFileSync(doJs, releasedDo(version));
+  const screen = expect.stringContaining(`unedited copy from Cotal ${version}`);
+  expect(await landTask(`Follow ${version}`)).toEqual({ isBuiltIn: true, screen });
+});
 
 test("with an edited copy", async () => {
   writeFileSync(doJs, editedDo("0.4.0"));
   const screen = expect.stringContaining("replaces the built-in workflow");
   expect(await landTask("Keep my edit")).toEqual({ isBuiltIn: false, screen });
-}, 240_000);
+});

@@ -31,7 +31,7 @@ beforeAll(async () => {
   await registerVirtualEndpoint({ servers: [url], credentials }, { endpoint, clusters });
   user = await space.openSession(credentials);
   await submit("first");
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 const submit = (id: string) => user.submit(endpoint, "shout", id, { id });
@@ -42,7 +42,7 @@ test("cotal pool lists pools and their items", async () => {
     { kind: "item", id: "first", attempts: 0 },
   ]);
   expect((await space.run("pool", endpoint, "other")).err).toContain("has no pool other");
-}, 60_000);
+});
 
 test("PC.06 the manager stops an idle worker, and starts it for the next item", async () => {
   writeFileSync(join(space.workspace, "worker.mjs"), WORKER);
@@ -56,7 +56,7 @@ test("PC.06 the manager stops an idle worker, and starts it for the next item", 
   }
   await space.agents.despawn("shouter");
   await untilAgent(space.agents, "shouter", { state: "stopped", detail: undefined });
-}, 180_000);
+});
 
 test("after a restore, results are readable and unfinished items are uncertain", async () => {
   const folder = join(space.root, "backup");
@@ -67,4 +67,4 @@ test("after a restore, results are readable and unfinished items are uncertain",
   await restored.json("restore", folder);
   const show = (id: string) => restored.json("goal", "show", id, "--as", "user", "--space", "main");
   expect([await show("first"), await show("open")]).toMatchObject([[{ data: "FIRST" }], [{ state: "uncertain" }]]);
-}, 180_000);
+});

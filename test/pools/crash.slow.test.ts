@@ -28,10 +28,10 @@ test("PC.04 W135.06 a crash before or after any write leaves one result, an empt
       await crashed.promise.then(stop);
       const stopSuccessor = await runJournal(space);
       expect(await (await submitted).result()).toBe(id);
-      await expect.poll(() => messagesIn("EPW_main"), { timeout: 30_000 }).toBe(0);
+      await expect.poll(() => messagesIn("EPW_main")).toBe(0);
       await stopSuccessor();
     }
   }
   // A decision and a result for each of the two items per write.
   expect(await messagesIn("EPF_main")).toBe(4 * WRITES.length);
-}, 240_000);
+});

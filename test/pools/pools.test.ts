@@ -44,7 +44,7 @@ beforeAll(async () => {
   space = await startSpace();
   pools = await poolEndpoint(space, POOLS);
   [ann, bob] = await Promise.all([pools.openWorker("ann"), pools.openWorker("bob")]);
-}, 60_000);
+});
 afterAll(() => pools.close().then(space.stop));
 
 const submit = (pool: string, text: string, id?: string) => pools.caller.submit(endpoint, pool, text, { id });
@@ -136,7 +136,7 @@ test("W135.04 W135.05 an expired lease cannot commit, before or after reassignme
   expect(await commit(ann, "short", first, "late")).toBe("expired");
   await work(ann, "short", async () => "a third attempt");
   expect(await goal.outcome()).toMatchObject({ state: "failed", attempt: 2, error: { code: "deadline-exceeded" } });
-}, 60_000);
+});
 
 test("a running item's lease is renewed, and cancelling the item aborts its signal", async () => {
   const [goal, signals] = [await submit("renewed", "text"), [] as AbortSignal[]];
@@ -150,7 +150,7 @@ test("a running item's lease is renewed, and cancelling the item aborts its sign
   expect(await goal.cancel()).toMatchObject({ state: "cancelled" });
   await expect.poll(() => signals.map(({ reason }) => toCotalError(reason).code), POLL).toEqual(["cancelled"]);
   await expectDepth("renewed", 0);
-}, 60_000);
+});
 
 test("PC.02 racing provisioners accept exactly the capacity, and a rejection is permanent", async () => {
   for (const stop of await Promise.all([runJournal(space), runJournal(space)])) onTestFinished(stop);
@@ -162,7 +162,7 @@ test("PC.02 racing provisioners accept exactly the capacity, and a rejection is 
   await expectDepth("small", 4);
   expect(await Promise.all(ids.map(decide))).toEqual(decisions);
   expect([await decide("fits"), await decide("too-many")]).toEqual([true, "resource-exhausted"]);
-}, 60_000);
+});
 
 test("PC.05 an expired item is never leased, and expires without a worker too", async () => {
   const unwatched = await submit("stale", "text");
@@ -171,7 +171,7 @@ test("PC.05 an expired item is never leased, and expires without a worker too", 
   expect(await take(ann, { pool: "stale" })).toEqual([]);
   expect(await goal.outcome()).toMatchObject({ state: "expired", attempt: 0 });
   await expectDepth("stale", 0);
-}, 60_000);
+});
 
 test.each([
   ["filter_subject", "other.>"],
@@ -208,7 +208,7 @@ test("PC.03 PD.04 an edited consumer stops admission and leasing until it is res
   await edit(-1);
   await submitted;
   expect(await takeOne(ann, "edited")).toMatchObject({ args: "text" });
-}, 60_000);
+});
 
 test("a corrupt item is read from its acceptance, and one that was never accepted is removed", async () => {
   const [store, subjects] = [await space.store(), poolSubjects("main", { endpoint, pool: "corrupt" })];
@@ -222,7 +222,7 @@ test("a corrupt item is read from its acceptance, and one that was never accepte
   await work(ann, "corrupt", async (text) => text);
   await expectDepth("corrupt", 0);
   expect(await goal.result()).toBe("text");
-}, 60_000);
+});
 
 test("a worker that cannot work fails to start, with the reason", async () => {
   const denied = { code: "permission-denied", next: `grant it the capability ${endpoint}:worker` };

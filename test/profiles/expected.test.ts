@@ -60,7 +60,7 @@ beforeAll(async () => {
   sibling = personOf(await space.mint({ actor: "sibling", subscribe: ["general"] }));
   stranger = personOf(await space.mint({ actor: "stranger", owner: "others", subscribe: ["general"] }));
   target = personOf(await space.mint({ actor: "target", space: "lab", subscribe: ["general"] }));
-}, 60_000);
+});
 
 afterAll(() => space.stop());
 

@@ -48,7 +48,7 @@ beforeAll(async () => {
     const { owner, actor } = friend.view.principal;
     victims.set(at, { at, session, friend: `${owner}.${actor}`, store: await space.store(at) });
   }
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const victimOf = (at: string): Victim => {
@@ -207,7 +207,7 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
     }
     // The redirected replies arrived in front, where nothing is stored.
     expect(heard.flat().map(({ messages }) => messages.length > 0)).toEqual([true, true, true, true]);
-  }, 120_000);
+  });
 
   test("A.04 W2.01 a shared delivery service writes copies only in the post's space", async () => {
     for (const victim of victims.values()) {
@@ -220,7 +220,7 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
       const copies = (await dump(victim.store, `DLV_${victim.at}`)).filter(({ data }) => data.includes("said in"));
       expect(copies.map(({ subject }) => subject.split(".")[1])).toEqual([victim.at]);
     }
-  }, 30_000);
+  });
 
   test("only the listed store credentials can write deliverable copies or direct messages", async () => {
     const victim = victimOf(LAB);
@@ -246,7 +246,7 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
     expect([...writers.letters].toSorted()).toEqual(["space-restorer"]);
     // Broker replies may be stored there, but are not valid messages.
     expect((await shownBy(victim, "second")).toSorted()).toEqual(["second copy", "second letter"]);
-  }, 120_000);
+  });
 });
 
 describe("W2.07 W8.23 W4.06 a regranted alias", () => {
@@ -301,7 +301,7 @@ describe("W2.07 W8.23 W4.06 a regranted alias", () => {
     // Only history within the successor's read list remains visible.
     await until("its copies and its list are gone", async () => (await storedUnder(store, before.me.uid)).length === 0);
     expect(texts(await next.history("named.live"))).toContain("an old mention");
-  }, 60_000);
+  });
 });
 
 /** Copies and the read list that are stored under a lifecycle's own name; a membership without a list authorises nothing. */

@@ -39,7 +39,7 @@ beforeAll(async () => {
   await putHead(space, echoHead);
   sibling = personOf(await space.mint({ actor: "sibling", role: "reviewer", subscribe: ["general"] }));
   stranger = personOf(await space.mint({ actor: "stranger", owner: "others", role: "other", subscribe: ["general"] }));
-}, 60_000);
+});
 
 afterAll(() => space.stop());
 

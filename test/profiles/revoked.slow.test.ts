@@ -31,7 +31,7 @@ beforeAll(async () => {
   store = await space.store(S);
   loyalCredential = await space.mint({ actor: "loyal", subscribe: ["general"], publish: ["general"] });
   loyal = await space.connect(loyalCredential);
-}, 60_000);
+});
 
 afterAll(() => space.stop());
 
@@ -129,7 +129,7 @@ describe("a revoked agent", () => {
         () => true,
         () => false,
       );
-    await until("the space is served again", isServed, 20_000);
+    await until("the space is served again", isServed);
     await expect(login(as(rita))).rejects.toThrow(AuthorizationError);
     const again = await login(as(loyalCredential));
     await again.close();

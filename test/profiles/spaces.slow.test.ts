@@ -25,7 +25,7 @@ beforeAll(async () => {
   alice = await space.mint({ actor: "same", space: "alpha", ...SCOPE });
   eve = await space.mint({ actor: "same", space: "beta", ...SCOPE });
   [inA, inB] = [await space.connect(alice), await space.connect(eve)];
-}, 60_000);
+});
 
 afterAll(() => space.stop());
 

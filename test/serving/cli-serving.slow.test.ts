@@ -85,7 +85,7 @@ test("the shell client completes a command once and reads its result", async () 
   rmSync(join(folder, "shell.json.4711.request"));
   await expect(send("other")).rejects.toThrow("operation_conflict");
   expect(handled.filter((text) => text === payload)).toHaveLength(1);
-}, 180_000);
+});
 
 test("using the wrong key does not replace a saved request that was admitted", async () => {
   const journal = join(folder, "journal");
@@ -132,7 +132,7 @@ test("commands complete at the same address after the broker or the gateway is k
     process.kill(space.pid(child), "SIGKILL");
     expect(await ci("send", String(id), "a", "--wait", "80s")).toMatchObject({ code: 0, out: "done a\n" });
   }
-}, 180_000);
+});
 
 test("a restore keeps outcomes and pending operations, and needs callers' keys registered again", async () => {
   const ci = await enrol("saved");
@@ -158,4 +158,4 @@ test("a restore keeps outcomes and pending operations, and needs callers' keys r
   host = await publishJobs(space, () => "after the restore");
   expect((await ci("send", "1", "a", "--json")).items()).toEqual(atAnyRevision(before.items()));
   expect(await ci("send", "2", "stuck")).toMatchObject({ out: "after the restore\n" });
-}, 180_000);
+});

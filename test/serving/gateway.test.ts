@@ -37,7 +37,7 @@ beforeAll(async () => {
   ({ url } = space.gateway);
   service = await createService(space, "guarded");
   await service.caller.client.send(1, "private");
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 /** The whole response must be the fixed text of this refusal. */

@@ -21,7 +21,7 @@ import {
 import { until } from "../support/until.ts";
 
 let space: GatewaySpace;
-beforeAll(async () => void (space = await startGatewaySpace()), 120_000);
+beforeAll(async () => void (space = await startGatewaySpace()));
 afterAll(() => space.stop());
 
 const untilPending = ({ slots }: TestService, count: number) =>

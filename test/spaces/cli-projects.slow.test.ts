@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readlinkSync, realpathSync, renameSync, rmSync,
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { readStackRecord, writeStackRecord } from "../../launcher/stack/record.ts";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/programs/cli.ts";
@@ -12,8 +12,6 @@ import { freePort } from "../support/broker/nats-server.ts";
 import { sourceFile } from "../support/programs/programs.ts";
 import { createRepository, worktreesOf, writeFiles } from "../support/changes/repository.ts";
 import { type LocalSpace, localSpaceAt } from "../support/spaces/local-space.ts";
-
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 });
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-projects-")));
 const [first, second, third] = [join(root, "app"), join(root, "Café Menü"), join(root, "fork", "cafe menu")];

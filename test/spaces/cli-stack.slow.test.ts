@@ -3,15 +3,12 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } 
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { runningStack } from "../../launcher/stack/record.ts";
 import { type Item, cli, processesUsing, matching, oldNode, startCli, textsOf } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/spaces/foreground.ts";
 import { longOnly } from "../support/harness/long-only.ts";
-
-// Each test runs many processes, so allow for slow machines.
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let space: ForegroundSpace;
 beforeEach(async () => {

@@ -33,7 +33,7 @@ beforeAll(async () => {
       gate: (uid: string) => leaderLast(store, "KV_cotal_auth_main", `$KV.cotal_auth_main.gate.${uid}`),
     },
   } as unknown as SpaceContext;
-}, 240_000);
+});
 afterAll(() => space?.stop());
 
 /** Simulates a missing gate, since no credential can delete one. */
@@ -55,8 +55,8 @@ describe("A.08 the space check", () => {
       const findings = await check();
       return findings.length === 0 || JSON.stringify(findings);
     };
-    await until("nothing is found", found, 60_000);
-  }, 120_000);
+    await until("nothing is found", found);
+  });
 
   test("finds missing and changed durables, ignoring the start sequence", async () => {
     const one = await space.mint({ actor: "missing", ...all });
@@ -140,7 +140,7 @@ describe("A.08 the space check", () => {
       },
     ]);
     await api(store, "STREAM.PURGE.DM_main");
-  }, 60_000);
+  });
 
   test("finds requests to a role that nobody serves, once they have waited", async () => {
     await space.mint({ actor: "holder", ...all, role: "work" });

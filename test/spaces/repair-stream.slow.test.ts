@@ -20,7 +20,7 @@ const STORES = ["n2/store", "n0/store", "n1/store"];
 const KUBECTL = '#!/bin/sh\n[ "$1 $2 $4" = "exec -i --" ] && cd "$3" && shift 4 && exec "$@"';
 
 let space: TestSpace;
-beforeAll(async () => void (space = await startSpace({ cluster: true, pinDaemons: true })), 120_000);
+beforeAll(async () => void (space = await startSpace({ cluster: true, pinDaemons: true })));
 afterAll(() => space.stop());
 
 const doctor = async () => (await cli(["doctor", "--state", space.state, "--server", space.url])).out;

@@ -182,13 +182,11 @@ describe("faults", () => {
 /** The provisioner answers again within the test's own deadline. */
 async function expectServed(of: TestSpace): Promise<void> {
   await expect
-    .poll(
-      () =>
-        of.call("space", {}, { deadlineMs: 1000 }).then(
-          () => "served",
-          () => "not yet",
-        ),
-      { timeout: 25_000 },
+    .poll(() =>
+      of.call("space", {}, { deadlineMs: 1000 }).then(
+        () => "served",
+        () => "not yet",
+      ),
     )
     .toBe("served");
 }

@@ -44,7 +44,7 @@ beforeAll(async () => {
   space = await startSpace({ delivery: false });
   store = await space.store();
   ({ settings } = (await space.call("space", {})) as Pick<ServiceContext, "settings">);
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext & { auth: StepDeps } {
@@ -160,7 +160,7 @@ test("W131S.04 W131S.12 W131S.26 W131S.33 every step converges when it is repeat
   }
   expect(points).toBeGreaterThan(25);
   await annotate(`${points} crash points`);
-}, 180_000);
+});
 
 test.each(["revoked", "taken over"])(
   "W131S.05 W131S.08 a registration that stops at any write can be %s",
@@ -177,7 +177,6 @@ test.each(["revoked", "taken over"])(
       await expectRevoked();
     }
   },
-  180_000,
 );
 
 test("W131S.16 W131S.24 a proposal that is late, unanswered or withdrawn cannot register", async () => {
@@ -217,7 +216,7 @@ test("W131S.15 proposals are limited to one per instance, 32 per owner and 256 p
   expect(last.filter(({ status }) => status === "rejected")).toMatchObject([
     { reason: { code: "resource-exhausted" } },
   ]);
-}, 120_000);
+});
 
 test.each(AuthorityFamily.options.filter((family) => family !== SERVICE_FAMILY))(
   "no step of a service accepts an authority of the family %s",

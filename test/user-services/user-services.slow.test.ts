@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { withSecret } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
@@ -25,8 +25,6 @@ import { type AuthService, startAuthService } from "../support/identity/auth-ser
 import { runCommand } from "../support/programs/cli.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const DENIED = "permission-denied";
 const WAIT = { timeout: 60_000 };

@@ -20,8 +20,6 @@ import { createRepository, git } from "../support/changes/repository.ts";
 import { until } from "../support/until.ts";
 import { deliverAsGitHub, issueLabeled, issueOpened, startReceiver } from "./support/webhooks.ts";
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
-
 const SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 const URL_SECRET = "/services/T000/hidden-part";
 const home = mkdtempSync(join(tmpdir(), "cotal-webhooks-"));
@@ -50,7 +48,7 @@ const metricsAt = async (port: unknown): Promise<string> =>
 
 async function notified(type: string, field: string, value: string | undefined) {
   const find = () => receiver.accepted(type).find(({ body }) => body.data[field] === value);
-  await until(`${type} arrives for ${value}`, () => find() !== undefined, 60_000);
+  await until(`${type} arrives for ${value}`, () => find() !== undefined);
   return find()!;
 }
 
@@ -231,11 +229,7 @@ test("a failing webhook shows in doctor and metrics, and a killed notifier sends
     });
   receiver.status = 500;
   const first = await fail();
-  await until(
-    "the webhook keeps failing",
-    () => JSON.stringify(notificationFindings(target())).includes("status 500"),
-    60_000,
-  );
+  await until("the webhook keeps failing", () => JSON.stringify(notificationFindings(target())).includes("status 500"));
   const doctor = await cli(["doctor"], { cwd, env });
   expect([doctor.code, doctor.out]).toEqual([
     5,
@@ -322,7 +316,7 @@ test("a start that the host answers too late is reported as pending, and is the 
     process.kill(pid, "SIGCONT");
   }
   await startListener();
-  await until("the run is found", async () => (await label(100, "b")).result === "active", 60_000);
+  await until("the run is found", async () => (await label(100, "b")).result === "active");
   expect(await runsNamed("wait.js")).toHaveLength(31);
 });
 

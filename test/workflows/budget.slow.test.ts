@@ -1,13 +1,11 @@
 /** Budgets, on a real space whose agents report tokens and cost. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type BudgetOption, type Runs, runsOf } from "../../shared/workflows/client/index.ts";
 import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { until } from "../support/until.ts";
-
-vi.setConfig({ testTimeout: 180_000 });
 
 const WAIT_MS = 90_000;
 let space: ManagedSpace;
@@ -19,9 +17,9 @@ beforeAll(async () => {
   const agent = [process.execPath, join(import.meta.dirname, "support/priced-agent.mjs")];
   space.writePersona("priced", `command: ${JSON.stringify([...agent, "--priced"])}`);
   space.writePersona("unpriced", `command: ${JSON.stringify(agent)}`);
-}, 120_000);
+});
 
-afterAll(() => space.stop(), 60_000);
+afterAll(() => space.stop());
 
 const start = async (budget: BudgetOption["budget"], source: string) => (await runs.start({ source, budget })).runId;
 const approvals = () => approvalsOf(space.session);

@@ -12,7 +12,7 @@ let space: LocalSpace;
 
 beforeAll(async () => {
   space = await startLocalSpace(withDaemons("workflow", "manager"));
-}, 90_000);
+});
 
 afterAll(() => space.stop());
 
@@ -38,7 +38,7 @@ test("A.12 start follows a run until it is answered, and show and fork report it
   expect(following.out()).toMatch(/log +hello[^]*Output: 7\n$/);
   expect((await space.json("run", "show", runId)).at(-1)).toMatchObject({ runId, state: "completed", output: 7 });
   expect((await space.json("run", "fork", runId, "last")).at(-1)).toMatchObject({ state: "completed", output: 7 });
-}, 90_000);
+});
 
 test("start runs a program in the language that --language selects", async () => {
   const file = program("language.js", "cotal.output(keys(await race({ x: () => 1 })));");
@@ -47,7 +47,7 @@ test("start runs a program in the language that --language selects", async () =>
   expect(await outputOf("--language", "2")).toEqual(["index", "value"]);
   const refused = await space.run("run", "start", program("var.js", "var x;"), "--language", "2");
   expect(refused).toMatchObject({ code: 1, out: expect.stringContaining("L1003") });
-}, 90_000);
+});
 
 test("start and show say that an agent waits for an approval, or is paused", async () => {
   await space.json("persona", "add", program("builder.md", "---\nagent: scripted\n---\n"));
@@ -66,7 +66,7 @@ test("start and show say that an agent waits for an approval, or is paused", asy
   await space.json("agent", "resume", name);
   expect((await following.ended).code).toBe(0);
   expect(following.out().match(/waiting for your approval/g)).toHaveLength(1);
-}, 90_000);
+});
 
 /** Starts a run, and returns its id once `run show` prints the text. */
 async function startUntil(name: string, source: string, text: string): Promise<string> {
@@ -80,7 +80,6 @@ async function shown(runId: string, text: string): Promise<string> {
   await until(
     `show prints ${text}`,
     async () => (out = (await space.run("run", "show", runId)).out).includes(text) || out,
-    60_000,
   );
   return out;
 }
@@ -98,7 +97,7 @@ test("the command that show offers answers only its own question, and only with 
     err: expect.stringMatching(/answered\n +next: nothing was changed/),
   });
   expect((await space.json("run", "show", runId)).at(-1)).toMatchObject({ waitingFor: ["/checkpoint:deploy#1"] });
-}, 90_000);
+});
 
 test("answer warns about a value without a verdict, and asks for a value that a schema needs", async () => {
   const source = `
@@ -106,7 +105,7 @@ test("answer warns about a value without a verdict, and asks for a value that a 
     const typed = await checkpoint("typed", "Typed?", { schema: { why: "string" } });
     cotal.output([plain.value, typed.value]);`;
   const runId = await startUntil("values.js", source, "Plain?");
-  await until("the question is listed", async () => (await space.run("approvals")).out.includes(runId), 60_000);
+  await until("the question is listed", async () => (await space.run("approvals")).out.includes(runId));
   expect((await space.run("approvals")).out).toContain(`(run ${runId}), no deadline`);
   const answer = (...options: string[]) => space.run("run", "answer", runId, ...options);
   const command = ["run", "answer", runId, "--value", '"yes"', "--state", space.state];
@@ -126,13 +125,13 @@ test("answer warns about a value without a verdict, and asks for a value that a 
     err: expect.not.stringContaining("Warning"),
   });
   await shown(runId, 'Output: [true,{"why":"x"}]');
-}, 90_000);
+});
 
 test("show says why a run is retrying", async () => {
   const source = 'await cotal.call("com.example.down", "x", {}, { name: "s", retry: { attempts: 2, backoff: "1h" } });';
   const runId = await startUntil("retry.js", source, "is waiting.");
   expect((await space.run("run", "show", runId)).out).toMatch(/Retrying after unavailable: .*com.example.down/);
-}, 90_000);
+});
 
 test("a migration that would repeat a step is refused, or asked about on a terminal", async () => {
   const source = (name: string): string => `await cotal.post("news", "Hi", { name: "${name}" }); await sleep("1h");`;
@@ -154,13 +153,13 @@ test("a migration that would repeat a step is refused, or asked about on a termi
     expect(await terminal.exitCode()).toBe(code);
   }
   await shown(runId, "post hello");
-}, 90_000);
+});
 
 test("a failed run exits with 1 and shows its source line", async () => {
   const { code, out } = await space.run("run", "start", program("fail.js", 'assert(cotal.input, "no input");'));
   expect(code).toBe(1);
   expect(out).toMatch(/L4012: .*no input\n +1 \| assert/);
-}, 90_000);
+});
 
 test("a detached run can be migrated, resumed and cancelled, and a program can be scheduled", async () => {
   const file = program("nap.js", 'await sleep("1h");');
@@ -172,4 +171,4 @@ test("a detached run can be migrated, resumed and cancelled, and a program can b
   await space.json("run", "schedule", "set", file, "--cron", "0 9 1 1 *");
   expect(await space.json("run", "schedule", "list")).toMatchObject([{ schedule: "nap", name: "nap.js" }]);
   expect(await space.json("run", "schedule", "delete", "nap")).toMatchObject([{ deleted: true }]);
-}, 90_000);
+});

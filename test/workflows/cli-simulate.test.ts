@@ -147,4 +147,4 @@ test("the documented editor setup declares every built-in and accepts the exampl
     stdout: "",
     exitCode: 0,
   });
-}, 60_000);
+});

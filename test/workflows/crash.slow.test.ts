@@ -1,6 +1,6 @@
 /** Runs survive faults of their host. test/workflows/workflow-kills.long.test.ts repeats the first part with real processes. */
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
@@ -26,13 +26,11 @@ import { z } from "zod";
 import { localSpaceAt } from "../support/spaces/local-space.ts";
 import { longOnly } from "../support/harness/long-only.ts";
 
-vi.setConfig({ testTimeout: 150_000 });
-
 let space: WorkflowSpace;
 
 beforeAll(async () => {
   space = await startWorkflowSpace("manager");
-}, 90_000);
+});
 
 afterAll(() => space.stop());
 

@@ -14,8 +14,6 @@ import { until } from "../support/until.ts";
 import { type TestHost, crashAtEachAppend } from "../support/workflows/workflow-host.ts";
 import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
-vi.setConfig({ testTimeout: 90_000 });
-
 let space: WorkflowSpace;
 let host: TestHost["host"];
 const crash = (): Promise<never> => Promise.reject(new Error("crashed"));
@@ -36,7 +34,7 @@ beforeAll(async () => {
     if (!retry?.error.message.includes("crashed") || wake === undefined) return;
     host.table.update(runId, () => ({ wake: undefined, retry: undefined })).catch(() => undefined);
   });
-}, 90_000);
+});
 
 afterAll(() => {
   vi.resetConfig();

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
@@ -14,15 +14,13 @@ import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflows/workflow-host.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
-
 let space: WorkflowSpace;
 let opened: TestHost;
 
 beforeAll(async () => {
   space = await startWorkflowSpace();
   opened = await space.openHost();
-}, 120_000);
+});
 
 afterAll(() => space.stop());
 
@@ -40,7 +38,7 @@ const useTool = async (session: Session, args: Record<string, string>): Promise<
 
 async function untilAsked(prompt: string) {
   const find = async () => (await approvalsOf(space.session).list()).find(({ approval }) => approval.prompt === prompt);
-  await until(`the participant is asked ${prompt}`, async () => (await find()) !== undefined, 60_000);
+  await until(`the participant is asked ${prompt}`, async () => (await find()) !== undefined);
   return (await find())?.id ?? "";
 }
 
@@ -145,7 +143,7 @@ test("a wait for replied gets a turn that ended before its timeout, even if no h
   const deadline = (await dueAt()) ?? 0;
   await opened.close();
   const { settledAt: at = 0 } = await approvalsOf(space.session).approve(id, { value: {} });
-  await until("the timeout has passed", () => Date.now() > deadline, 60_000);
+  await until("the timeout has passed", () => Date.now() > deadline);
   opened = await space.openHost();
   // On a stalled machine, the answer can really be late.
   const reply = at <= deadline ? { agent: "hasty", status: "done", at } : null;

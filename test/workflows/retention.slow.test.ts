@@ -2,7 +2,7 @@
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { pruneRuns } from "../../services/workflow/commands/prune.ts";
 import type { HostContext } from "../../services/workflow/context.ts";
@@ -23,7 +23,6 @@ import { openTestHost } from "../support/workflows/workflow-host.ts";
 import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 import { localSpaceAt } from "../support/spaces/local-space.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
 const POLL = { timeout: 60_000, interval: 200 };
 
 let space: WorkflowSpace;
@@ -35,8 +34,8 @@ beforeAll(async () => {
   ({ host } = await space.openHost());
   ({ nc: store } = await space.openStore());
   writeAskingPersona(space);
-}, 120_000);
-afterAll(() => store.close().then(space.stop), 60_000);
+});
+afterAll(() => store.close().then(space.stop));
 
 const prune = () => space.json("run", "prune", "--older-than", "0s");
 const submit = (id: string, session = space.session) => session.submit(ENDPOINT, "job", { text: id }, { id });

@@ -18,8 +18,6 @@ import type { TestHost } from "../support/workflows/workflow-host.ts";
 import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
 
-vi.setConfig({ testTimeout: 60_000 });
-
 let space: WorkflowSpace;
 let first: TestHost;
 let second: TestHost;
@@ -28,7 +26,7 @@ beforeAll(async () => {
   space = await startWorkflowSpace();
   first = await space.openHost();
   second = await space.openHost();
-}, 90_000);
+});
 
 afterAll(() => {
   vi.resetConfig();

@@ -1,5 +1,5 @@
 /** Language 2 and `once` on a real space. */
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { agentsOf } from "../../shared/agents/client/agents.ts";
 import { NameRow, nameKey } from "../../shared/agents/rows.ts";
@@ -8,15 +8,13 @@ import { until } from "../support/until.ts";
 import type { TestHost } from "../support/workflows/workflow-host.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
-
 let space: WorkflowSpace;
 let opened: TestHost;
 
 beforeAll(async () => {
   space = await startWorkflowSpace("manager");
   opened = await space.openHost();
-}, 120_000);
+});
 
 afterAll(() => space.stop());
 
@@ -117,7 +115,7 @@ test("after a restart, a person gives the result of an ask inside once", async (
   expect(await isHeld()).toBe(false);
   await opened.close();
   opened = await space.openHost();
-  await until("a person is asked", () => isHeld().catch(() => false), 60_000);
+  await until("a person is asked", () => isHeld().catch(() => false));
   await space.runs.answer(runId, { step: "pay", value: { n: 7 } });
   expect(await space.runs.result(runId)).toMatchObject({ state: "completed", output: { n: 7 } });
   expect((await agents())[0]?.turns).toBe(0);

@@ -58,7 +58,7 @@ export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashi
     const { subject } = rawSubmission(refOf(erin.minted, endpoint, id));
     const { seq } = (await store.request(subject, "{", { timeout: 20_000 })).json<{ seq: number }>();
     const fact = factSubject("main", endpoint, { family: "quar", sourceSeq: seq });
-    await until("it is quarantined", async () => (await leaderLast(store, epf, fact)) !== undefined, 60_000);
+    await until("it is quarantined", async () => (await leaderLast(store, epf, fact)) !== undefined);
     await expectSettled(store, endpoint);
     await expectOneFact(fact);
   };
@@ -76,7 +76,7 @@ export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashi
     const ref = refOf(erin.minted, endpoint, id);
     const row = async (key: string) => (await new Bucket(store, bucket.records).get(key))?.value;
     const obligation = obligationKey.of({ ...ref, target: target.lifecycleUid });
-    await expect.poll(() => row(obligation), { timeout: 40_000 }).toMatchObject({ state: "terminal" });
+    await expect.poll(() => row(obligation)).toMatchObject({ state: "terminal" });
     expect(await row(recordKey("goal", ref, "status"))).toMatchObject({ state });
     for (const subjectOf of [bindSubject, decisionSubject, resultSubject]) {
       await expectOneFact(subjectOf("main", ref));

@@ -13,7 +13,7 @@ test("only an agent with the capability spawn can list personas, spawn and despa
     const command = JSON.stringify(["sh", "-c", `printf %s "$COTAL_MCP_SOCKET" > ${persona}; exec cat`]);
     space.writePersona(persona, "agent: terminal", `command: ${command}`, ...fields);
     await space.agents.spawn({ persona });
-    await expect.poll(() => readFileSync(file, "utf8"), { timeout: 25_000 }).toContain("mcp.sock");
+    await expect.poll(() => readFileSync(file, "utf8")).toContain("mcp.sock");
     return toolCaller(readFileSync(file, "utf8"));
   };
   const [lead, plain] = await Promise.all([toolsOf("lead", "capabilities: [spawn]"), toolsOf("plain")]);
@@ -26,4 +26,4 @@ test("only an agent with the capability spawn can list personas, spawn and despa
   expect((await space.agents.get("child")).spawnedBy).toMatch(/\.lead$/);
   expect(await lead("cotal_despawn", { name: "child", reason: "finished" })).toMatchObject({ ok: true });
   expect((await space.agents.get("child")).ended).toMatchObject({ reason: "finished" });
-}, 120_000);
+});

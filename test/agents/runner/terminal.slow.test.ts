@@ -50,7 +50,7 @@ async function start(name: string, script: string, persona: Partial<Persona> = {
         return (state === "waiting" && reason.includes(why) && reason.includes(`cotal attach ${name}`)) || state;
       }),
     hasRead: async (count: number): Promise<string[]> => {
-      await until(`${name} has read ${count} lines`, () => read().length >= count, 60_000);
+      await until(`${name} has read ${count} lines`, () => read().length >= count);
       await until(`${name} is idle`, () => agent.runner.status().state === "idle");
       return read();
     },
@@ -59,7 +59,7 @@ async function start(name: string, script: string, persona: Partial<Persona> = {
 
 const HELLO = /^line:New message for you: \{[^{]*"text":"hello"\}$/;
 
-describe.concurrent("a terminal agent", { timeout: 90_000 }, () => {
+describe.concurrent("a terminal agent", () => {
   test.for([
     ["same_line", ASK, "n"],
     ["next_line", ASK.replace("printf", "echo"), ""],

@@ -23,7 +23,7 @@ export function leavingChildren(dir: string, name: string, program: readonly str
     command: ["sh", "-c", `(${start}\n) </dev/null >/dev/null 2>&1; exec "$@"`, file, ...program],
     started: async (): Promise<ProcessIdentity[]> => {
       const pids = (): number[] => readOptional(file).split("\n").filter(Boolean).map(Number).slice(seen);
-      await until("the children have started", () => pids().length === ways.length, 60_000);
+      await until("the children have started", () => pids().length === ways.length);
       const children = pids().flatMap((pid) => identify(pid) ?? []);
       seen += ways.length;
       onTestFinished(() => children.forEach((child) => signalProcess(child, "SIGKILL")));

@@ -55,7 +55,7 @@ export async function expectNothingLeft({ state, url, agents }: ManagedSpace, pr
     "reservations",
     "worktrees",
   ]);
-  await expect.poll(() => processesUsing(data), { timeout: 30_000 }).toEqual([]);
+  await expect.poll(() => processesUsing(data)).toEqual([]);
   const store = await connectStoreObserver(state, url);
   const consumers = async (): Promise<string[]> => {
     const { dm, dlv } = spaceNames("main");

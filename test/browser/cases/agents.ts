@@ -13,7 +13,7 @@ export function agentCases(): void {
     await expectAccessible();
     await click(page, "Spawn");
     await sendMessage(page, `run ${MARKUP}`);
-    await expect.poll(() => page.title(), { timeout: 60_000 }).toBe("(1) Agents · Cotal");
+    await expect.poll(() => page.title()).toBe("(1) Agents · Cotal");
     await expectMarkupAsText("[data-kind=prompt]", "[data-kind=permission]");
     await expectAccessible();
     await page.getByRole("link", { name: "See approvals" }).click();

@@ -70,7 +70,7 @@ export function conversationCases(): void {
     expect(await input.inputValue()).toBe("ask @alice ");
     await input.press("Enter");
     await expectText(page, ".message", /alice: ready\?ask @alice/);
-    await expect.poll(() => input.inputValue(), { timeout: 60_000 }).toBe("");
+    await expect.poll(() => input.inputValue()).toBe("");
     expect(await alice.history("general", { limit: 1 })).toMatchObject([{ mentions: ["alice"] }]);
   });
 

@@ -4,8 +4,7 @@ import { expect, test } from "vitest";
 import { click, expectText } from "../browser.ts";
 import { MARKUP, alice, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
 
-const expectTitle = (subject: Page, title: string): Promise<void> =>
-  expect.poll(() => subject.title(), { timeout: 60_000 }).toBe(title);
+const expectTitle = (subject: Page, title: string): Promise<void> => expect.poll(() => subject.title()).toBe(title);
 
 async function search(subject: Page, query: string): Promise<void> {
   await subject.getByLabel("Search messages").fill(query);
@@ -20,7 +19,7 @@ export function inboxCases(): void {
     const { runId } = await space.runs.start({ name: "doomed", source: `throw new Error("${MARKUP}");` });
     await page.goto("/");
     const due = page.locator("[aria-label=Approvals] strong", { hasText: "due-" });
-    await expect.poll(() => due.allTextContents(), { timeout: 60_000 }).toEqual(["due-sooner", "due-later"]);
+    await expect.poll(() => due.allTextContents()).toEqual(["due-sooner", "due-later"]);
     await expectMarkupAsText("[aria-label=Approvals] li", `.inbox a[href='/runs/${runId}']`);
     await expectAccessible();
     await click(page, "Dismiss doomed");
@@ -35,10 +34,10 @@ export function inboxCases(): void {
     expect(await page.locator(".inbox li", { hasText: "doomed" }).count()).toBe(0);
     await click(page, "Dismiss also-failed");
     for (const run of waiting) await space.runs.cancel(run.runId);
-    await expect.poll(() => due.count(), { timeout: 60_000 }).toBe(0);
+    await expect.poll(() => due.count()).toBe(0);
     await page.goto("/runs");
     await page.getByLabel("Filter by task or name").fill("ALSO-fail");
-    await expect.poll(() => page.locator("td .name").allTextContents(), { timeout: 60_000 }).toEqual(["also-failed"]);
+    await expect.poll(() => page.locator("td .name").allTextContents()).toEqual(["also-failed"]);
   });
 
   test("counts, lists and finds only the messages that the user may read, and removes drafts at sign-out", async () => {

@@ -119,9 +119,7 @@ export function runCases(): void {
     const sleeping = await space.runs.start({ name: "sleeping", source: 'await sleep("2d");' });
     const schedule = { schedule: "nightly", name: "report.js", source: 'throw new Error("no data");' };
     await space.runs.setSchedule({ ...schedule, cron: "* * * * * *", overlap: true });
-    await expect
-      .poll(() => space.runs.schedules(), { timeout: 60_000 })
-      .toMatchObject([{ lastRunId: expect.any(String) }]);
+    await expect.poll(() => space.runs.schedules()).toMatchObject([{ lastRunId: expect.any(String) }]);
     await space.runs.setSchedule({ ...schedule, cron: "0 0 1 1 *" });
     await page.setViewportSize({ width: 390, height: 800 });
     const expectFits = async (): Promise<void> =>
@@ -141,7 +139,7 @@ export function runCases(): void {
     await Promise.all([asking, sleeping].map(({ runId }) => space.runs.cancel(runId)));
     await space.runs.deleteSchedule("nightly");
     await expectText(page, ".empty", "No schedules");
-    await expect.poll(() => approvalsOf(space.session).list(), { timeout: 60_000 }).toEqual([]);
+    await expect.poll(() => approvalsOf(space.session).list()).toEqual([]);
   });
 
   test("renders only the visible part of a long timeline", () => expectLongRun(space, 80));

@@ -30,11 +30,11 @@ export function streamCases(): void {
       for (let waited = 0; waited < IDLE_MS && requests.length === 0; waited += 100) await setTimeout(100);
       return requests;
     };
-    await expect.poll(requestsWhileIdle, { timeout: 60_000 }).toEqual([]);
+    await expect.poll(requestsWhileIdle).toEqual([]);
 
     await Promise.all(numbered(0, 200).map((text) => alice.send("idle", text)));
     const stored = (await alice.history("idle")).map(({ text }) => text);
-    await expect.poll(() => page.locator(".markdown").allTextContents(), { timeout: 60_000 }).toEqual(stored);
+    await expect.poll(() => page.locator(".markdown").allTextContents()).toEqual(stored);
   });
 
   test("tabs share one stream, which another tab takes over", async () => {
@@ -48,7 +48,7 @@ export function streamCases(): void {
     await expectText(tab, ".message", "first");
     expect(requests).not.toContain("/api/stream");
     await page.goto("about:blank");
-    await expect.poll(() => requests, { timeout: 60_000 }).toContain("/api/stream");
+    await expect.poll(() => requests).toContain("/api/stream");
     await alice.send("tabs", "second");
     await expectText(tab, ".message", "second");
   });

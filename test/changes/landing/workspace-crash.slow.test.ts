@@ -133,7 +133,7 @@ test("a preparation that was killed is repeated, and what it left is not committ
   expect(existsSync(join(folder, "fix/whole"))).toBe(true);
 });
 
-test("a worktree whose creation was killed is created again, not committed as it is", { timeout: 60_000 }, async () => {
+test("a worktree whose creation was killed is created again, not committed as it is", async () => {
   const { root, folder, close } = newWorkspace();
   close();
   writeFiles(root, { "bin/git": dyingGit(root, "before", 3) });
@@ -145,7 +145,7 @@ test("a worktree whose creation was killed is created again, not committed as it
   expect(await restarted.diff("fix").finally(restarted.close)).toMatchObject({ files: [] });
 });
 
-test("a command that prints 1 GB does not grow the manager's memory with it", { timeout: 60_000 }, async () => {
+test("a command that prints 1 GB does not grow the manager's memory with it", async () => {
   const { root, close } = newWorkspace({ print: shell('head -c "$1" /dev/zero') });
   close();
   const peakMiB = async (bytes: string): Promise<number> =>
@@ -158,42 +158,38 @@ test("a command that prints 1 GB does not grow the manager's memory with it", { 
   expect(flooded - quiet).toBeLessThan(150);
 });
 
-test(
-  "after the manager is killed, only a repeatable command runs again, and a change lands",
-  { timeout: 240_000 },
-  async () => {
-    const space = await startManagedSpace({}, undefined, ["workflow"]);
-    onTestFinished(space.stop, 60_000);
-    const logOf = (name: string): string => join(space.root, `${name}.log`);
-    const pidsOf = (name: string): number[] =>
-      existsSync(logOf(name)) ? readFileSync(logOf(name), "utf8").trim().split("\n").map(Number) : [];
-    const hangOnce = (name: string) =>
-      shell(`echo $$ >> ${logOf(name)}; [ $(wc -l < ${logOf(name)}) -gt 1 ] || exec sleep 1000`);
-    const commands = {
-      once: hangOnce("once"),
-      again: { command: hangOnce("again"), repeatable: true },
-      check: hangOnce("check"),
-    };
-    createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
-    await space.agents.diff({ worktree: "fix" });
-    writeFiles(join(worktreesOf(space.workspace), "fix"), { "b.txt": "" });
-    const change = await space.agents.diff({ worktree: "fix", message: "Fix it" });
-    const moved = commitFiles(space.workspace, { "c.txt": "" });
-    const runs = runsOf(space.session);
-    const source = `cotal.output(await parallel({
+test("after the manager is killed, only a repeatable command runs again, and a change lands", async () => {
+  const space = await startManagedSpace({}, undefined, ["workflow"]);
+  onTestFinished(space.stop, 60_000);
+  const logOf = (name: string): string => join(space.root, `${name}.log`);
+  const pidsOf = (name: string): number[] =>
+    existsSync(logOf(name)) ? readFileSync(logOf(name), "utf8").trim().split("\n").map(Number) : [];
+  const hangOnce = (name: string) =>
+    shell(`echo $$ >> ${logOf(name)}; [ $(wc -l < ${logOf(name)}) -gt 1 ] || exec sleep 1000`);
+  const commands = {
+    once: hangOnce("once"),
+    again: { command: hangOnce("again"), repeatable: true },
+    check: hangOnce("check"),
+  };
+  createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
+  await space.agents.diff({ worktree: "fix" });
+  writeFiles(join(worktreesOf(space.workspace), "fix"), { "b.txt": "" });
+  const change = await space.agents.diff({ worktree: "fix", message: "Fix it" });
+  const moved = commitFiles(space.workspace, { "c.txt": "" });
+  const runs = runsOf(space.session);
+  const source = `cotal.output(await parallel({
     once: async () => { try { await cotal.exec("once", { name: "once" }); } catch (error) { return error.detail; } },
     again: () => cotal.exec("again", { name: "again" }),
     land: () => cotal.land(cotal.input, { name: "land", check: "check" }),
   }));`;
-    const { runId } = await runs.start({ source, input: change });
-    const names = Object.keys(commands);
-    await expect.poll(() => names.flatMap(pidsOf).filter(identify), POLL).toHaveLength(3);
-    const interrupted = names.flatMap(pidsOf);
-    sigkill(readStackRecord(space.state)?.children.find(({ name }) => name === "manager")?.process?.pid);
+  const { runId } = await runs.start({ source, input: change });
+  const names = Object.keys(commands);
+  await expect.poll(() => names.flatMap(pidsOf).filter(identify), POLL).toHaveLength(3);
+  const interrupted = names.flatMap(pidsOf);
+  sigkill(readStackRecord(space.state)?.children.find(({ name }) => name === "manager")?.process?.pid);
 
-    const output = { once: { outcome: "unknown" }, again: { ok: true }, land: { landed: true } };
-    expect(await runs.result(runId)).toMatchObject({ output });
-    expect([names.map((name) => pidsOf(name).length), interrupted.filter(identify)]).toEqual([[1, 2, 2], []]);
-    expect(git(space.workspace, "log", "--format=%s", `${moved}..main`)).toBe("Fix it");
-  },
-);
+  const output = { once: { outcome: "unknown" }, again: { ok: true }, land: { landed: true } };
+  expect(await runs.result(runId)).toMatchObject({ output });
+  expect([names.map((name) => pidsOf(name).length), interrupted.filter(identify)]).toEqual([[1, 2, 2], []]);
+  expect(git(space.workspace, "log", "--format=%s", `${moved}..main`)).toBe("Fix it");
+});

@@ -36,14 +36,14 @@ beforeAll(async () => {
   space = await startManagedSpace({}, undefined, ["workflow"]);
   runs = runsOf(space.session);
   createRepository(space.workspace, { "cotal.yaml": COMMANDS, ".gitignore": "node_modules\n*.local\n" });
-}, 120_000);
+});
 
-afterAll(() => space.stop(), 60_000);
+afterAll(() => space.stop());
 
 const untilAsked = (runId: string) =>
   expect.poll(async () => (await runs.steps(runId)).steps.at(-1), POLL).toMatchObject({ kind: "checkpoint" });
 
-test("a run's agents share a worktree, which stays when one of them is despawned", { timeout: 120_000 }, async () => {
+test("a run's agents share a worktree, which stays when one of them is despawned", async () => {
   const { runId } = await runs.start({
     source: `
       const coder = await spawn("helper", { worktree: "shared" });
@@ -64,7 +64,7 @@ test("a run's agents share a worktree, which stays when one of them is despawned
   expect(await runs.result(runId)).toMatchObject({ output: ["done", "L4002"] });
 });
 
-test("a spawn's cwd must be a directory that its worktree has", { timeout: 120_000 }, async () => {
+test("a spawn's cwd must be a directory that its worktree has", async () => {
   const root = realpathSync(space.workspace);
   for (const directory of ["src/tracked", "src/untracked"]) mkdirSync(join(root, directory), { recursive: true });
   commitFiles(root, { "src/tracked/file": "text" });
@@ -93,7 +93,7 @@ async function startChange(file: string): Promise<string> {
 const worktreesOf = async (runId: string) =>
   (await space.agents.worktrees()).worktrees.filter(({ run }) => run === runId);
 
-test("an approved change lands on a branch that has moved, and leaves no worktree", { timeout: 120_000 }, async () => {
+test("an approved change lands on a branch that has moved, and leaves no worktree", async () => {
   const runId = await startChange("approved.json");
   const [worktree] = await worktreesOf(runId);
   expect(worktree).toMatchObject({ worktree: "fix", target: "main", inUse: true });
@@ -119,32 +119,28 @@ test("an approved change lands on a branch that has moved, and leaves no worktre
   expect(await space.metrics("manager")).toMatch(/workspace_steps_total\{.*command="land",result="ok".*\} 1/);
 });
 
-test(
-  "five runs that land at once each land or say why not, and main passes its check after each",
-  { timeout: 180_000 },
-  async () => {
-    const source = `
+test("five runs that land at once each land or say why not, and main passes its check after each", async () => {
+  const source = `
     await cotal.exec("write", { name: "write", worktree: "fix", args: [cotal.input], input: run().id });
     const change = await cotal.diff("fix", { name: "change" });
     await checkpoint("accept", "Land it?", { change });
     cotal.output(await cotal.land(change, { name: "land", check: "at-most-two" }));`;
-    const before = git(space.workspace, "rev-parse", "main");
-    const files = ["same", "same", "slot-1", "slot-2", "slot-3"];
-    const ids = await Promise.all(files.map(async (input) => (await runs.start({ source, input })).runId));
-    await Promise.all(ids.map(untilAsked));
-    await Promise.all(ids.map((runId) => runs.answer(runId, { value: { approved: true } })));
-    const outputs = await Promise.all(ids.map(async (runId) => (await runs.result(runId)).output as LandResult));
-    const outcomes = outputs.map(({ reason }) => reason ?? "landed").toSorted();
-    expect(outcomes).toEqual(["check-failed", "conflict", "landed", "landed", "landed"]);
-    const commits = git(space.workspace, "rev-list", `${before}..main`).split("\n");
-    expect(new Set(commits)).toEqual(new Set(outputs.flatMap(({ landed, commit }) => (landed ? [commit] : []))));
-    // Files are only added, so the earlier commits pass the check if the last one does.
-    expect(git(space.workspace, "ls-files", "slot-*").split("\n")).toHaveLength(2);
-    expect(git(space.workspace, "status", "--porcelain")).toBe("");
-  },
-);
+  const before = git(space.workspace, "rev-parse", "main");
+  const files = ["same", "same", "slot-1", "slot-2", "slot-3"];
+  const ids = await Promise.all(files.map(async (input) => (await runs.start({ source, input })).runId));
+  await Promise.all(ids.map(untilAsked));
+  await Promise.all(ids.map((runId) => runs.answer(runId, { value: { approved: true } })));
+  const outputs = await Promise.all(ids.map(async (runId) => (await runs.result(runId)).output as LandResult));
+  const outcomes = outputs.map(({ reason }) => reason ?? "landed").toSorted();
+  expect(outcomes).toEqual(["check-failed", "conflict", "landed", "landed", "landed"]);
+  const commits = git(space.workspace, "rev-list", `${before}..main`).split("\n");
+  expect(new Set(commits)).toEqual(new Set(outputs.flatMap(({ landed, commit }) => (landed ? [commit] : []))));
+  // Files are only added, so the earlier commits pass the check if the last one does.
+  expect(git(space.workspace, "ls-files", "slot-*").split("\n")).toHaveLength(2);
+  expect(git(space.workspace, "status", "--porcelain")).toBe("");
+});
 
-test("a run reports the tokens and cost of each step and agent, and its own", { timeout: 120_000 }, async () => {
+test("a run reports the tokens and cost of each step and agent, and its own", async () => {
   const agent = [process.execPath, join(import.meta.dirname, "../../workflows/support/priced-agent.mjs")];
   space.writePersona("priced", `command: ${JSON.stringify([...agent, "--priced"])}`);
   space.writePersona("unpriced", `command: ${JSON.stringify(agent)}`);
@@ -175,7 +171,7 @@ test("a run reports the tokens and cost of each step and agent, and its own", { 
   );
 });
 
-test("a denied change stays on its branch, where a fork continues", { timeout: 120_000 }, async () => {
+test("a denied change stays on its branch, where a fork continues", async () => {
   const runId = await startChange("denied.json");
   const approvals = approvalsOf(space.session);
   await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
@@ -199,7 +195,7 @@ test("a denied change stays on its branch, where a fork continues", { timeout: 1
   expect(existsSync(join(space.workspace, "denied.json"))).toBe(true);
 });
 
-test("unlanded work is listed and removed only by its owner", { timeout: 120_000 }, async () => {
+test("unlanded work is listed and removed only by its owner", async () => {
   const source = 'await cotal.exec("write", { name: "write", worktree: "kept", args: ["work.txt"] });';
   const { runId } = await runs.start({ source });
   await runs.result(runId);
@@ -214,7 +210,7 @@ test("unlanded work is listed and removed only by its owner", { timeout: 120_000
   expect(await worktreesOf(runId)).toEqual([]);
 });
 
-test("a change's diff comes from its manager, whole, and only to its owner", { timeout: 120_000 }, async () => {
+test("a change's diff comes from its manager, whole, and only to its owner", async () => {
   const source = `await cotal.exec("write", { name: "write", worktree: "big", args: ["big.txt"], input: "😀".repeat(30000) });
     cotal.output(await cotal.diff("big", { name: "change" }));`;
   const change = (await runs.result((await runs.start({ source })).runId)).output as Change;
@@ -225,27 +221,23 @@ test("a change's diff comes from its manager, whole, and only to its owner", { t
   await expect(Array.fromAsync(stranger.patch(change))).rejects.toMatchObject({ code: "not-found" });
 });
 
-test(
-  "a change names the ignored files that it leaves out, and a skipped check is reported",
-  { timeout: 120_000 },
-  async () => {
-    const { runId } = await runs.start({
-      source: `for (const file of ["used.txt", "used.local"]) {
+test("a change names the ignored files that it leaves out, and a skipped check is reported", async () => {
+  const { runId } = await runs.start({
+    source: `for (const file of ["used.txt", "used.local"]) {
         await cotal.exec("write", { name: "write", worktree: "fix", args: [file] });
       }
       const change = await cotal.diff("fix", { name: "change" });
       await checkpoint("accept", "Land it?", { change });
       cotal.output([change.ignored, await cotal.land(change, { name: "land", check: "test" })]);`,
-    });
-    await untilAsked(runId);
-    expect((await space.run("run", "show", runId)).out).toMatch(/Left out because Git ignores them.*\n +used\.local\n/);
-    await approveWhenAsked(space, runId);
-    // `setup` created node_modules, which is ignored too.
-    expect((await runs.result(runId)).output).toMatchObject([["used.local"], { landed: true, checked: false }]);
-  },
-);
+  });
+  await untilAsked(runId);
+  expect((await space.run("run", "show", runId)).out).toMatch(/Left out because Git ignores them.*\n +used\.local\n/);
+  await approveWhenAsked(space, runId);
+  // `setup` created node_modules, which is ignored too.
+  expect((await runs.result(runId)).output).toMatchObject([["used.local"], { landed: true, checked: false }]);
+});
 
-test("cancelling a run stops its command", { timeout: 120_000 }, async () => {
+test("cancelling a run stops its command", async () => {
   const pidFile = join(space.root, "pid");
   const { runId } = await runs.start({
     source: 'await cotal.exec("hang", { name: "hang", args: [cotal.input] });',
@@ -257,7 +249,7 @@ test("cancelling a run stops its command", { timeout: 120_000 }, async () => {
   await expect.poll(() => isAlive(command), POLL).toBe(false);
 });
 
-test("a clean-up starts only once the cancelled command has exited", { timeout: 120_000 }, async () => {
+test("a clean-up starts only once the cancelled command has exited", async () => {
   const pidFile = join(space.root, "lingering-pid");
   const { runId } = await runs.start({
     source: `const exec = (name) => cotal.exec(name, { name, args: [cotal.input] });
@@ -272,7 +264,7 @@ test("a clean-up starts only once the cancelled command has exited", { timeout: 
   expect([error, log.map(({ text }) => text)]).toEqual([undefined, ["false"]]);
 });
 
-test("a spawn says that a reused branch is behind", { timeout: 120_000 }, async () => {
+test("a spawn says that a reused branch is behind", async () => {
   git(space.workspace, "branch", "cotal/old");
   commitFiles(space.workspace, { "newer.txt": "newer" });
   const agent = await space.agents.spawn({ persona: "helper", worktree: "old" });
@@ -280,7 +272,7 @@ test("a spawn says that a reused branch is behind", { timeout: 120_000 }, async 
   await expect(space.agents.removeWorktree({ worktree: "old" })).rejects.toMatchObject({ code: "conflict" });
 });
 
-test("a run's worktree stays on its manager, and waits for it", { timeout: 180_000 }, async () => {
+test("a run's worktree stays on its manager, and waits for it", async () => {
   const workspace = join(space.root, "second-workspace");
   createRepository(workspace, { "cotal.yaml": "commands:\n  touch: [touch, second.txt]\n" });
   const settings = { COTAL_MANAGER_WORKSPACE: workspace, COTAL_MANAGER_CAPACITY: "1" };

@@ -1,7 +1,7 @@
 /** `cotal do --plan` on a real space. unit/plan.test.ts has the scheduling rules. */
 import { writeFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
@@ -10,8 +10,6 @@ import { git, writeFiles } from "../../support/changes/repository.ts";
 import { startTerminal } from "../../support/programs/terminal.ts";
 import { scriptedTask, startPlanProject } from "../support/plans.ts";
 import { editedDo } from "../support/released-workflows.ts";
-
-vi.setConfig({ testTimeout: 240_000, hookTimeout: 120_000 });
 
 let project: Awaited<ReturnType<typeof startPlanProject>>;
 beforeAll(async () => {
@@ -44,7 +42,7 @@ test("on a terminal, an edited plan lands each approved change on the branch tha
   expect(terminal.screen()).toContain("2 of 2 tasks landed.");
   expect([subjects(`${before}..main`), subjects(`${before}..elsewhere`)]).toEqual([["one", "two"], []]);
   expect(git(cwd, "show", "main:two.txt")).toContain("Write one\nDone.");
-  await expect.poll(() => git(cwd, "branch", "--list", "cotal*"), { timeout: 30_000 }).toBe("");
+  await expect.poll(() => git(cwd, "branch", "--list", "cotal*")).toBe("");
 });
 
 test("an integration branch lands only once approved, and a coder that changes nothing blocks its dependents", async () => {

@@ -74,7 +74,7 @@ test("a check that reads no tests is asked about before any coder starts, and an
   expect(await terminal.exitCode()).toBe(0);
   expect(git(cwd, "status", "--porcelain")).toBe("");
   // The worktrees of the trials and of the agent are removed, like the task's own.
-  await expect.poll(() => git(cwd, "branch", "--list", "cotal*"), { timeout: 60_000 }).toBe("");
+  await expect.poll(() => git(cwd, "branch", "--list", "cotal*")).toBe("");
 });
 
 test("the answer is remembered, also without a terminal, and a package has its own", async () => {

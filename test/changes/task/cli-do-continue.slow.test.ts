@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execaSync } from "execa";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { cli } from "../../support/programs/cli.ts";
 import { localSpaceAt } from "../../support/spaces/local-space.ts";
@@ -11,8 +11,6 @@ import { freePort } from "../../support/broker/nats-server.ts";
 import { programFile } from "../../support/programs/programs.ts";
 import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { type Terminal, startTerminal } from "../../support/programs/terminal.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const home = mkdtempSync(join(tmpdir(), "cotal-continue-"));
 const [bin, cwd, state] = [join(home, "bin"), join(home, "project"), join(home, "state")];

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execaSync } from "execa";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { EDIT_OPTION } from "../../../shared/agents/programs/programs.ts";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { cli } from "../../support/programs/cli.ts";
@@ -15,8 +15,6 @@ import { commitFiles, createRepository, git, writeFiles } from "../../support/ch
 import { type Terminal, startTerminal } from "../../support/programs/terminal.ts";
 import { localSpaceAt } from "../../support/spaces/local-space.ts";
 import { editedDo } from "../support/released-workflows.ts";
-
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const home = mkdtempSync(join(tmpdir(), "cotal-do-"));
 const [bin, cwd, state] = [join(home, "bin"), join(home, "project"), join(home, "state")];

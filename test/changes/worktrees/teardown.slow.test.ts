@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import type { Step } from "../../../services/manager/host-api.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
@@ -11,8 +11,6 @@ import { longOnly } from "../../support/harness/long-only.ts";
 import { PRINT_VARIABLES, newServices } from "../support/services.ts";
 import { WORKSPACE_CHILD, newWorkspace, shell } from "../support/workspace-fixture.ts";
 import { type TestWorkspace, newJobId, openTestWorkspace } from "../support/workspace.ts";
-
-vi.setConfig({ testTimeout: 120_000 });
 
 const POLL = { timeout: 60_000, interval: 50 };
 const FIX = { owner: "owner", worktree: "fix" };

@@ -62,7 +62,7 @@ test("A.12 the help lists every command and subcommand", async () => {
   expect(await listed("help", "--all")).toBe(all);
   const own = await Promise.all(Object.keys(GROUPS).map(async (name) => [name, await listed(name, "--help")]));
   expect(Object.fromEntries(own)).toEqual(GROUPS);
-}, 60_000);
+});
 
 test("the short help lists the everyday commands and says how to see the others", async () => {
   const everyday = "console dm do doctor down history init logs mcp ps run send status tail team up";
@@ -102,4 +102,4 @@ test("W9.02 rotation help explains that all spaces share the broker's keys, and 
   );
   const page = readFileSync(join(ROOT, "docs", "operations", "rotate.md"), "utf8").replaceAll(/\s+/g, " ");
   expect(page).toContain("the operator key and the system account's signing key for all spaces at once");
-}, 60_000);
+});

@@ -42,7 +42,7 @@ beforeAll(async () => {
     },
   });
   root = await broker.login("root");
-}, 60_000);
+});
 
 afterAll(() => broker.end());
 

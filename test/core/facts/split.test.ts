@@ -50,7 +50,7 @@ beforeAll(async () => {
   await makeStream(store, "KV_presence", { subjects: ["$KV.presence.>"], max_msgs_per_subject: 1, allow_direct: true });
   await makeStream(store, "PRECIOUS", { subjects: ["precious.>"] });
   await put(store, "precious.row", "stays");
-}, 60_000);
+});
 
 afterAll(() => broker.end());
 

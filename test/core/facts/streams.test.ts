@@ -20,7 +20,7 @@ let nc: NatsConnection;
 beforeAll(async () => {
   broker = await startBareBroker({ A: { jetstream: true, users: { root: {} } } });
   nc = await broker.login("root");
-}, 60_000);
+});
 
 afterAll(() => broker.end());
 

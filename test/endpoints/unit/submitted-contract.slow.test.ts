@@ -383,14 +383,14 @@ describe("PA.04 resource limits", () => {
     await expectRefused(submit(showing(...heavy), ...heavy), "contract-invalid", "its schemas need");
     // The schemas that were compiled are now cached.
     await expectRefused(submit(showing(...heavy), ...heavy), "contract-invalid", "its schemas need");
-  }, 120_000);
+  });
 
   test("PA.04 shared members count once for each closure", async () => {
     const shared = Array.from({ length: 4 }, (_, at) => ({ $comment: `${at}${"x".repeat(240_000)}`, type: "null" }));
     const refs = shared.map((one) => ({ $ref: artifactOf(one).digest }));
     const all = Array.from({ length: 40 }, (_, at) => schemaClosure({ $comment: `${at}`, anyOf: refs }, shared));
     await expectRefused(submit(showing(...all), ...all), "contract-invalid", "bytes of schemas");
-  }, 30_000);
+  });
 
   test("PA.04 reading a contract yields to the event loop", async () => {
     const schemas = Array.from({ length: 100 }, (_, at) =>
@@ -424,5 +424,5 @@ describe("PA.04 resource limits", () => {
     const early = await run(0, 2_000);
     const late = await run(2_000, 10_000);
     expect(late - early).toBeLessThan(20);
-  }, 120_000);
+  });
 });

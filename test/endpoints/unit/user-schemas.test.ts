@@ -75,7 +75,7 @@ describe("Zod schemas", () => {
       expectSameAsLocal(schema, values, text.includes("union(")),
     );
     await fc.assert(property, { numRuns: runs(600), endOnFailure: true });
-  }, 120_000);
+  });
 
   test.each(Object.entries(released))("%s keeps the digest of the first release", (text, digest) => {
     expect(host(LEAF_SAMPLES.find((sample) => sample.text === text)?.schema ?? z.never()).digest).toBe(digest);

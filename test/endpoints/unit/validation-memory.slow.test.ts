@@ -21,4 +21,4 @@ test("PA.04: compiling 10,000 schemas caches at most 256 and leaks no memory", (
   const late = run(2000, 10_000);
   expect(validators.size).toBe(256);
   expect(late - early).toBeLessThan(20);
-}, 120_000);
+});

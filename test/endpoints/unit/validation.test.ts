@@ -229,7 +229,7 @@ describe("compared with stock Ajv", () => {
       }),
       { numRuns: runs(300) },
     );
-  }, 120_000);
+  });
 });
 
 describe("the compilation budget", () => {

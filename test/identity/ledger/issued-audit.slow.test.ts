@@ -18,7 +18,7 @@ beforeAll(async () => {
   space = await startSpace({ auth: "user", delivery: false });
   auth = await startAuthService(space);
   folder = mkdtempSync(join(tmpdir(), "cotal-audit-"));
-}, 60_000);
+});
 afterAll(async () => {
   await space.stop();
   rmSync(folder, { recursive: true, force: true });
@@ -56,4 +56,4 @@ test("W131L.01 matches observed tokens and connections to rows, and names missin
   expect(issued).toBe(7);
   expect(unrecorded).toHaveLength(1);
   expect(unrecorded[0]).toContain("b".repeat(26));
-}, 60_000);
+});

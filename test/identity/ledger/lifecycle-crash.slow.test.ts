@@ -34,7 +34,7 @@ let store: Connection;
 beforeAll(async () => {
   space = await startSpace({ auth: "user" });
   store = await space.openStore();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const names = spaceNames("main");
@@ -187,7 +187,6 @@ describe("W131L.10 enrolment crashes", () => {
       // Actor, stage, reservation, gate, head, two durables, read list, gate, root, gate, head, at least.
       expect(writes).toBeGreaterThan(10);
     },
-    60_000,
   );
 });
 
@@ -210,29 +209,24 @@ describe("W131.11 W131L.14 retirement crashes", { tags: "long" }, () => {
       // Actor, read list, gate, head, root, frontier, two durables, read list gone, gate, head.
       expect(writes).toBe(11);
     },
-    120_000,
   );
 
-  test.each(WHEN)(
-    "W131L.05 W131L.14 %s each write: the next primary resumes automatically",
-    async (when) => {
-      await atEveryWrite(
-        when,
-        (dying, { p }) => dying.revoke(p),
-        async (of) => {
-          const before = await gateOf(of.uid);
-          const events: ResumeEvent[] = [];
-          const isLeft = await resumeRetirements(parts(), (event) => events.push(event), new AbortController().signal);
-          expect([isLeft, events.filter(({ kind }) => kind !== "resumed")]).toEqual([false, []]);
-          const gate = await gateOf(of.uid);
-          // Before the freeze, only the grant's revocation is stored.
-          expect(gate.state).toBe(before.state === "frozen" ? "retired" : before.state);
-          if (gate.state === "retired") await expectRetired(of);
-        },
-      );
-    },
-    120_000,
-  );
+  test.each(WHEN)("W131L.05 W131L.14 %s each write: the next primary resumes automatically", async (when) => {
+    await atEveryWrite(
+      when,
+      (dying, { p }) => dying.revoke(p),
+      async (of) => {
+        const before = await gateOf(of.uid);
+        const events: ResumeEvent[] = [];
+        const isLeft = await resumeRetirements(parts(), (event) => events.push(event), new AbortController().signal);
+        expect([isLeft, events.filter(({ kind }) => kind !== "resumed")]).toEqual([false, []]);
+        const gate = await gateOf(of.uid);
+        // Before the freeze, only the grant's revocation is stored.
+        expect(gate.state).toBe(before.state === "frozen" ? "retired" : before.state);
+        if (gate.state === "retired") await expectRetired(of);
+      },
+    );
+  });
 });
 
 describe("W131.07 takeover crashes", { tags: "long" }, () => {
@@ -266,7 +260,6 @@ describe("W131.07 takeover crashes", { tags: "long" }, () => {
       // Stage, gate, root, head, gate.
       expect(writes).toBe(5);
     },
-    120_000,
   );
 
   test.each(WHEN)(
@@ -287,7 +280,6 @@ describe("W131.07 takeover crashes", { tags: "long" }, () => {
         expect(await takeOverAgent(parts(), agent)).toEqual({ epoch: processEpoch + 1 });
       }
     },
-    120_000,
   );
 
   test("W131.09 W131.13 without a connection check, the gate stays frozen and names its operation", async () => {
@@ -319,7 +311,7 @@ describe("W131.07 takeover crashes", { tags: "long" }, () => {
     });
     await primary().retire(p, uid);
     await expectRetired({ p, uid, credentialId });
-  }, 30_000);
+  });
 });
 
 describe("W131.16 operations target a lifecycle, not an alias", () => {
@@ -337,5 +329,5 @@ describe("W131.16 operations target a lifecycle, not an alias", () => {
     });
     expect(await failure(primary().retireRevoked(p, second.uid))).toMatchObject({ code: "failed-precondition" });
     expect(await gateOf(second.uid)).toMatchObject({ state: "open" });
-  }, 30_000);
+  });
 });

@@ -77,7 +77,7 @@ beforeAll(async () => {
     replicas: 1,
     principal: "test",
   });
-}, 30_000);
+});
 afterAll(async () => {
   await connection.close();
   await broker.stop();
@@ -285,7 +285,6 @@ describe("a registration", () => {
         if (!died) break;
       }
     },
-    60_000,
   );
 
   test("PA.08 the same contract again keeps the revision; another one advances it, without a takeover", async () => {

@@ -98,7 +98,7 @@ test("an older system account is re-signed and loaded at the next broker start",
   expect(readFileSync(config, "utf8")).toBe(renewed);
   await startsWith(renewed);
   expect(await known()).toBe(1);
-}, 60_000);
+});
 
 test("PH.01 rejects a broker whose auth timeout exceeds the disconnect verification wait", async () => {
   const config = join(space.state, "broker", "nats-server.conf");
@@ -116,7 +116,7 @@ test("PH.01 rejects a broker whose auth timeout exceeds the disconnect verificat
   });
   await startsWith(before);
   await again();
-}, 60_000);
+});
 
 test("the local broker syncs to disk every second", async () => {
   const found = await space.trust("servers", "--server", space.url);

@@ -29,4 +29,4 @@ test("A.07 rotating the broker's keys ends the old ones and keeps clients' crede
   expect(await report()).not.toContain("rotation");
   expect(await acceptedKeys(state, url, old)).toEqual(NO_KEY);
   await (await space.connect(agent)).close();
-}, 240_000);
+});

@@ -82,7 +82,7 @@ beforeAll(async () => {
     },
   });
   await done(["spaces", "main"]);
-}, 60_000);
+});
 afterAll(async () => {
   await broker?.stop();
   rmSync(roots, { recursive: true, force: true });
@@ -109,7 +109,7 @@ describe("A.05 the trust initialiser", () => {
     const before = picture(root);
     for (const args of [["broker"], ["spaces", "main"]]) expect(await run(args)).toMatchObject({ code: 0 });
     expect(picture(root)).toEqual(before);
-  }, 30_000);
+  });
 
   test("gives each daemon and the operator only their own keys, with owner-only permissions", () => {
     for (const daemon of ["provisioner", "auth", "delivery"]) {
@@ -139,7 +139,7 @@ describe("A.05 the trust initialiser", () => {
     expect(secrets.length).toBeGreaterThan(20);
     expect(out).toContain('"kind":"space-trust"');
     expect(secrets.filter((secret) => `${out}${broken.out}`.includes(secret))).toEqual([]);
-  }, 30_000);
+  });
 
   test("resumes after a crash, keeping generated keys and removing partial files", async () => {
     const at = join(roots, "dying");
@@ -169,7 +169,7 @@ describe("A.05 the trust initialiser", () => {
     const before = picture(at);
     expect(await run(["spaces", "other"], at)).toMatchObject({ code: 0 });
     expect(picture(at)).toEqual(before);
-  }, 120_000);
+  });
 });
 
 describe("A.07 key rotation", () => {
@@ -202,7 +202,7 @@ describe("A.07 key rotation", () => {
         next: expect.stringContaining("docker compose up -d --no-recreate && deploy/desk") as string,
       }),
     );
-  }, 60_000);
+  });
 });
 
 describe("A.05 the trust initialiser names bad input without quoting or repairing it:", () => {
@@ -258,4 +258,4 @@ test("an added space keeps its port, is completed by the next run, and can move 
   await done(["spaces", "main,one"]);
   expect(DAEMON_NAMES.map(ports)).toEqual(DAEMON_NAMES.map(() => ["two 7501"]));
   expect(readFileSync(join(root, "desk", "run", "exchange-one.json"), "utf8")).toContain(":7481");
-}, 120_000);
+});

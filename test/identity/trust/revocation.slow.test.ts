@@ -74,7 +74,7 @@ describe("a revoked key", () => {
     const others = Array.from({ length: 2 }, () => space.trust("space", "--space", "main", "--server", space.url));
     await Promise.all([...gone.map(({ view }) => revoke(view.userKey)), ...others]);
     for (const one of gone) await expect(login(one)).rejects.toThrow(AuthorizationError);
-  }, 60_000);
+  });
 });
 
 describe("failed revocations", () => {
@@ -103,7 +103,7 @@ describe("failed revocations", () => {
     } finally {
       space.broker.thaw();
     }
-  }, 25_000);
+  });
 
   test("an unresponsive broker does not verify a disconnect", async () => {
     const trust = await ensureBrokerTrust(space.state);

@@ -18,7 +18,7 @@ let auth: AuthService;
 beforeAll(async () => {
   [space, people] = await Promise.all([startSpace(), startSpace({ auth: "user", delivery: false })]);
   auth = await startAuthService(people);
-}, 240_000);
+});
 afterAll(async () => {
   await auth?.stop();
   await Promise.all([space?.stop(), people?.stop()]);
@@ -73,9 +73,9 @@ describe.concurrent("A.07 rotation of signing keys", () => {
     const later = await space.mint({ actor: "later", subscribe: ["general"] });
     await enters(later);
     // The delivery service was not restarted at all: its connections end, and it comes back with its new keys.
-    await expect.poll(() => joins(later).then(() => "joined", String), { timeout: 60_000 }).toBe("joined");
+    await expect.poll(() => joins(later).then(() => "joined", String)).toBe("joined");
     expect(await keys("finish")).toMatchObject({ keys: 0 });
-  }, 240_000);
+  });
 
   test("A.07 rotates the callout and bearer keys while users connect", async () => {
     const own = (file: string): string => join(people.state, "spaces", "main", "auth", file);
@@ -118,7 +118,7 @@ describe.concurrent("A.07 rotation of signing keys", () => {
     const { d } = JSON.parse(bearerKey ?? "") as { d: string };
     expect(readFileSync(own(formerKeyFile(AuthFile.Bearer)), "utf8")).not.toContain(d);
     expect(await keys("finish", people)).toMatchObject({ keys: 0, switched: 0 });
-  }, 120_000);
+  });
 });
 
 const kidOf = (bearer: string): unknown => Reflect.get(decodeHead(bearer), "kid");

@@ -314,7 +314,7 @@ test("W136R.03 a manager that slept past its credential's expiry says so, and re
   clock.now += 2 * 3_600_000;
   await link.maintain(stopping.signal);
   expect({ epochs, problems }).toEqual({ epochs: [1, 2], problems: ["expired", undefined] });
-}, 60_000);
+});
 
 test("an ordinary registration cannot take over an instance that has an authority", async () => {
   const { deps } = await setUp();

@@ -126,7 +126,7 @@ describe("W131L.07 no credential under a frozen or a retired gate", () => {
       }),
       { numRuns: runs(300) },
     );
-  }, 60_000);
+  });
 
   test("W10.07 a connect that began after the revocation ended is refused, whatever else runs", async () => {
     await fc.assert(
@@ -163,7 +163,7 @@ describe("W131L.07 no credential under a frozen or a retired gate", () => {
       }),
       { numRuns: runs(200) },
     );
-  }, 60_000);
+  });
 });
 
 describe("W9.18 the read list is never wider than the row", () => {
@@ -217,5 +217,5 @@ describe("W9.18 the read list is never wider than the row", () => {
       ),
       { numRuns: runs(300) },
     );
-  }, 60_000);
+  });
 });

@@ -165,7 +165,7 @@ test("W10.27 W10.28 W10.29 W10.30 invariants hold when opens, token requests, re
   );
   // The schedules produced different outcomes.
   expect(Math.min(opened, released)).toBeGreaterThan(runs(10));
-}, 90_000);
+});
 
 const CHANGES = ["retire", "narrow", "revoke"] as const;
 
@@ -199,4 +199,4 @@ test("W10.28 W10.29 a token signed while its session or parent was retired canno
     { numRuns: runs(200) },
   );
   expect(released).toBeGreaterThan(5);
-}, 60_000);
+});

@@ -389,7 +389,7 @@ describe.concurrent("by device", () => {
     const { idToken, refreshToken } = await one.ended;
     expect(claimsOf(idToken)).toMatchObject({ iss: idp.issuer, aud: CLIENT, sub: "alice" });
     expect(refreshToken).toMatch(/./);
-  }, 60_000);
+  });
 
   test("survives a brief outage but stops when the user denies consent", async () => {
     const one = await shown(at(es));
@@ -404,7 +404,7 @@ describe.concurrent("by device", () => {
     expect(await failure(one.ended)).toMatchObject({ code: ErrorCode.PermissionDenied });
     expect(failed).toBe(1);
     es.intercept = undefined;
-  }, 60_000);
+  });
 
   test("an unused code times out", async () => {
     const { ended } = await shown(at(), 500);

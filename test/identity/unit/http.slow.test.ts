@@ -224,7 +224,7 @@ describe("malformed input", () => {
     expect(heapMiB() - before).toBeLessThan(20);
     expect((await ask()).status).toBe(200);
     expect(new Set(events.map(({ route }) => route)).size).toBeLessThan(12);
-  }, 60_000);
+  });
 
   test("no event contains an access secret, ID token or bearer token", async () => {
     const { json } = await ask();

@@ -247,7 +247,7 @@ describe("concurrent renewals", () => {
       [0, ""],
     ]);
     expect(locks()).toEqual([]);
-  }, 60_000);
+  });
 
   test("a killed process releases the lock, and waiting for a hung one times out", async () => {
     const child = spawn("sleep", ["60"]);

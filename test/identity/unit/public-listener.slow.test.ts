@@ -337,7 +337,7 @@ describe("TLS", () => {
     await listeners.close();
     await cut;
     expect(existsSync(listeners.file)).toBe(false);
-  }, 6_000);
+  });
 });
 
 describe("client addresses", () => {
@@ -414,7 +414,7 @@ describe("slow clients", () => {
     expect((await ask(`${secured.url(ListenerKind.Public)}/exchange`, asked)).status).toBe(200);
     await Promise.all([...slow, ...handshakes]);
     expect((await ask(`${secured.url(ListenerKind.Public)}/exchange`, asked)).status).toBe(200);
-  }, 25_000);
+  });
 });
 
 test("an address in use is reported with its setting", async () => {

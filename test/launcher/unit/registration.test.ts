@@ -39,12 +39,12 @@ test("the wait ends only when the daemon has registered, although it is healthy 
   expect(await servesSpace(daemon.port, "main")).toBe(false);
   let hasEnded = false;
   const waiting = daemon.wait("main", 60_000).then(() => (hasEnded = true));
-  await expect.poll(daemon.polls, { timeout: 30_000 }).toBeGreaterThan(3);
+  await expect.poll(daemon.polls).toBeGreaterThan(3);
   expect(hasEnded).toBe(false);
   daemon.registration.registered();
   await waiting;
   expect(daemon.events).toEqual([]);
-  await expect.poll(() => servesSpace(daemon.port, "main"), { timeout: 30_000 }).toBe(true);
+  await expect.poll(() => servesSpace(daemon.port, "main")).toBe(true);
 });
 
 test("a daemon that does not register in time is named in a warning", async () => {

@@ -14,7 +14,7 @@ let serial = 0;
 
 beforeAll(async () => {
   space = await startSpace();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** A role that no other test uses. */
@@ -44,7 +44,7 @@ describe("W81.06 W81.15 W81.17 from request to reply", () => {
       { seq: asked.seq, role, event: "taken", taker: { id: bob.me.id, name: bob.me.name } },
     ]);
     expect(await alice.asked.cancel(asked)).toMatchObject({ state: "taken", taker: { id: bob.me.id } });
-  }, 30_000);
+  });
 
   test("W81.02 a take carries the holder's role, principal, delivery and a fresh reply subject", async () => {
     const role = freshRole();
@@ -74,7 +74,7 @@ describe("W81.06 W81.15 W81.17 from request to reply", () => {
     ]);
     expect(seen[0]?.reply).not.toBe(seen[1]?.reply);
     takes.unsubscribe();
-  }, 30_000);
+  });
 
   test("W81.06 a waiting request can be inspected and cancelled before delivery", async () => {
     const role = freshRole();
@@ -89,7 +89,7 @@ describe("W81.06 W81.15 W81.17 from request to reply", () => {
     expect(texts(await take(bob, 1))).toEqual(["this one"]);
     expect(await alice.asked.status(asked)).toMatchObject({ state: "cancelled", removal: "deleted" });
     expect(await alice.asked.status(next)).toMatchObject({ state: "taken" });
-  }, 30_000);
+  });
 });
 
 describe("W81.01 an open space", () => {
@@ -108,7 +108,7 @@ describe("W81.01 an open space", () => {
       await own.closeAll();
       await open.stop();
     }
-  }, 60_000);
+  });
 });
 
 describe("W81.18 real and forged notices", () => {
@@ -127,7 +127,7 @@ describe("W81.18 real and forged notices", () => {
       ["dm", false],
     ]);
     expect(items.map(({ parts }) => parts)).toEqual([[{ kind: "data", data }], [{ kind: "data", data }]]);
-  }, 30_000);
+  });
 
   test("W81.17 W81.18 a redelivery notice names the previous holder, even after a daemon restart", async () => {
     const role = freshRole();
@@ -151,7 +151,7 @@ describe("W81.18 real and forged notices", () => {
       taker: { id: carol.me.id },
       previous: { id: bob.me.id },
     });
-  }, 60_000);
+  });
 });
 
 describe("W81.09 W81.19 outages", () => {
@@ -173,7 +173,7 @@ describe("W81.09 W81.19 outages", () => {
     expect([...texts(await shown), ...rest].toSorted()).toEqual(["note to self", "patience"]);
     expect(bob.seenEvents).toContainEqual({ type: "takes-again", role });
     expect(await alice.asked.status(asked)).toMatchObject({ state: "taken", taker: { id: bob.me.id } });
-  }, 60_000);
+  });
 
   test("W81.09 W81.07 a request held across a broker restart is taken and delivered once", async () => {
     const role = freshRole();
@@ -196,8 +196,8 @@ describe("W81.09 W81.19 outages", () => {
         () => true,
         () => false,
       );
-    await until("who mints is back", isBack, 30_000);
-  }, 90_000);
+    await until("who mints is back", isBack);
+  });
 
   test("W81.06 a request that breaks the contract is terminated before any take", async () => {
     const role = freshRole();
@@ -217,7 +217,7 @@ describe("W81.09 W81.19 outages", () => {
     expect(
       (await dump(store, "KV_cotal_anycast_main")).filter(({ subject }) => subject.endsWith(`.${String(seq)}`)),
     ).toEqual([]);
-  }, 30_000);
+  });
 });
 
 test("W5.10 W3.09 ignores takes, queries and deliveries that carry stored-message headers", async () => {
@@ -251,4 +251,4 @@ test("W5.10 W3.09 ignores takes, queries and deliveries that carry stored-messag
   const store = await space.store();
   const stored = (await Promise.all(["CHAT_main", "DM_main", "TASK_main"].map((name) => dump(store, name)))).flat();
   expect(stored.filter(({ subject }) => /^cotal\.main\.(take|live)\./.test(subject))).toEqual([]);
-}, 30_000);
+});

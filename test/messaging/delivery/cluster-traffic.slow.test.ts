@@ -25,7 +25,7 @@ beforeAll(async () => {
   space = await startSpace({ cluster: true });
   await liftCountLimits(space);
 }, 300_000);
-afterAll(() => space?.stop(), 60_000);
+afterAll(() => space?.stop());
 
 test("A.06 every store has replicas on three servers", async () => {
   const looking = await space.openStore();

@@ -35,7 +35,7 @@ beforeAll(async () => {
   space = await startSpace();
   ({ delivery } = space);
   barrier = await barrierCaller(space, "auth-server");
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** An agent connection that does not reconnect by default. */
@@ -74,7 +74,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
     await Promise.all([one.closed(), two.closed()]);
     expect([one.isClosed(), two.isClosed(), other.isClosed()]).toEqual([true, true, false]);
     expect(await barrier.liveness(of(bob))).toEqual([{ ...of(bob), state: "live", found: 1, closed: 0 }]);
-  }, 30_000);
+  });
 
   test("reports an agent that reconnects as live", async (context) => {
     const carol = await agent("carol");
@@ -83,7 +83,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
     expect(verdict).toMatchObject({ ...of(carol), state: "live" });
     expect(verdict?.closed).toBeGreaterThanOrEqual(2);
     expect(verdict?.found).toBeGreaterThan(verdict?.closed ?? 0);
-  }, 30_000);
+  });
 
   test("W131.07 reports an agent gone once its key is revoked", async (context) => {
     const dave = await agent("dave");
@@ -91,7 +91,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
     const revoked = space.trust("revoke", "--space", "main", "--server", space.url, "--users", dave.view.userKey);
     expect((await revoked)["kind"]).toBe("revoked");
     expect(await barrier.evict(of(dave))).toMatchObject([{ ...of(dave), state: "gone" }]);
-  }, 30_000);
+  });
 
   test("answers a batch in order, and reports unknown principals as gone", async (context) => {
     const erin = await agent("erin");
@@ -106,7 +106,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
       { ...of(erin), state: "gone", found: 1, closed: 1 },
       { ...nobody, state: "gone", found: 0, closed: 0 },
     ]);
-  }, 30_000);
+  });
 
   test("sees daemon connections in every account and never closes its own", async () => {
     const { owner } = space.operator().view.principal;
@@ -114,7 +114,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
     expect(provisioner).toMatchObject({ state: "live" });
     expect(provisioner?.found).toBeGreaterThanOrEqual(2);
     expect(await failure(barrier.evict({ owner, actor: "delivery" }))).toMatchObject({ code: "bad-request" });
-  }, 30_000);
+  });
 
   test("W131L.08 finds and disconnects an endpoint instance by its own principal", async ({ onTestFinished }) => {
     const { owner } = of(await agent("keeper"));
@@ -141,7 +141,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
       { ...instance, state: "gone", found: 1, closed: 1 },
     ]);
     await nc.closed();
-  }, 30_000);
+  });
 
   test("rejects more than 64 principals, and ambiguous names", async () => {
     const { owner } = space.operator().view.principal;
@@ -157,7 +157,7 @@ describe.concurrent("PF.04 authorization", () => {
     const asking = await barrierCaller(space, "provisioner");
     const nobody = { owner: space.operator().view.principal.owner, actor: "nobody" };
     expect(await asking.liveness(nobody)).toMatchObject([{ state: "gone" }]);
-  }, 30_000);
+  });
 
   test.each(["agent", "observer", "admin", "operator", "probe"] as const)("W9.14 %s is refused", async (profile) => {
     const as = profile === "operator" ? space.operator() : await space.mint({ actor: `asks_${profile}`, profile });
@@ -177,7 +177,7 @@ describe("the daemon", () => {
       EndpointsAnswer.parse(await space.call("endpoints", {})).endpoints.find(
         ({ endpoint }) => endpoint === "delivery",
       );
-    await expect.poll(async () => (await listed())?.state, { timeout: 20_000 }).toBe("ready");
+    await expect.poll(async () => (await listed())?.state).toBe("ready");
     const described = readDescriptor(await space.call("describe", undefined, { endpoint: EndpointName.Delivery }));
     expect(described.commands.map(({ name }) => name).toSorted()).toEqual(
       [...builtinContract("delivery").commands.keys()].toSorted(),
@@ -221,14 +221,12 @@ describe("the daemon", () => {
     await delivery.kill("SIGTERM");
     await space.provisioner.kill();
     delivery.restart();
-    await expect
-      .poll(() => delivery.log(), { timeout: 20_000 })
-      .toContain("the provisioner of this space does not answer");
+    await expect.poll(() => delivery.log()).toContain("the provisioner of this space does not answer");
     await space.provisioner.restart();
     await delivery.ready();
     const nobody = { owner: space.operator().view.principal.owner, actor: "nobody" };
     expect(await barrier.liveness(nobody)).toMatchObject([{ state: "gone" }]);
-  }, 60_000);
+  });
 
   test("stopping fails pending checks", async () => {
     const nobody = { owner: space.operator().view.principal.owner, actor: "nobody" };
@@ -239,5 +237,5 @@ describe("the daemon", () => {
     expect((await asked).code).toBe("unavailable");
     delivery.restart();
     await delivery.ready();
-  }, 30_000);
+  });
 });

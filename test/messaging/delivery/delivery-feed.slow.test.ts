@@ -32,7 +32,7 @@ beforeAll(async () => {
   await delivery.ready();
   store = await space.store();
   watcher = await space.mint({ actor: "watcher", profile: "observer" });
-}, 180_000);
+});
 afterAll(() => space.stop());
 
 /** Scans run every few seconds, or less often on a busy machine. */
@@ -95,7 +95,7 @@ describe("W8.19 contents", () => {
     await seen("it is gone", "team.a", alice, (member) => member === undefined);
     // No marker is left behind.
     expect((await stored()).has(idOf(alice))).toBe(false);
-  }, 120_000);
+  });
 
   test("lists a durable member offline and online, merging its connections", async () => {
     const bob = await minted("bob", ["fam.>"]);
@@ -114,7 +114,7 @@ describe("W8.19 contents", () => {
     await seen("away again", "fam.x", bob, (member) => member?.live.length === 0 && member.durable.length === 2);
     await space.call("durable-leave", { channel: "fam.>" }, { as: bob, endpoint: EndpointName.Delivery });
     await seen("one left", "fam.x", bob, (member) => member?.durable.join() === "fam.x");
-  }, 120_000);
+  });
 
   test("omits a deprovisioned actor despite leftover rows", async () => {
     const gone = await minted("gone", ["gone"]);
@@ -125,7 +125,7 @@ describe("W8.19 contents", () => {
     await space.call("deprovision-complete", { owner, actor, uid, opId });
     await seen("it is none", "gone", gone, (member) => member === undefined);
     expect((await stored()).has(idOf(gone))).toBe(false);
-  }, 120_000);
+  });
 
   test("writes only the scan time while idle, and reports its age", async () => {
     await lookedAgain();
@@ -136,7 +136,7 @@ describe("W8.19 contents", () => {
     expect(after).toEqual(before);
     const { view } = await asked("general");
     expect(view).toMatchObject({ state: "seen", gap: null });
-  }, 120_000);
+  });
 
   test("stays readable with its age after a crash, and a successor resumes it", async () => {
     await lookedAgain();
@@ -154,7 +154,7 @@ describe("W8.19 contents", () => {
       const { view } = await asked("general");
       return view.state === "seen" && view.ageMs < 8000;
     });
-  }, 180_000);
+  });
 });
 
 describe("W8.19 W9.07 authorization", () => {
@@ -200,7 +200,7 @@ describe("W8.19 hostile clients", () => {
     await seen("its neighbour", "many.c7", quiet, (member) => member?.live.join() === "many.c7");
     await many.close();
     await seen("it is gone", "many.c7", crowd, (member) => member === undefined);
-  }, 120_000);
+  });
 
   test("counts entries that overflow a value, and keeps a page to one message", async () => {
     const long = await unlimited("long");
@@ -216,7 +216,7 @@ describe("W8.19 hostile clients", () => {
     expect(live.length + omitted).toBe(201);
     expect((await members("long.>")).get(idOf(long))?.live).toHaveLength(4);
     await nc.close();
-  }, 120_000);
+  });
 
   test("reports an unidentified connection as a gap and ignores junk subscriptions", async () => {
     const user = newKey("user");
@@ -247,7 +247,7 @@ describe("W8.19 hostile clients", () => {
       const { view: age } = await asked("general");
       return age.state === "seen" && age.gap === null;
     });
-  }, 120_000);
+  });
 
   test("a forged feed does not affect delivery, and the next scan repairs it", async () => {
     const [eve, fred] = [await minted("eve", ["public"]), await minted("fred", ["public", "secret"])];
@@ -275,5 +275,5 @@ describe("W8.19 hostile clients", () => {
     await seen("fred is back", "secret", fred, (member) => member?.durable.join() === "secret");
     await seen("eve is not there", "secret", eve, (member) => member === undefined);
     await until("nobody is not there", async () => !(await stored()).has("u_x.nobody"));
-  }, 120_000);
+  });
 });

@@ -70,7 +70,7 @@ describe("W4.04 W8.10 crashes between durable writes", () => {
     expect(new Set(bobs).size).toBe(bobs.length);
     expect(await states(alice)).toEqual(["c1 joined"]);
     expect(await states(bob)).toEqual(["c1 joined"]);
-  }, 60_000);
+  });
 
   test("W7.11 a backfilling join writes its copies and row despite a crash at any step", async () => {
     const early = await fanout.frontier();
@@ -95,7 +95,7 @@ describe("W4.04 W8.10 crashes between durable writes", () => {
         expect(await states(who)).toEqual(["back.> joined"]);
       }
     }
-  }, 60_000);
+  });
 });
 
 function onlyDeath(error: unknown): void {
@@ -185,7 +185,7 @@ describe("W8.11 fencing by marker", () => {
     const counted = await Promise.all(members.map(copies));
     expect(counted.filter((list) => list.join() !== "n0,n1,n2")).toEqual([]);
     expect((await markerOf(fanout.nc))?.part).toBeUndefined();
-  }, 120_000);
+  });
 });
 
 test("W3.05 W7.11 handles a 4096-character channel and a member of 1,000 channels", async () => {
@@ -200,7 +200,7 @@ test("W3.05 W7.11 handles a 4096-character channel and a member of 1,000 channel
     await fanout.passed(await fanout.frontier());
   });
   expect(await copies(who)).toEqual(channels.map((channel) => channel.slice(0, 20)));
-}, 120_000);
+});
 
 describe("W8.10 current permissions apply", () => {
   test("W7.06 narrowing removes stored copies and the membership", async () => {
@@ -425,5 +425,5 @@ describe("W7.11 repeated backfilling joins", () => {
       expect(await joined(running, other, "far.>")).toMatchObject({ state: "joined" });
       expect(await joined(running, greedy, "far.>")).toMatchObject({ state: "joined" });
     });
-  }, 60_000);
+  });
 });

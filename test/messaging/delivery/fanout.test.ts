@@ -16,7 +16,7 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startSpace();
   store = await space.store();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const ask = (who: Minted, command: string, args: object) =>

@@ -26,7 +26,7 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
   store = await space.store();
-}, 180_000);
+});
 afterAll(() => space.stop());
 
 const view = (at: number) => ({ v: 1, at, gap: null, by: "test" }) as const;
@@ -72,7 +72,7 @@ describe("W8.19 the bucket converges on the observed state", () => {
     expect(result).toEqual({ rows: 3, written: 2, removed: 1 });
     expect(await stored()).toEqual({ a: ["x"], b: ["y", "z"], d: ["new"] });
     expect((await streamState(store, `KV_${BUCKET}`)).messages).toBe(4);
-  }, 120_000);
+  });
 
   test("a foreign write during a pass is corrected by the next pass", async () => {
     const nc = await writing();
@@ -111,7 +111,7 @@ describe("W8.19 the bucket converges on the observed state", () => {
       return JSON.stringify(await stored()) === JSON.stringify({ a: ["1"], b: ["1"] });
     });
     expect(await first.put(mine, view(101))).toEqual({ rows: 2, written: 0, removed: 0 });
-  }, 120_000);
+  });
 });
 
 describe("W8.19 multiple instances", () => {
@@ -150,5 +150,5 @@ describe("W8.19 multiple instances", () => {
     await until("the second looks", () => two.looks.length > 2);
     expect(one.looks).toHaveLength(after);
     expect([...one.looks, ...two.looks].filter(({ kind }) => kind === "failed")).toEqual([]);
-  }, 120_000);
+  });
 });

@@ -334,7 +334,7 @@ describe("records", () => {
     expect(pages).toBeGreaterThan(1);
     expect(await page({ kind: "svc", cursor: Number.MAX_SAFE_INTEGER })).toEqual({ records: [] });
     expect(await page({ kind: "contracts" })).toEqual({ records: [] });
-  }, 60_000);
+  });
 
   test.each([
     "lifecycle",

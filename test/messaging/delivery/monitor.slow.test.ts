@@ -18,7 +18,7 @@ beforeAll(async () => {
     env: { COTAL_PROVISIONER_REQUEST_RATE: "10" },
     deliveryEnv: { COTAL_DELIVERY_MAX_CONNECTIONS: "2", COTAL_DELIVERY_REQUEST_RATE: "10" },
   });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** The connection does not reconnect, so it is closed once the broker has disconnected it. */

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -14,8 +14,6 @@ import { hasDied, regroupingOf, upTo } from "../support/regrouping.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
-vi.setConfig({ testTimeout: 180_000 });
-
 const MANY = 60_000;
 
 let fanout: TestFanout;
@@ -25,7 +23,7 @@ beforeAll(async () => {
   around = regroupingOf(fanout);
   // The count exists once a writer has started.
   await around.written(1, async () => fanout.passed(await fanout.post("begin", "here")));
-}, 60_000);
+});
 afterAll(async () => fanout.stop());
 
 const texts = async (who: Lifecycle, of = fanout) => (await copiesOf(of.nc, who)).map(({ text }) => text);

@@ -27,7 +27,7 @@ beforeAll(async () => {
   delivery = space.startDelivery(() => ({ COTAL_DELIVERY_MEMBERSHIP_SECONDS: "1" }));
   await delivery.ready();
   barrier = await barrierCaller(space, "auth-server");
-}, 180_000);
+});
 afterAll(() => space.stop());
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);
@@ -76,7 +76,7 @@ test("W8.19 a missing observer file pauses only the feed", async () => {
   delivery.restart();
   await delivery.ready();
   expect(await barrier.liveness(nobody())).toMatchObject([{ state: "gone" }]);
-  await expect.poll(() => delivery.log(), { timeout: 45_000 }).toContain("Could not update the membership feed");
+  await expect.poll(() => delivery.log()).toContain("Could not update the membership feed");
   expect(await reload()).toContainEqual({ profile: "membership-observer", taken: false, expires: null });
   const watcher = await space.mint({ actor: "waits", profile: "observer" });
   const youngerThan = async (ms: number) => {
@@ -84,10 +84,10 @@ test("W8.19 a missing observer file pauses only the feed", async () => {
     const { view } = MembersAnswer.parse(await asked);
     return view.state === "seen" && view.ageMs < ms;
   };
-  await expect.poll(() => youngerThan(5000), { timeout: 45_000 }).toBe(false);
+  await expect.poll(() => youngerThan(5000)).toBe(false);
   writeFileSync(pathOf(DeliveryFile.Observer), good);
-  await expect.poll(() => youngerThan(5000), { timeout: 45_000 }).toBe(true);
-}, 180_000);
+  await expect.poll(() => youngerThan(5000)).toBe(true);
+});
 
 describe("PF.04 PF.05 reload-creds", () => {
   test("keeps unchanged credentials and loads renewed ones", async () => {
@@ -115,8 +115,8 @@ describe("PF.04 PF.05 reload-creds", () => {
       const asked = space.call("members", { channel: "quiet" }, { as: watcher, endpoint: EndpointName.Delivery });
       return MembersAnswer.parse(await asked).members.map(({ id }) => id);
     };
-    await expect.poll(hears, { timeout: 45_000 }).toEqual([dotForm(silent.view.principal)]);
-  }, 180_000);
+    await expect.poll(hears).toEqual([dotForm(silent.view.principal)]);
+  });
 
   test("reports an invalid file or changed inbox and applies nothing", async () => {
     const good = readFileSync(pathOf(DeliveryFile.Observer), "utf8");
@@ -137,7 +137,7 @@ describe("PF.04 PF.05 reload-creds", () => {
     writeFileSync(pathOf(DeliveryFile.Observer), good);
     // The valid file was not loaded before, and is now.
     expect((await reload()).map(({ taken }) => taken)).toEqual([true, false]);
-  }, 180_000);
+  });
 
   test("rejects other callers, including the provisioner", async () => {
     const provisioner = await barrierCaller(space, "provisioner");
@@ -149,5 +149,5 @@ describe("PF.04 PF.05 reload-creds", () => {
     }
     const asked = space.call("reload-creds", {}, { endpoint: EndpointName.Delivery, deadlineMs: 5000 });
     expect((await failure(asked)).code).toBe("permission-denied");
-  }, 120_000);
+  });
 });

@@ -173,7 +173,7 @@ test("when only the broker restarts, new messages arrive, and trace, the log and
       ({ check }) => check === "stream rollback",
     );
   await expect
-    .poll(findings, { timeout: 25_000 })
+    .poll(findings)
     .toMatchObject([
       { level: "warning", message: expect.stringContaining("CHAT_main lost the messages after sequence 0") as unknown },
     ]);
@@ -184,12 +184,12 @@ test("when only the broker restarts, new messages arrive, and trace, the log and
   try {
     await loseAllDms();
     const skipped = await alice.dm(dave.me.id, "skipped");
-    await expect.poll(() => trace(skipped), { timeout: 25_000 }).toContain('"state":"unknown"');
+    await expect.poll(() => trace(skipped)).toContain('"state":"unknown"');
   } finally {
     process.kill(space.provisioner.pid(), "SIGCONT");
   }
   await expect
-    .poll(findings, { timeout: 25_000 })
+    .poll(findings)
     .toMatchObject([
       { level: "warning" },
       { level: "warning", message: expect.stringMatching(/DM_main .* consumers were rewound/) as unknown },
@@ -197,4 +197,4 @@ test("when only the broker restarts, new messages arrive, and trace, the log and
   expect(texts(await take(dave, 1))).toEqual(["skipped"]);
   expect(space.provisioner.log()).toMatch(/dave.*rewound a consumer/);
   expect(await metricsOf(space.provisioner.log())).toMatch(/^cotal_provisioner_consumer_rewinds_total\{.*\} [1-9]/m);
-}, 90_000);
+});

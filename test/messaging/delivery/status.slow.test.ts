@@ -22,7 +22,7 @@ beforeAll(async () => {
   space = await startSpace();
   ({ delivery, sessions } = space);
   at = ["--state", space.state, "--server", space.url];
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** The operator's command line on this space. */
@@ -123,7 +123,7 @@ describe("§8 pending messages", () => {
     expect(answer.asOf).toBeGreaterThanOrEqual(Number(dm?.["oldestAt"]));
     expect(await inboxOf(bob)).toEqual(member);
     expect(JSON.stringify(answer)).not.toContain("post 0");
-  }, 30_000);
+  });
 
   test("counts unacknowledged and redelivered messages separately from waiting ones", async () => {
     const carl = await space.mint({ actor: "carl", ...all });
@@ -141,7 +141,7 @@ describe("§8 pending messages", () => {
     expect((await inboxOf(carl))?.tiers[0]).not.toHaveProperty("oldestAt");
     await inbox.return?.();
     await to.close();
-  }, 30_000);
+  });
 
   test("a member sees only its own, and the operator sees all but has no inbox", async () => {
     const dora = await space.mint({ actor: "dora", ...all });
@@ -171,7 +171,7 @@ describe("§8 pending messages", () => {
     expect(new Set(seen).size).toBe(seen.length);
     const uids = minted.map(({ view }) => view.uid);
     expect(uids.filter((uid) => !seen.includes(uid))).toEqual([gone?.view.uid]);
-  }, 60_000);
+  });
 });
 
 describe("§4 tracing a sent message", () => {
@@ -203,7 +203,7 @@ describe("§4 tracing a sent message", () => {
     item.value?.ack();
     await until("both have", async () => (await statesOf(poster, { id: sent.id }))["t1_away"] === "confirmed");
     await inbox.return?.();
-  }, 40_000);
+  });
 
   test("cannot find another sender's message by id or sequence", async () => {
     const [poster, other] = await mintAll("t2_poster", "t2_other");
@@ -220,7 +220,7 @@ describe("§4 tracing a sent message", () => {
       expect(await trace(poster, args)).toHaveLength(1);
     }
     expect(await trace(poster, { id: sent.id, kind: "chat", seq: sent.seq + 1 })).toEqual([]);
-  }, 30_000);
+  });
 
   test("a sender without read access gets counts but no names", async () => {
     const member = await space.mint({ actor: "t3_member", ...all });
@@ -230,7 +230,7 @@ describe("§4 tracing a sent message", () => {
     const [found] = await trace(mute, { id: sent.id });
     expect(found).toMatchObject({ kind: "chat", recipients: { shown: false, count: 1 } });
     expect(JSON.stringify(found)).not.toContain("t3_member");
-  }, 30_000);
+  });
 
   test("tracks a direct message to confirmation, and never to a successor or retired actor", async () => {
     const [poster, to] = await mintAll("t4_poster", "t4_to");
@@ -250,7 +250,7 @@ describe("§4 tracing a sent message", () => {
     expect(await trace(poster, { id: early.id })).toMatchObject([{ kind: "dm", to: idOf(to), recipients: [] }]);
     await space.mint({ actor: "t4_to", ...all });
     expect(await statesOf(poster, { id: early.id })).toEqual({ t4_to: "later" });
-  }, 40_000);
+  });
 
   test("reports a retired recipient of a post", async () => {
     const [poster, to] = await mintAll("t5_poster", "t5_to");
@@ -259,7 +259,7 @@ describe("§4 tracing a sent message", () => {
     await until("it is copied", async () => (await statesOf(poster, { id: sent.id }))["t5_to"] !== "copying");
     await end(to);
     expect(await statesOf(poster, { id: sent.id })).toEqual({ t5_to: "ended" });
-  }, 30_000);
+  });
 
   test("does not report an ambiguous out-of-order ack as confirmed", async () => {
     const [poster, to] = await mintAll("t6_poster", "t6_to");
@@ -284,7 +284,7 @@ describe("§4 tracing a sent message", () => {
     expect(await statesOf(poster, { id: sent[2]?.id })).toEqual({ t6_to: "handed" });
     settle.get("c")?.();
     await handling.stop();
-  }, 30_000);
+  });
 
   test("reports an evicted copy as gone and an evicted post as not found", async () => {
     const [poster, to] = await mintAll("t7_poster", "t7_to");
@@ -311,7 +311,7 @@ describe("§4 tracing a sent message", () => {
     expect(await trace(poster, { id: old.id, kind: "chat", seq: old.seq })).toEqual([]);
     await space.call("limits-set", { store: "chat", maxPerSubject: 1000 });
     expect(await space.call("limits-show", {})).toEqual(before);
-  }, 40_000);
+  });
 
   test("a reused id matches both messages", async () => {
     const [poster, to] = await mintAll("t8_poster", "t8_to");
@@ -329,7 +329,7 @@ describe("§4 tracing a sent message", () => {
       ["dm", idOf(to)],
     ]);
     await nc.close();
-  }, 30_000);
+  });
 
   test("reports which mentioned actors got a copy on a live channel", async () => {
     await space.call("channel-set", { channel: "t9", change: { deliveryClass: "live" } });
@@ -343,7 +343,7 @@ describe("§4 tracing a sent message", () => {
     // A live reader leaves no trace, and a name outside the read list gets nothing.
     expect(states(found)).toEqual({ t9_named: "waiting" });
     expect(found).toMatchObject({ recipients: { list: [{ why: "mention", name: named.view.name ?? "t9_named" }] } });
-  }, 30_000);
+  });
 
   test("reports no missing copies after a channel becomes live", async () => {
     const [poster, member] = await mintAll("t12_poster", "t12_member");
@@ -356,7 +356,7 @@ describe("§4 tracing a sent message", () => {
     await until("the fan-out has passed it", async () => (await pending()).fanout.copied >= sent.seq);
     expect(await statesOf(poster, { id: sent.id })).toEqual({});
     expect(Object.keys(await statesOf(poster, { id: kept.id }))).toEqual(["t12_member"]);
-  }, 30_000);
+  });
 
   test("a bounded search reports its range, and older messages are found by sequence", async () => {
     const [poster, to] = await mintAll("t13_poster", "t13_to");
@@ -375,7 +375,7 @@ describe("§4 tracing a sent message", () => {
     const lowest = more.find(({ seq }) => seq === looked?.fromSeq);
     expect(await trace(poster, { id: lowest?.id })).toHaveLength(1);
     expect(await trace(poster, { id: oldest.id, kind: "dm", seq: oldest.seq })).toHaveLength(1);
-  }, 60_000);
+  });
 
   test("finds backfilled copies stored after newer ones", async () => {
     const [poster, to] = await mintAll("t10_poster", "t10_to");
@@ -395,7 +395,7 @@ describe("§4 tracing a sent message", () => {
     const last = await from.send("t10.b", "after");
     await until("it is copied", async () => (await statesOf(poster, { id: last.id }))["t10_to"] === "waiting");
     expect(await statesOf(poster, { id: owed.id })).toEqual({ t10_to: "waiting" });
-  }, 30_000);
+  });
 
   test("pages through a long recipient list", async () => {
     const poster = await space.mint({ actor: "t11_poster", ...all });
@@ -416,7 +416,7 @@ describe("§4 tracing a sent message", () => {
     } while (after !== undefined);
     expect(pages).toBe(2);
     expect(new Set(seen).size).toBe(70);
-  }, 60_000);
+  });
 });
 
 describe("§8.1 tracing a role request", () => {
@@ -441,7 +441,7 @@ describe("§8.1 tracing a role request", () => {
     expect(await trace(requester, { id: sent.id, kind: "ask", seq: sent.seq })).toMatchObject(off);
     expect(await trace(holder, { id: sent.id })).toEqual([]);
     await inbox.return?.();
-  }, 30_000);
+  });
 
   test("reports that an ungranted role has no queue", async () => {
     const requester = await space.mint({ actor: "t21_requester", ...all });
@@ -453,7 +453,7 @@ describe("§8.1 tracing a role request", () => {
     expect(await trace(requester, { id: sent.id })).toMatchObject([
       { queue: "missing", request: { state: "waiting" } },
     ]);
-  }, 30_000);
+  });
 
   test("made-up roles do not hide real ones, and omitted roles are counted", async () => {
     const requester = await again(await space.mint({ actor: "t22_requester", ...all }));
@@ -472,7 +472,7 @@ describe("§8.1 tracing a role request", () => {
     const [shown, items] = await Promise.all([[], ["--json"]].map((how) => cli(["pending", ...at, ...how])));
     expect(shown?.out).toContain(`Roles with queued requests that are not shown: ${left}.`);
     expect(items?.items().at(-1)).toMatchObject({ kind: "pending-as-of", rolesLeft: { roles: left, whole: true } });
-  }, 30_000);
+  });
 });
 
 test("§4 without a writer, reports a post as uncopied along with the lag", async () => {
@@ -499,8 +499,8 @@ test("§4 without a writer, reports a post as uncopied along with the lag", asyn
   expect(found).toMatchObject({ fanout: { stored: sent.seq, copied: sent.seq - 1 } });
   delivery.restart();
   await delivery.ready();
-  await until("it is copied", async () => (await statesOf(poster, { id: sent.id }))["t30_to"] === "waiting", 40_000);
-}, 60_000);
+  await until("it is copied", async () => (await statesOf(poster, { id: sent.id }))["t30_to"] === "waiting");
+});
 
 async function mintAll<const Actors extends readonly string[]>(...actors: Actors) {
   const minted: Minted[] = [];

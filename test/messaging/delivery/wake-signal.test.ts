@@ -14,7 +14,7 @@ const GROUPS = 32;
 let fanout: TestFanout;
 beforeAll(async () => {
   fanout = await startFanout();
-}, 60_000);
+});
 afterAll(() => fanout.stop());
 
 const withOthers = (wakeSignal: WakeSignal): WakeSignal[] => [
@@ -80,7 +80,7 @@ test("a direct signal wakes its own waiter, and idle waiters share one poll with
     await Promise.all(waiting);
     expect(woken).toBe(GROUPS);
     const again = others.map((wakeSignal) => wakeSignal.wait(FOR_EVER).then(() => (woken += 1)));
-    await until("there was silence for a while", () => Promise.resolve(performance.now() - began > 2000), 60_000);
+    await until("there was silence for a while", () => Promise.resolve(performance.now() - began > 2000));
     // Two requests per poll: ten polls after the start, ten after the signal, then one a second.
     expect(nc.stats().outMsgs - before).toBeLessThanOrEqual(2 * (10 + 10 + 2 + (performance.now() - began) / 1000));
     expect(woken).toBe(GROUPS);

@@ -59,7 +59,7 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
   beforeAll(async () => {
     space = await startGatewaySpace();
     service = await createService(space, "crashes");
-  }, 120_000);
+  });
   afterAll(() => space.stop());
 
   /** Stores `inputs` while there is no processor, lets a processor crash on them, and starts its successor. */
@@ -154,25 +154,21 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
     await expectOneOutcome(service, operation, "completed");
   });
 
-  test.concurrent.each(points(1))(
-    "application, $when its effect",
-    async (point) => {
-      const own = await createService(space, point.when);
-      const { setup } = own.application;
-      const effects = mkdtempSync(join(space.state, "effects-"));
-      await own.application.stop();
-      const { crashed } = await startProcess(space, { party: "application", setup, effects }, point);
-      await own.caller.client.send(1, "a", { waitMs: 0 });
-      await crashed;
-      const host = await hostApplication(setup, {
-        handle: ({ key }) => createPrivate(join(effects, key), () => "second"),
-      });
-      space.defer(host.drain);
-      await own.caller.client.send(1, "a");
-      expect(String(await own.caller.client.result(1))).toBe(point.when === "after" ? "first" : "second");
-      expect(readdirSync(effects)).toHaveLength(1);
-      await expectOneOutcome(own, 1, "completed");
-    },
-    120_000,
-  );
+  test.concurrent.each(points(1))("application, $when its effect", async (point) => {
+    const own = await createService(space, point.when);
+    const { setup } = own.application;
+    const effects = mkdtempSync(join(space.state, "effects-"));
+    await own.application.stop();
+    const { crashed } = await startProcess(space, { party: "application", setup, effects }, point);
+    await own.caller.client.send(1, "a", { waitMs: 0 });
+    await crashed;
+    const host = await hostApplication(setup, {
+      handle: ({ key }) => createPrivate(join(effects, key), () => "second"),
+    });
+    space.defer(host.drain);
+    await own.caller.client.send(1, "a");
+    expect(String(await own.caller.client.result(1))).toBe(point.when === "after" ? "first" : "second");
+    expect(readdirSync(effects)).toHaveLength(1);
+    await expectOneOutcome(own, 1, "completed");
+  });
 }

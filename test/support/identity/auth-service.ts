@@ -73,7 +73,7 @@ export async function startAuthService(space: AuthTarget, options: AuthServiceOp
     await eventually(
       () => !child.isRunning() || isUp() || hasFailed(),
       (done) => done,
-      options.waitMs ?? 20_000,
+      options.waitMs,
     );
     if (isUp() && child.isRunning()) {
       // The primary writes the provisioner's rows, so with only an edge the provisioner keeps waiting.

@@ -15,6 +15,7 @@ import { printed } from "../harness/printed.ts";
 import { programFile } from "./programs.ts";
 import { canRunInProcess, runInProcess } from "./cli-in-process.ts";
 import { WORKTREE_ROOT } from "../changes/repository.ts";
+import { WAIT_LIMIT_MS } from "../until.ts";
 
 const BIN = join(import.meta.dirname, "..", "..", "..", "cli", "bin.js");
 
@@ -86,7 +87,7 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
     err: () => err,
     items: () => itemsOf(out.slice(0, out.lastIndexOf("\n") + 1)),
     ended,
-    waitForOutput: async (text, timeoutMs = 20_000) => {
+    waitForOutput: async (text, timeoutMs = WAIT_LIMIT_MS) => {
       const deadline = Date.now() + timeoutMs;
       while (!`${out}\n${err}`.includes(text)) {
         if (Date.now() > deadline) throw new Error(`never said ${JSON.stringify(text)}; out: ${out}; err: ${err}`);
@@ -169,7 +170,7 @@ export const including = (...entries: readonly unknown[]): unknown => expect.arr
 export async function eventually<T>(
   ask: () => Promise<T> | T,
   holds: (answer: T) => boolean,
-  timeoutMs = 20_000,
+  timeoutMs = WAIT_LIMIT_MS,
 ): Promise<T> {
   const deadline = Date.now() + timeoutMs;
   for (;;) {

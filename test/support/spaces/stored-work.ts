@@ -27,15 +27,11 @@ export function writeAskingPersona({ folder }: Pick<WorkflowSpace, "folder">): v
 export async function finishAgentRun(space: WorkflowSpace): Promise<string> {
   const runId = await space.startRun('await turn(await spawn("builder"), { name: "build", prompt: "make" });');
   const approvals = approvalsOf(space.session);
-  await until(
-    "the agent asks for an approval",
-    async () => {
-      const request = (await approvals.list()).find(({ approval }) => approval.source?.startsWith("agent "));
-      if (request !== undefined) await approvals.approve(request.id);
-      return request !== undefined;
-    },
-    60_000,
-  );
+  await until("the agent asks for an approval", async () => {
+    const request = (await approvals.list()).find(({ approval }) => approval.source?.startsWith("agent "));
+    if (request !== undefined) await approvals.approve(request.id);
+    return request !== undefined;
+  });
   await space.runs.result(runId);
   await space.untilState(runId, "completed");
   return runId;

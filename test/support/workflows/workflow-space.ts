@@ -100,14 +100,10 @@ async function addWorkflows(space: LocalSpace, daemons: readonly string[]) {
         return (run.state === state && !run.stopping) || JSON.stringify(run);
       }),
     untilPending: (runId: string, name: string) =>
-      until(
-        `the step ${name} is pending`,
-        async () => {
-          const { steps } = await runs.steps(runId);
-          return steps.some((step) => step.name === name && step.state === "pending") || JSON.stringify(steps);
-        },
-        60_000,
-      ),
+      until(`the step ${name} is pending`, async () => {
+        const { steps } = await runs.steps(runId);
+        return steps.some((step) => step.name === name && step.state === "pending") || JSON.stringify(steps);
+      }),
   };
 }
 

@@ -8,7 +8,6 @@ import { startGitHub } from "../../support/github.ts";
 import { TESTS_SANDBOX } from "../../../agents/support/sandbox.ts";
 import { shell } from "../../support/workspace-fixture.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
 afterEach(() => void vi.unstubAllEnvs());
 
 /** `colleague` is another clone of `acme/shop`, and `server` the bare repository. */
@@ -85,7 +84,7 @@ test("a wrong token or authority is refused at the start and reported, and a new
   const { check, worktrees } = openForgeWorkspace(root, settings);
   await expect(check({})).rejects.toThrow("Authentication failed");
   await expect
-    .poll(() => JSON.stringify([...worktrees.tools.remotes.problems]), { timeout: 60_000 })
+    .poll(() => JSON.stringify([...worktrees.tools.remotes.problems]))
     .toMatch(/Authentication failed.*without a sandbox/);
   writeFiles(root, { token: github.token });
   expect(await check({ via: "pr", follow: true })).toMatchObject({ forge: "github" });

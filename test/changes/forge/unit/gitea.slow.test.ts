@@ -6,8 +6,6 @@ import { type Gitea, type GiteaUser, PATH_WITH_LFS, TESTS_GITEA, startGitea } fr
 import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
 
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 });
-
 let gitea: Gitea;
 let alice: GiteaUser, bob: GiteaUser, bot: GiteaUser;
 

@@ -23,7 +23,7 @@ async function withChange(files: Files = { "a.txt": "two\n" }, commands: object 
   };
 }
 
-describe("diff", { timeout: 60_000 }, () => {
+describe("diff", () => {
   test("describes committed and uncommitted work, with binary files and a 5 MB diff", async () => {
     const { repository, create, diff, land } = newWorkspace();
     const path = await create("fix");
@@ -75,7 +75,7 @@ describe("diff", { timeout: 60_000 }, () => {
   });
 });
 
-describe("land", { timeout: 60_000 }, () => {
+describe("land", () => {
   test("lands once, and removes the worktree with its ignored files and its branch", async () => {
     const { repository, path, change, land, tip, operations } = await withChange({
       "a.txt": "two\n",

@@ -17,7 +17,7 @@ const many = (count: number, text = "1") => Array.from({ length: count }, (_, n)
 
 const PROGRAM = compile(planSource(TASK), "do-plan.js");
 
-async function simulate(tasks: unknown, { taskSource = "", ...input }: Record<string, any> = {}, script = {}) {
+async function simulate(tasks: unknown, { taskSource = "", ...input } = {}, script = {}) {
   const program = taskSource === "" ? PROGRAM : compile(planSource(taskSource), "do-plan.js");
   const options = {
     input: { task: "Goal", tasks, ...input },
@@ -89,7 +89,7 @@ test.for([
   expect(await simulate(tasks)).toMatchObject({ starts: "", error: expect.stringContaining(message) });
 });
 
-test("the largest plan stays within a run's limits", { timeout: 120_000 }, async () => {
+test("the largest plan stays within a run's limits", async () => {
   const tasks = many(200, `1 asks ${"x".repeat(600)}`).map((one, n, all) => ({
     ...one,
     after: all.slice(n + 1, n + 11).map(({ id }) => id),
@@ -105,7 +105,7 @@ test("the largest plan stays within a run's limits", { timeout: 120_000 }, async
 });
 
 test("a task's program may hold any line separator, and one that is too large for a plan is refused", async () => {
-  const taskSource = `${TASK}\r\n// "\u2028" \n//# imported`;
+  const taskSource = `${TASK}\r\nlog("\u2028");\n//# imported`;
   expect(await simulate([task("a")], { taskSource })).toMatchObject({ state: "completed", starts: "a@0" });
   expect(() => planSource(`//${"x".repeat(LIMITS.sourceBytes - 10_000)}`)).toThrow("more than 256 KiB");
 });

@@ -14,7 +14,7 @@ const POLL = { timeout: 30_000 };
 
 afterEach(() => void vi.unstubAllEnvs());
 
-describe("exec", { timeout: 60_000 }, () => {
+describe("exec", () => {
   test("passes arguments as text and input as JSON, and returns the exit code", async () => {
     const { exec } = newWorkspace({ show: shell('printf "%s|" "$@"; cat >&2; exit 3'), missing: ["no-such-program"] });
     const args = ["two words", "$(echo no)", "; true", "*", ""];
@@ -118,7 +118,7 @@ describe("exec", { timeout: 60_000 }, () => {
   });
 });
 
-describe("a new worktree", { timeout: 60_000 }, () => {
+describe("a new worktree", () => {
   test.each([
     ["UTF-16", Buffer.from("\uFEFF# Keys\r\n.env\r\n!café/.env\r\n", "utf16le")],
     ["carriage returns", Buffer.from("# Keys\r.env\r!café/.env")],

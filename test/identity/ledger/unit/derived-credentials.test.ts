@@ -144,7 +144,7 @@ describe("W131L.02 credentials redeemed through handles", () => {
       }),
       { numRuns: 200 },
     );
-  }, 60_000);
+  });
 
   test("W131L.02 a malformed index key stops the revocation and is named", async () => {
     const ledger = await redeemed();

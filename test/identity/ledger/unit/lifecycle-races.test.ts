@@ -91,7 +91,7 @@ describe("activations", () => {
       }),
       { numRuns: runs(5) },
     );
-  }, 60_000);
+  });
 });
 
 describe("takeovers", () => {
@@ -124,7 +124,7 @@ describe("takeovers", () => {
       }),
       { numRuns: runs(150) },
     );
-  }, 60_000);
+  });
 
   test("W131.07 W131L.07 no credential recorded concurrently for the old epoch stays active or becomes the root", async () => {
     await fc.assert(
@@ -153,7 +153,7 @@ describe("takeovers", () => {
       }),
       { numRuns: runs(300) },
     );
-  }, 60_000);
+  });
 
   /** A credential of the old epoch must never be the root. */
   function expectNoStale(ledger: MemoryLedger): void {
@@ -192,7 +192,7 @@ describe("retirement", () => {
       }),
       { numRuns: runs(300) },
     );
-  }, 60_000);
+  });
 
   test("W131.11 W131.14 two retirements racing with a successor's activation free the name once, as the last step", async () => {
     await fc.assert(
@@ -217,7 +217,7 @@ describe("retirement", () => {
       }),
       { numRuns: runs(300) },
     );
-  }, 60_000);
+  });
 
   /** The successor gets the alias only after the retirement completes. */
   function expectFreed(ledger: MemoryLedger): void {

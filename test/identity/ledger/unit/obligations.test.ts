@@ -181,7 +181,7 @@ describe("PD.02 an admission", () => {
       }),
       { numRuns: 300 },
     );
-  }, 60_000);
+  });
 });
 
 describe("PD.03 the drain", () => {

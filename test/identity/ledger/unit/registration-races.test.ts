@@ -214,7 +214,7 @@ describe("W131.07 W131L.08 takeovers in every order", () => {
       }),
       { numRuns: runs(1500) },
     );
-  }, 60_000);
+  });
 
   test("W131.07 W131.15 a slow first registration races with a takeover", async () => {
     await fc.assert(
@@ -231,7 +231,7 @@ describe("W131.07 W131L.08 takeovers in every order", () => {
       }),
       { numRuns: runs(1000) },
     );
-  }, 60_000);
+  });
 
   test("W131.07 W131.15 a request and its concurrent retry get the same epoch, row and reply", async () => {
     await fc.assert(
@@ -250,7 +250,7 @@ describe("W131.07 W131L.08 takeovers in every order", () => {
       }),
       { numRuns: runs(1000) },
     );
-  }, 60_000);
+  });
 
   test("W131.07 W131L.01 despite crashes, no older credential stays active once a successor serves", async () => {
     const deaths = fc.record({
@@ -284,5 +284,5 @@ describe("W131.07 W131L.08 takeovers in every order", () => {
       }),
       { numRuns: runs(1500) },
     );
-  }, 60_000);
+  });
 });

@@ -64,12 +64,12 @@ test("the renewer replaces expired files, and exits cleanly", async () => {
     reject: false,
   });
   try {
-    await expect.poll(() => NOW + Math.min(...expiries()), { timeout: 60_000 }).toBeGreaterThan(Date.now() / 1000);
+    await expect.poll(() => NOW + Math.min(...expiries())).toBeGreaterThan(Date.now() / 1000);
   } finally {
     renewer.kill("SIGTERM");
   }
   expect((await renewer).exitCode).toBe(0);
-}, 90_000);
+});
 
 test.each(["29", "1m", "-60", "1e2", "60.5", " "])("the limit %j is rejected", (text) => {
   vi.stubEnv(LIFETIME_LIMIT.variable, text);

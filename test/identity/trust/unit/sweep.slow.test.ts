@@ -4,12 +4,9 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, 
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { sweepState } from "../../../../launcher/state/state-folder.ts";
 import { sweepTrust } from "../../../../services/trust/sweep.ts";
-
-// A generous timeout for real processes on slow machines.
-vi.setConfig({ testTimeout: 60_000 });
 
 const PROGRAM = join(import.meta.dirname, "../../../../services/trust/main.ts");
 const DYING = join(import.meta.dirname, "../../../support/faults/dying-writes.ts");
@@ -71,7 +68,7 @@ test.runIf(process.platform === "linux").each(PLACES)(
   async (_, behind) => {
     const state = folder();
     const first = init(state, "stopped");
-    await expect.poll(() => isStopped(first.child), { timeout: 30_000 }).toBe(true);
+    await expect.poll(() => isStopped(first.child)).toBe(true);
     const writing = unfinished(state);
     expect(writing).toHaveLength(1);
     const second = init(state, undefined, behind);

@@ -122,7 +122,7 @@ test("every built-in of JavaScript gives Node's result or an error, whatever its
   expect(
     neverSucceeded.filter((title) => !/^(Set|Map|URL|URLSearchParams(#append|#set)?|\w+\.groupBy)$/.test(title)),
   ).toEqual([]);
-}, 120_000);
+});
 
 test("every function of the language itself uses all its arguments or refuses the extra ones", async () => {
   const context = newBranch();
@@ -170,7 +170,7 @@ test("no member of any value is an object of the host, and no built-in can be ch
   expect(exposed).toEqual(new Set(["source", "flags", "lastIndex"]));
   expect(found).toBeGreaterThan(500);
   for (const value of globals) expect(await attempt(() => setMember(value, "extra", 1, context))).toBeUndefined();
-}, 60_000);
+});
 
 test("no built-in lets a branch change a value from outside it", async () => {
   const random = seeded(TEST_SEED);
@@ -205,7 +205,7 @@ test("no built-in lets a branch change a value from outside it", async () => {
       ),
     ),
   );
-}, 120_000);
+});
 
 const LARGE = 2000;
 const LARGE_VALUES = {
@@ -266,4 +266,4 @@ test("every built-in is charged for what it reads, calls and creates, and stops 
   }
   expect(undercharged).toEqual([]);
   expect([...stopped]).toEqual(expect.arrayContaining(["Array", "new Array", "Array.from", "string#repeat"]));
-}, 120_000);
+});

@@ -227,13 +227,9 @@ test.each([
   ["range(20000).filter((n) => /^\\d*7$/.test(String(n))).length", 2000],
   ["'Ünï 😀 x'.match(/\\p{L}+|\\p{Emoji_Presentation}/gu)", ["Ünï", "😀", "x"]],
   ["range(10000).map((n) => (n * 7919) % 10000).sort((a, b) => a - b)[9999]", 9999],
-])(
-  "ordinary work fits in the default budget: %s",
-  async (expression, expected) => {
-    expect(await valueOf(expression)).toEqual(expected);
-  },
-  60_000,
-);
+])("ordinary work fits in the default budget: %s", async (expression, expected) => {
+  expect(await valueOf(expression)).toEqual(expected);
+});
 
 test.each(["text += 'x';", "text = text + 'x';", "text = `${text}x`;", "box.text += 'x'; text = box.text;"])(
   "100 KB of text can be built with %s",
@@ -241,7 +237,6 @@ test.each(["text += 'x';", "text = text + 'x';", "text = `${text}x`;", "box.text
     const source = `let text = ""; const box = { text }; while (text.length < 100000) { ${statement} } cotal.output(text);`;
     expect(await evaluate(source)).toBe("x".repeat(100_000));
   },
-  60_000,
 );
 
 test.each([
@@ -256,18 +251,14 @@ test.each([
   "({})[text]",
   "[][text]?.()",
   "try { await parallel({ a: () => { throw text; } }); } catch {}",
-])(
-  "text that is read after each append is charged for each copy: %s",
-  async (read) => {
-    const source = `
+])("text that is read after each append is charged for each copy: %s", async (read) => {
+  const source = `
     let text = "x".repeat(1000000), other = text;
     const kept = [];
     for (let i = 0; i < 100; i++) { text += "x"; other += "x"; kept.push(text); ${read}; }`;
-    expect(await evaluate(source, {}, { stepBudget: Infinity })).toBe("L4102");
-    expect(await evaluate(source.replace(`${read};`, ""))).toBe(null);
-  },
-  60_000,
-);
+  expect(await evaluate(source, {}, { stepBudget: Infinity })).toBe("L4102");
+  expect(await evaluate(source.replace(`${read};`, ""))).toBe(null);
+});
 
 test.each([
   ["L4102", "const all = new Set(); for (const n of all.add(0)) { all.add('x'.repeat(1000) + n.length + all.size); }"],
@@ -277,15 +268,11 @@ test.each([
   ["L4013", "('a' + '\\u0301\\u0316'.repeat(100000)).normalize();"],
   ["L4102", "'\\ufdfa'.repeat(1000000).normalize('NFKD');"],
   ["L4102", "let a = ['x'.repeat(1000)]; for (const i of range(50)) { a = [a, a]; } `${a}`;"],
-])(
-  "%s stops %s",
-  async (code, source) => {
-    expect(
-      await evaluate(`try { ${source} } catch {}`, {}, { stepBudget: code === "L4013" ? 100_000 : Infinity }),
-    ).toBe(code);
-  },
-  60_000,
-);
+])("%s stops %s", async (code, source) => {
+  expect(await evaluate(`try { ${source} } catch {}`, {}, { stepBudget: code === "L4013" ? 100_000 : Infinity })).toBe(
+    code,
+  );
+});
 
 test("a program can change its input and the results of steps and scopes", async () => {
   const host = new TestHost();

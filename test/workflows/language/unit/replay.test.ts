@@ -89,7 +89,7 @@ test("F2.09 random nested scopes with ties, failures and clean-ups give the same
     const stops = Array.from({ length: 5 }, () => random.int(0, uninterrupted.journal.length)).sort((a, b) => a - b);
     await expectSameAfterStops(program, new TestHost({}, pins), stops, expected);
   }
-}, 120_000);
+});
 
 test("a cancelled fanOut starts no waiting item, although its running item ends normally", async () => {
   const host = new TestHost();
@@ -158,13 +158,11 @@ async function unloaded(): Promise<TestHost> {
   host.intercept = ({ kind }) => (kind === "spawn" || kind === "conclave" ? Promise.resolve(immediate) : undefined);
   const execution = host.start(NESTED);
   await expect
-    .poll(
-      () =>
-        execution
-          .waiting()
-          ?.map(({ kind }) => kind)
-          .sort(),
-      { timeout: 30_000 },
+    .poll(() =>
+      execution
+        .waiting()
+        ?.map(({ kind }) => kind)
+        .sort(),
     )
     .toEqual(["call", "sleep"]);
   execution.release();

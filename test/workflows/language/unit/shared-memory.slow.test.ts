@@ -14,7 +14,7 @@ async function hold(source = LARGE, steps = 1): Promise<Execution> {
   host.intercept = ({ name }) => (name === "brief" ? Promise.resolve({ status: "ok", result: null }) : never());
   const execution = host.start(source);
   onTestFinished(() => execution.release());
-  await expect.poll(() => host.performed, { timeout: 30_000 }).toHaveLength(steps);
+  await expect.poll(() => host.performed).toHaveLength(steps);
   return execution;
 }
 

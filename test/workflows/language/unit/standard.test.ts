@@ -1,11 +1,9 @@
 /** What the same program observes in the default language and in the standard one, and `once`. */
 import { hash } from "node:crypto";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { compile, planFork, planMigration } from "../../../../shared/workflows/language/index.ts";
 import { nextMacrotask } from "../../../../shared/workflows/language/runtime/eventual.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
-
-vi.setConfig({ testTimeout: 60_000 });
 
 const WEEK = 7 * 86_400_000;
 const SLOW = { after: "100d" };

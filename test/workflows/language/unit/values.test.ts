@@ -9,12 +9,12 @@ import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts"
 
 test("F2.01 generated programs give the same values as Node", async () => {
   await assertSameAsNode(runs(1500), TEST_SEED);
-}, 120_000);
+});
 
 test("generated regular expressions are refused or match as in Node", () => {
   const count = runs(600);
   expect(assertPatternsMatchNode(count, TEST_SEED)).toBeGreaterThan(count / 2);
-}, 120_000);
+});
 
 test.each<[string, unknown]>([
   ["[keys({ a: 1 }), values({ a: 1 }), entries({ a: 1 })]", [["a"], [1], [["a", 1]]]],
@@ -150,16 +150,12 @@ test.each([
   ["L5006", "cotal.output('é'.repeat(200000));"],
   ["L5006", "await cotal.post('c', 'x'.repeat(300000), { name: 'p' });"],
   ["L4009", "while (true) { await sleep('1s'); }"],
-])(
-  "F2.15 %s ends the run and cannot be caught: %s",
-  async (code, source) => {
-    const host = new TestHost({}, { effectCeiling: 50 });
-    const result = await host.finish(`try { ${source} } catch { log("catch"); } finally { log("finally"); }`);
-    expect(result).toMatchObject({ state: "failed", error: { code, line: 1 } });
-    expect(host.logs).toEqual([]);
-  },
-  60_000,
-);
+])("F2.15 %s ends the run and cannot be caught: %s", async (code, source) => {
+  const host = new TestHost({}, { effectCeiling: 50 });
+  const result = await host.finish(`try { ${source} } catch { log("catch"); } finally { log("finally"); }`);
+  expect(result).toMatchObject({ state: "failed", error: { code, line: 1 } });
+  expect(host.logs).toEqual([]);
+});
 
 test("recursion within the limit works, also after many caught errors", async () => {
   const source = `
