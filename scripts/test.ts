@@ -11,6 +11,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
+import { ADMISSION_FOLDER } from "../test/support/harness/admission.ts";
 import { findDocker } from "./test/docker.ts";
 import { auditIssued } from "./test/issued.ts";
 import { createMemoryDirectory } from "./test/memory-disk.ts";
@@ -40,13 +41,15 @@ async function runVitest(projects: readonly ProjectName[], args: readonly string
   const directory = memory ?? mkdtempSync(join(tmpdir(), "cotal-run-"));
   const tallyFile = join(directory, "tally.json");
   const outputs = join(directory, "outputs");
-  mkdirSync(outputs);
+  const admission = join(directory, "admission");
+  for (const folder of [outputs, admission]) mkdirSync(folder);
   try {
     const options = ["--reporter=default", `--reporter=${REPORTER}`, ...projects.map((name) => `--project=${name}`)];
     const vitest = execa(process.execPath, [VITEST, "run", ...options, ...args], {
       env: {
         [TALLY_FILE]: tallyFile,
         [PRINTED_FOLDER]: outputs,
+        [ADMISSION_FOLDER]: admission,
         TMPDIR: memory ?? tmpdir(),
         COTAL_TEST_WORKTREES: join(directory, "worktrees"),
       },

@@ -50,7 +50,10 @@ const files = (include: string, ...exclude: string[]) => ({
 });
 // Without isolation, a worker imports the source once instead of once per file.
 const quick = { ...group(1, WORKERS), isolate: false, execArgv: ["--min-semi-space-size=32"] };
-const slow = { ...group(2, Math.min(2 * availableParallelism() + 1, 11)), testTimeout: 360_000 };
+/** A file starts only when the machine has processor time for it, so the number of workers is only an upper limit. */
+const admitted = { setupFiles: ["test/support/harness/admit.ts"] };
+const slow = { ...group(2, Math.min(3 * availableParallelism(), 12)), ...admitted, testTimeout: 360_000 };
+const installed = { ...group(3, 4), ...admitted };
 
 const PROJECTS = {
   integration: { ...quick, env: shortTimings, ...files("test/**/*.test.ts", "**/unit/**", SLOW, LONG) },
@@ -59,10 +62,10 @@ const PROJECTS = {
   timed: { ...slow, env: LOCAL_ENV, ...files(TIMED, ...NOT_LOCAL) },
   "slow-long": { ...slow, env: shortTimings, ...files(`test/${SLOW_LONG}`, TIMED_LONG) },
   "timed-long": { ...slow, env: LOCAL_ENV, ...files(TIMED_LONG) },
-  release: { ...group(3, 4), env: BROKER_ENV, ...files(`${RELEASE}/${SLOW}`) },
-  browser: { ...group(3, 4), env: shortTimings, ...files(`test/browser/${SLOW}`) },
+  release: { ...installed, env: BROKER_ENV, ...files(`${RELEASE}/${SLOW}`) },
+  browser: { ...installed, env: shortTimings, ...files(`test/browser/${SLOW}`) },
   long: { ...group(4, 3), ...files(`test/${LONG}`, SLOW_LONG, SOLO, `${CONTAINER}/**`) },
-  container: { ...group(3, 4), ...files(`${CONTAINER}/${SLOW}`) },
+  container: { ...installed, ...files(`${CONTAINER}/${SLOW}`) },
   "container-long": { ...group(5, 1), ...files(`${CONTAINER}/${LONG}`) },
   solo: { ...group(6, 1), ...files(`test/${SOLO}`) },
 };

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { editedDo, releasedDo } from "../changes/support/released-workflows.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { createRepository, git } from "../support/changes/repository.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 import { projectWithTarball } from "../support/programs/installed-package.ts";
 import { startTerminal } from "../support/programs/terminal.ts";
 
@@ -53,7 +54,7 @@ test("with the do.js that init writes, and an option in it", async () => {
   expect(await landTask("Add a line")).toEqual({ isBuiltIn: true, screen: expect.stringContaining("task has ended") });
 });
 
-test.each(["0.3.0", "0.4.0"] as const)("with the unedited copy from %s", async (version) => {
+test.each([...longOnly(["0.3.0"] as const), "0.4.0"] as const)("with the unedited copy from %s", async (version) => {
   writeFileSync(doJs, releasedDo(version));
   const screen = expect.stringContaining(`unedited copy from Cotal ${version}`);
   expect(await landTask(`Follow ${version}`)).toEqual({ isBuiltIn: true, screen });

@@ -178,7 +178,7 @@ test("down names every project, and each keeps its space and agents after up in 
   for (const project of [first, second, third]) await expectAgents(project, { coder: project });
 });
 
-test("a deleted project does not affect the others, and a moved one keeps its space", async () => {
+test("a deleted project does not affect the others, and a moved one keeps its space", { tags: "long" }, async () => {
   const [{ space } = { space: "" }] = await json(second, "status");
   await json(second, "team", "down");
   const moved = join(root, "moved");

@@ -56,10 +56,11 @@ const elsewhere = {
   isGiven: true,
 };
 
-test("an environment elsewhere is extended, so that its scripts import the worktree's code", () =>
-  expectOwnCodeTested({ ...elsewhere, check: "pytest", steps: /Created a virtual environment/ }));
+test("an environment elsewhere is extended, so that its scripts import the worktree's code", { tags: "long" }, () =>
+  expectOwnCodeTested({ ...elsewhere, check: "pytest", steps: /Created a virtual environment/ }),
+);
 
-test("Homebrew's Python has its packages, although it reaches them through links", () => {
+test("Homebrew's Python has its packages, although it reaches them through links", { tags: "long" }, () => {
   // As in Homebrew, the interpreter's package directory is a link out of the Cellar, and sitecustomize follows it.
   const install = `mkdir -p ../home/brew; cd ../home/brew; brew=$PWD; keg=$brew/Cellar/python/3
     library=$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))'); own=$keg/lib/$(basename $library)
@@ -114,23 +115,28 @@ test("tests that import the checkout after a declared setup do not pass", async 
   });
 });
 
-test("an optional extension module is built from the change, and one that does not compile is not confirmed", async () => {
-  const source = (value: number) => `#include <Python.h>
+test(
+  "an optional extension module is built from the change, and one that does not compile is not confirmed",
+  { tags: "long" },
+  async () => {
+    const source = (value: number) => `#include <Python.h>
     static PyModuleDef m = { PyModuleDef_HEAD_INIT, "fast" };
     PyMODINIT_FUNC PyInit_fast(void) { PyObject *o = PyModule_Create(&m); PyModule_AddIntConstant(o, "N", ${value}); return o; }`;
-  const files = {
-    ...python.files,
-    ...python.fix,
-    ".gitignore": `${String(python.files[".gitignore"])}*.so\n`,
-    "setup.py":
-      'from setuptools import *\nsetup(ext_modules=[Extension("sample.fast", ["src/sample/fast.c"], optional=True)])\n',
-    "src/sample/fast.c": source(1),
-    "tests/test_fast.py": 'import pytest\n\n\ndef test_fast():\n    assert pytest.importorskip("sample.fast").N == 1\n',
-  };
-  const install = elsewhere.install.replace("--editable ", "");
-  const { createWorktree } = await openProject({ ...elsewhere, files, install, check: "python -m pytest" });
-  const { check } = await createWorktree("work");
-  expect(await check({ "src/sample/fast.c": source(2) })).toMatchObject({ status: "failed" });
-  expect(await check({ "src/sample/fast.c": `${source(1)}\n` })).toMatchObject({ status: "passed" });
-  expect(await check({ "src/sample/fast.c": "not C" })).toMatchObject({ status: "unconfirmed" });
-});
+    const files = {
+      ...python.files,
+      ...python.fix,
+      ".gitignore": `${String(python.files[".gitignore"])}*.so\n`,
+      "setup.py":
+        'from setuptools import *\nsetup(ext_modules=[Extension("sample.fast", ["src/sample/fast.c"], optional=True)])\n',
+      "src/sample/fast.c": source(1),
+      "tests/test_fast.py":
+        'import pytest\n\n\ndef test_fast():\n    assert pytest.importorskip("sample.fast").N == 1\n',
+    };
+    const install = elsewhere.install.replace("--editable ", "");
+    const { createWorktree } = await openProject({ ...elsewhere, files, install, check: "python -m pytest" });
+    const { check } = await createWorktree("work");
+    expect(await check({ "src/sample/fast.c": source(2) })).toMatchObject({ status: "failed" });
+    expect(await check({ "src/sample/fast.c": `${source(1)}\n` })).toMatchObject({ status: "passed" });
+    expect(await check({ "src/sample/fast.c": "not C" })).toMatchObject({ status: "unconfirmed" });
+  },
+);
