@@ -74,6 +74,13 @@ const SETTINGS = {
     doc: "Maximum number of agents per space on this manager. Lowering it stops no agent.",
     example: "8",
   }),
+  keepAwake: setting({
+    env: "COTAL_MANAGER_KEEP_AWAKE",
+    schema: onOff,
+    default: true,
+    doc: "Whether to keep the machine from sleeping while agents work or tests run, with `caffeinate` or `systemd-inhibit`.",
+    example: "false",
+  }),
   ...FORGE_SETTINGS,
 };
 

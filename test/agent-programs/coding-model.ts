@@ -11,14 +11,15 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
 export type Step =
-  /** `tokens` replaces the 10 input tokens of a reply, in the Anthropic API. */
-  | { say: string; stop?: "refusal" | "length"; tokens?: number }
+  /** `tokens` replaces the 10 input tokens of a reply, in the Anthropic API. `thoughts` are Gemini's thinking tokens. */
+  | { say: string; stop?: "refusal" | "length"; tokens?: number; thoughts?: number }
   | { shell: string; background?: boolean }
   | { write: string; text: string }
   | { edit: string; from: string; to: string }
   | { read: string }
   | { tool: string; args: object; server?: string }
-  | { status: number; message?: string; code?: string }
+  /** `fields` are added to the response's `error`. */
+  | { status: number; message?: string; code?: string; fields?: object; headers?: Record<string, string> }
   | { hang: true };
 
 /** `request` is the body of the model request, and `results` are the results of the script's earlier steps. */
@@ -168,11 +169,16 @@ const APIS = {
         ),
     tools: ({ tools = [] }) => tools.flatMap((tool) => tool.functionDeclarations ?? []).map(({ name }) => name),
     call: namedCall,
-    reply: ({ say, stop, name, args }, _id, _body, streams) => {
+    reply: ({ say, stop, name, args, thoughts = 0 }, _id, _body, streams) => {
       const content = { role: "model", parts: [name ? { functionCall: { name, args } } : { text: say }] };
       const response = {
         candidates: [{ content, finishReason: { refusal: "SAFETY", length: "MAX_TOKENS" }[stop] ?? "STOP" }],
-        usageMetadata: { promptTokenCount: 10, candidatesTokenCount: 5, totalTokenCount: 15 },
+        usageMetadata: {
+          promptTokenCount: 10,
+          candidatesTokenCount: 5,
+          thoughtsTokenCount: thoughts,
+          totalTokenCount: 15 + thoughts,
+        },
       };
       return streams ? events([response]) : JSON.stringify(response);
     },
@@ -224,8 +230,8 @@ export async function startCodingModel(socket: string): Promise<CodingModel> {
   const respond = async (request, response) => {
     const { url = "", method, headers } = request;
     const body = await text(request).catch(() => "");
-    const json = (status: number, value: object) =>
-      response.writeHead(status, { "content-type": "application/json", "retry-after": "1" }).end(JSON.stringify(value));
+    const json = (status: number, value: object, more: object = { "retry-after": "1" }) =>
+      response.writeHead(status, { "content-type": "application/json", ...more }).end(JSON.stringify(value));
     if (/count_?tokens/i.test(url)) return json(200, { input_tokens: 10, totalTokens: 10 });
     const api = apiOf(url);
     if (api === undefined || method !== "POST" || body === "") return json(404, {});
@@ -235,7 +241,8 @@ export async function startCodingModel(socket: string): Promise<CodingModel> {
     if (step.status) {
       const { status, message = "scripted failure", code = status } = step;
       const type = status === 400 ? "invalid_request_error" : "api_error";
-      return json(status, { type: "error", error: { type, message, code: api === APIS.gemini ? status : code } });
+      const error = { type, message, code: api === APIS.gemini ? status : code, ...step.fields };
+      return json(status, { type: "error", error }, step.headers);
     }
     const parsed = JSON.parse(body);
     const streams = parsed.stream ?? url.includes("stream");

@@ -1,7 +1,11 @@
 /** What a manager does when an agent's quota ends or it stalls. */
-import { rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import { readIfThere } from "../../shared/core/files.ts";
+import { identify } from "../../shared/daemon/process/process-identity.ts";
 import type { Agents } from "../../shared/agents/client/index.ts";
 import { type ManagedSpace, collect, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { killManager } from "./support/manager-scenarios.ts";
@@ -10,24 +14,41 @@ const POLL = { timeout: 60_000, interval: 100 };
 
 let space: ManagedSpace;
 let agents: Agents;
+/** The file in which a stand-in for `caffeinate` records its process ids. */
+let inhibitors: string;
 
 beforeAll(async () => {
-  space = await startManagedSpace();
+  const programs = mkdtempSync(join(tmpdir(), "cotal-programs-"));
+  inhibitors = join(programs, "pids");
+  // Like the real one, it runs the command after its option.
+  writeFileSync(join(programs, "caffeinate"), `#!/bin/sh\necho $$ >> ${inhibitors}\nshift\nexec "$@"\n`, {
+    mode: 0o755,
+  });
+  space = await startManagedSpace({ PATH: `${programs}:${process.env["PATH"]}` });
   ({ agents } = space);
 });
-afterAll(() => space.stop());
+afterAll(async () => {
+  await space.stop();
+  rmSync(dirname(inhibitors), { recursive: true });
+});
 
 const quotaFile = (name: string) => join(space.workspace, name);
 const endQuota = (name: string) => writeFileSync(quotaFile(name), "You've hit your usage limit");
 
+const promptsOf = (name: string) => readFileSync(`${quotaFile(name)}.prompts`, "utf8").split("\n").length - 1;
+
 function writePersona(name: string, fallback: string, ...flags: string[]): void {
+  writePersonaWith(name, `fallback: ${fallback}`, ...flags);
+}
+
+function writePersonaWith(name: string, field: string, ...flags: string[]): void {
   const command = [
     process.execPath,
     join(import.meta.dirname, "../support/agents/quota-agent.mjs"),
     quotaFile(name),
     ...flags,
   ];
-  space.writePersona(name, `command: ${JSON.stringify(command)}`, "permissions: allow", `fallback: ${fallback}`);
+  space.writePersona(name, `command: ${JSON.stringify(command)}`, "permissions: allow", field);
 }
 
 test("a turn and the inbox pass to the first fallback that starts, which outlasts the runner and the manager", async () => {
@@ -94,6 +115,46 @@ test("an agent whose only fallback cannot start pauses with its own program, and
   // Both attempts with an ended quota count, though they were made by different runners.
   const { note, usage } = await turn;
   expect([note.slice(0, 10), usage.cost.amount >= 0.75]).toEqual(["alone read", true]);
+});
+
+test("agents wait for a usage limit's reset without requests, keep the machine awake, and offer another program", async () => {
+  writePersonaWith("limited", "offerFallback: other");
+  writePersonaWith("other", "description: Has no limit");
+  writeFileSync(quotaFile("limited"), "Your quota will reset after 2h.");
+  const first = await agents.spawn({ persona: "limited" });
+  const firstTurn = agents.turn({ agent: first, prompt: "Work" });
+  const { usageLimit, detail } = await untilAgent(agents, first.name, { state: "paused" });
+  expect((usageLimit.resetsAt - Date.now()) / 3_600_000).toBeCloseTo(2, 0);
+  expect(detail).toMatch(/^usage limit reached; resets \w+ \d+, \d\d:\d\d/);
+
+  // A later agent of the same account learns it from the manager.
+  const second = await agents.spawn({ persona: "limited" });
+  const secondTurn = agents.turn({ agent: second, prompt: "Work" });
+  await expect.poll(() => agents.get(second.name), POLL).toMatchObject({ state: "paused", usageLimit });
+
+  const running = () => (readIfThere(inhibitors) ?? "").split("\n").filter((pid) => pid && identify(Number(pid)));
+  await expect.poll(running, POLL).toHaveLength(1);
+  const [inhibitor] = running();
+  await killManager(space);
+  await expect.poll(running, POLL).not.toContain(inhibitor);
+
+  const approvals = approvalsOf(space.session);
+  await expect.poll(() => approvals.list(), POLL).toHaveLength(2);
+  const offer = (await approvals.list()).find(({ approval }) => approval.source === `agent ${first.name}`);
+  expect(offer.approval.prompt).toContain("Continue with other instead of waiting");
+  await approvals.approve(offer);
+  expect((await firstTurn).note).toMatch(/^other read/);
+  expect(promptsOf("limited")).toBe(1);
+
+  // Resuming tries at once, and the agent then continues by itself at the new time.
+  writeFileSync(quotaFile("limited"), "Your quota will reset after 3s.");
+  await agents.control(second.name, "resume");
+  await expect.poll(() => promptsOf("limited"), POLL).toBeGreaterThan(1);
+  rmSync(quotaFile("limited"));
+  expect((await secondTurn).note).toMatch(/^limited read/);
+  await expect.poll(() => approvals.list(), POLL).toEqual([]);
+  expect((await untilAgent(agents, second.name, { state: "idle" })).usageLimit).toBeUndefined();
+  await Promise.all([first, second].map((agent) => agents.despawn(agent)));
 });
 
 test("a stall is shown in listings and counted", async () => {

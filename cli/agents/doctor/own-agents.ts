@@ -6,6 +6,7 @@ import type { AgentInfo, PersonaInfo } from "../../../shared/agents/contract/man
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type CliSessionOptions, withSession } from "../../core/connection/session.ts";
+import { worktreeFindings } from "../../changes/doctor.ts";
 import { withDaemon, withEdgeAdvice } from "../../spaces/doctor/silent-daemons.ts";
 import type { Note } from "../../spaces/doctor/server-findings.ts";
 
@@ -22,13 +23,17 @@ export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRun
     return await withSession({ ...options, isLongRunning: false }, async (session) => {
       const client = agentsOf(session);
       const listed = await withDaemon(options.target, session, "manager", () =>
-        Promise.all([client.list(), client.personas()]),
+        Promise.all([client.list(), client.personas(), client.worktrees()]),
       );
       if (listed === undefined) return { findings: [] };
-      const [{ agents, unreachable }, { personas }] = listed;
+      const [{ agents, unreachable }, { personas }, { worktrees }] = listed;
       const findings = [...unreachable.map(silentManager), ...agents.flatMap(agentFindings)];
       const brokenFiles = personas.filter(({ source, problem }) => source === "file" && problem !== undefined).length;
-      return { agents, brokenFiles, findings: [...findings, ...personaFindings(personas)] };
+      return {
+        agents,
+        brokenFiles,
+        findings: [...findings, ...personaFindings(personas), ...worktreeFindings(worktrees)],
+      };
     });
   } catch (thrown) {
     const { message: cause, next = "run cotal ps" } = withEdgeAdvice(options.target, thrown);

@@ -1,14 +1,15 @@
 /** `cotal run worktree`: lists and removes the Git worktrees that hold work which has not landed. */
 import type { Command } from "commander";
+import type { WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
 import { reportUnreachable, withAgents } from "../../agents/connect.ts";
 import type { Exit } from "../../core/exit.ts";
-import { oneLine, tableWithHeader } from "../../core/output/text.ts";
+import { formatBytes, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { formatAge, withIsoTimestamps } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 
 export function registerWorktree(run: Command): void {
   const worktree = run.command("worktree").description("List and remove the Git worktrees of runs and agents.");
-  handle(worktree.command("list").description("List your worktrees and their branches."), list);
+  handle(worktree.command("list").description("List your worktrees, with their sizes and branches."), list);
   const removeCommand = worktree
     .command("remove <name>")
     .description("Delete a worktree and its branch, including uncommitted work.")
@@ -22,11 +23,17 @@ async function list(invocation: Invocation<object>): Promise<Exit> {
   const rows = worktrees.map((each) => {
     out.item({ kind: "worktree", ...withIsoTimestamps(each, "createdAt") });
     const { worktree, run = "-", branch, inUse, createdAt, path = "-" } = each;
-    return [worktree, run, inUse ? "yes" : "no", formatAge(Date.now() - createdAt), oneLine(branch), oneLine(path)];
+    const age = formatAge(Date.now() - createdAt);
+    return [worktree, run, inUse ? "yes" : "no", age, sizeOf(each), oneLine(branch), oneLine(path)];
   });
-  const header = ["name", "run", "in use", "age", "branch", "directory"];
+  const header = ["name", "run", "in use", "age", "size", "branch", "directory"];
   out.lines(...(rows.length === 0 ? ["No worktrees."] : tableWithHeader(header, rows)));
   return reportUnreachable(out, unreachable);
+}
+
+function sizeOf({ path, bytes }: WorktreeInfo): string {
+  if (path === undefined) return "-";
+  return bytes === undefined ? "unknown" : formatBytes(bytes);
 }
 
 async function remove(invocation: Invocation<{ run?: string }>, worktree = ""): Promise<void> {

@@ -23,6 +23,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { otherVendor } from "./other-vendor.ts";
 
 export type AgentOptions = {
   readonly coder?: string;
@@ -147,6 +148,8 @@ export async function installAgent(
   if (job === "planner") forbidEdits(persona);
   const next = fallback ?? base.fallback;
   if (next !== undefined) persona.fallback = await installFallback(place, directories, persona, [name, next]);
+  const offered = next === undefined && preset !== undefined && project !== undefined ? otherVendor(preset) : undefined;
+  if (offered !== undefined) persona.offerFallback = offered;
   const text = formatPersona(persona);
   const shell = job === "coder" && project !== undefined ? JSON.stringify(captureShell(process.env)) : "";
   // The name depends on the text, so that runs with different options never share a file.

@@ -42,8 +42,9 @@ export function heldAgentsPrinter(
 
 async function describeAgents(session: Session, run: string, withRequests: boolean): Promise<string[]> {
   const { agents } = await agentsOf(session).list({ run });
-  const approvals =
-    withRequests && agents.some(({ state }) => state === "waiting") ? await approvalsOf(session).list() : [];
+  // An agent at its usage limit may offer to continue with another program.
+  const mayHaveAsked = agents.some(({ state, usageLimit }) => state === "waiting" || usageLimit !== undefined);
+  const approvals = withRequests && mayHaveAsked ? await approvalsOf(session).list() : [];
   const requestsOf = (agent: AgentInfo): string[] =>
     approvals
       .filter((approval) => isRequestOf(agent, approval))

@@ -38,6 +38,9 @@ export type Jobs = {
   ) => Promise<JobOutcome | null>;
   readonly cancel: (jobId: string) => Promise<JobOutcome | null>;
   readonly removeOld: () => void;
+  /** Makes `isWorking` true until `work` has ended. */
+  readonly countAsWork: <T>(work: Promise<T>) => Promise<T>;
+  readonly isWorking: () => boolean;
 };
 
 const cancelledError = () => notExecuted(ErrorCode.Cancelled, "the step was cancelled");
@@ -77,7 +80,13 @@ export function openJobs(directory: string, closing: AbortSignal, log: Log): Job
     return (job === undefined ? read(jobId)?.outcome : await waitAtMost(job.ended, WAIT_MS)) ?? null;
   };
   const isUnfinished = (jobId: string): boolean => !running.has(jobId) && read(jobId)?.outcome === undefined;
+  let working = 0;
   return {
+    countAsWork: (work) => {
+      working += 1;
+      return work.finally(() => (working -= 1));
+    },
+    isWorking: () => working > 0,
     advance: (jobId, perform, onEnd) => {
       if (isUnfinished(jobId)) {
         const abort = new AbortController();

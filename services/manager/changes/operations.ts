@@ -13,7 +13,7 @@ import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { noWorktreeError } from "../errors.ts";
 import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
-import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "../host/maintenance.ts";
+import { EXPIRY_MS, REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hasPassed } from "./evidence/check.ts";
 import { commandDirectory } from "./worktrees/checkouts.ts";
 import { diff, readPatch } from "./worktrees/diff.ts";
@@ -24,6 +24,8 @@ import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
 import type { Worktree, WorktreeRecord } from "./worktrees/records.ts";
 import { teardownSweep } from "./worktrees/resources/sweep.ts";
+import { expireWorktrees } from "./worktrees/expiry.ts";
+import { sizeMeter } from "./worktrees/sizes.ts";
 import type { Creator } from "./worktrees/worktrees.ts";
 import { type SandboxLimits, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { personaDirectory } from "../personas/defined.ts";
@@ -41,6 +43,9 @@ type Operations = Pick<
   "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
 >;
 
+/** The steps that run on this machine. The others wait for a forge. */
+const LOCAL_STEPS: readonly string[] = ["exec", "diff", "land"];
+
 /** Returns the sandbox for a command of this run in the workspace itself, if it needs one. */
 type SandboxFor = (run: string | undefined) => SandboxLimits | undefined;
 
@@ -52,7 +57,10 @@ export function workspaceOperations(
 ): Operations {
   const { worktrees, jobs, executor } = context;
   const sweep = teardownSweep(worktrees, context.state.hasRunEnded);
-  void worktrees.recover().then(() => repeatMaintenance(context, SAMPLE_MS, sweep));
+  const measureSizes = sizeMeter(worktrees.tools.git);
+  const recovered = worktrees.recover();
+  void recovered.then(() => repeatMaintenance(context, SAMPLE_MS, sweep));
+  void recovered.then(() => repeatMaintenance(context, EXPIRY_MS, () => expireWorktrees(context)));
   void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
   void watchRepository(worktrees.tools, context);
   return {
@@ -75,7 +83,10 @@ export function workspaceOperations(
     job: ({ jobId, ...request }) =>
       jobs.advance(
         jobId,
-        (job) => perform(context, request, job, sandboxFor),
+        (job) => {
+          const work = perform(context, request, job, sandboxFor);
+          return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work) : work;
+        },
         (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
       ),
     cancelJob: ({ jobId }) => jobs.cancel(jobId),
@@ -83,14 +94,15 @@ export function workspaceOperations(
       const record = findRecord(context, owner, args.change);
       return record === undefined ? null : readPatch(worktrees.tools.git, record.repository, args);
     },
-    worktrees: ({ owner }) =>
-      worktrees.records
-        .all()
-        .filter((record) => record.owner === owner && record.state !== "deleted")
-        .map(({ name, run, branch, target, path, createdAt }): WorktreeInfo => {
-          const place = { path: existsSync(path) ? path : undefined, manager: executor.instanceId };
-          return { worktree: name, run, branch, target, ...place, inUse: worktrees.isInUse(path), createdAt };
-        }),
+    worktrees: async ({ owner }) => {
+      const own = worktrees.records.all().filter((record) => record.owner === owner && record.state !== "deleted");
+      const sizes = await measureSizes(own);
+      return own.map(({ name, run, branch, target, path, createdAt }): WorktreeInfo => {
+        const directory = existsSync(path) ? { path, bytes: sizes.get(path) } : {};
+        const place = { ...directory, manager: executor.instanceId };
+        return { worktree: name, run, branch, target, ...place, inUse: worktrees.isInUse(path), createdAt };
+      });
+    },
     removeWorktree: ({ owner, ...ref }) => worktrees.remove(requireRecord(context, owner, ref)),
     adoptWorktree: ({ owner, fork, ...ref }) => {
       const record = findRecord(context, owner, ref);

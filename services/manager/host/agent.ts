@@ -99,6 +99,7 @@ export class Agent {
       persona: goal.args.persona,
       personaVersion,
       fallback: fallbackName(this.record),
+      usageLimit: this.#usageLimit(),
       agent: persona.agent ?? "default",
       role: persona.role,
       model: persona.model,
@@ -117,6 +118,11 @@ export class Agent {
       worktree: worktree && { name: worktree.name, branch: worktree.branch, path: worktree.path },
       ended: end && { at: end.at, by: end.by, reason: end.reason },
     };
+  }
+
+  #usageLimit(): AgentInfo["usageLimit"] {
+    const limit = this.readyRunner?.status().usageLimit;
+    return limit && { resetsAt: limit.resetsAt };
   }
 
   #state(): AgentState {

@@ -1,5 +1,5 @@
 /**
- * Turns an agent's permission requests into approvals for its owner.
+ * Turns an agent's permission requests, and its offer of a fallback, into approvals for its owner.
  *
  * Invariants
  * 1. Only an explicit approval allows the request. Denial, expiry and errors deny it.
@@ -8,7 +8,7 @@
 import { checkpointToken } from "../../../shared/checkpoints/client/checkpoints.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Runner } from "../runner/control/handle.ts";
-import type { PermissionRequest } from "../runner/control/protocol.ts";
+import type { PermissionRequest, RunnerStatus } from "../runner/control/protocol.ts";
 import type { Agent } from "./agent.ts";
 
 export function relayPermissionRequests(agent: Agent, runner: Runner): void {
@@ -58,7 +58,7 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
       relay(request, withdrawal.signal).catch(warn);
     }
   };
-  runner.onStatus(({ permissions }) => update(permissions));
+  runner.onStatus((status) => update(requestsIn(status)));
   void runner.exited.then(() => update([]), warn);
 }
 
@@ -67,12 +67,16 @@ export async function withdrawStaleApprovals(agent: Agent): Promise<void> {
   // A runner that was just adopted has not reported its requests yet.
   if (agent.process?.isReady === false) return;
   const { checkpoints } = agent.context;
-  const open = agent.process?.runner.status().permissions.map((request) => tokenOf(agent, request)) ?? [];
+  const requests = agent.process === undefined ? [] : requestsIn(agent.process.runner.status());
+  const open = requests.map((request) => tokenOf(agent, request));
   for (const token of agent.record.approvals.filter((stored) => !open.includes(stored))) {
     if ((await checkpoints.get(token))?.state === "waiting") await checkpoints.cancel(token);
     forget(agent, token);
   }
 }
+
+const requestsIn = ({ permissions, offer }: RunnerStatus): readonly PermissionRequest[] =>
+  offer === undefined ? permissions : [...permissions, offer];
 
 const tokenOf = ({ record }: Agent, { id, expiresAt }: PermissionRequest): string =>
   checkpointToken(record.agentId, id, expiresAt);

@@ -13,6 +13,7 @@ import { type Catalog, createCatalog } from "../personas/catalog.ts";
 import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
+import { UsageLimits } from "./usage-limits.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
 import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
 import type { ForgeSettings } from "../changes/forge/settings.ts";
@@ -37,12 +38,15 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly uploads: Staging;
   /** The id of the environment that this manager runs in, if any. */
   readonly environment?: string | undefined;
+  /** Whether to keep the machine awake during work. The default is true. */
+  readonly keepAwake?: boolean | undefined;
   /** Gives each agent its own Unix user. Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
   /** The directories that a sandbox must protect. */
   readonly place: SandboxPlace;
   readonly worktrees: Worktrees;
   readonly jobs: Jobs;
+  readonly usageLimits: UsageLimits;
   readonly state: HostState;
   /** Finds personas. */
   readonly catalog: Catalog;
@@ -61,7 +65,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
 };
 
 /** See `../config.ts`. */
-export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity" | "environment"> &
+export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity" | "environment" | "keepAwake"> &
   ForgeSettings & {
     readonly data: string;
     readonly personas: string;
@@ -76,7 +80,16 @@ export function hostContext(
   settings: HostSettings,
   rest: Omit<
     HostContext,
-    keyof HostSettings | "files" | "transcripts" | "uploads" | "users" | "place" | "worktrees" | "jobs" | "catalog"
+    | keyof HostSettings
+    | "usageLimits"
+    | "files"
+    | "transcripts"
+    | "uploads"
+    | "users"
+    | "place"
+    | "worktrees"
+    | "jobs"
+    | "catalog"
   >,
 ): HostContext {
   const { data, personas, homes } = settings;
@@ -88,6 +101,7 @@ export function hostContext(
     transcripts: openStaging(join(data, "transcripts")),
     uploads: openStaging(join(data, "uploads"), UPLOADS),
     users,
+    usageLimits: new UsageLimits(),
     place: { data, personas, workspace: settings.workspace, forgeTokenFile: settings.forgeTokenFile },
     ...openWorkspace({ ...settings, ...rest, users, worktreeRoot: worktreeRootOf(settings) }),
     catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),

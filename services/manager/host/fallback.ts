@@ -44,6 +44,8 @@ export function fallbackLaunch(record: AgentRecord): Launch["fallback"] {
     switches: fallback.switches,
     name: nameAt(record, fallback.current),
     nextAt: times.length === 0 ? undefined : Math.min(...times),
+    // One approval covers the whole chain.
+    needsApproval: record.persona.fallback === undefined && fallback.current === 0,
   };
 }
 

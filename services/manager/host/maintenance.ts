@@ -5,6 +5,7 @@ import type { HostContext } from "./context.ts";
 
 export const SAMPLE_MS = pollInterval(5000);
 export const REPAIR_MS = pollInterval(40_000);
+export const EXPIRY_MS = pollInterval(600_000);
 
 export function repeatMaintenance(
   { closing, log }: Pick<HostContext, "closing" | "log">,

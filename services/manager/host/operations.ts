@@ -14,7 +14,8 @@ import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
-import { withoutSwitches } from "./fallback.ts";
+import { currentPersona, withoutSwitches } from "./fallback.ts";
+import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
 import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
@@ -30,6 +31,7 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     ...agents.all().map((agent) => agent.info()),
   ];
   const hasAgentOf = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
+  keepAwakeDuringWork(context, () => context.jobs.isWorking() || infos().some(needsMachineAwake));
   return {
     ...workspaceOperations(context, hasAgentOf, (run) => workspaceSandbox(context, agents, run)),
     offer: async (goal) => {
@@ -138,6 +140,7 @@ export async function readyRunner(agent: Agent): Promise<Runner> {
 
 async function control(agent: Agent, { action, by }: HostArgs<"control">): Promise<AgentInfo> {
   agent.context.log.info("Controlling an agent", { agent: agent.record.name, action, by });
+  if (action !== "pause" && action !== "interrupt") agent.context.usageLimits.lift(currentPersona(agent.record));
   if (action === "restart" || action === "restart-fresh") {
     const { restart, restarts, fallback } = agent.record;
     const fresh = action === "restart-fresh" || restart?.fresh === true;

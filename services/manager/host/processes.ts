@@ -93,6 +93,7 @@ function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
   agent.process = process;
   relayPermissionRequests(agent, runner);
   switchWhenQuotaEnds(agent, runner);
+  context.usageLimits.watch(runner, currentPersona(record));
   countEvents(agent, runner);
 }
 

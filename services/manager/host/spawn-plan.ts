@@ -50,7 +50,7 @@ export async function planSpawn(
     );
   }
   const chain =
-    persona.fallback === undefined
+    (persona.fallback ?? persona.offerFallback) === undefined
       ? undefined
       : resolveFallbacks(
           { name: args.persona, source: loaded.source, persona: { ...persona, agent: preset } },

@@ -141,7 +141,10 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     pause: ({ reason = "paused on request" }) => scheduler.pause(reason),
     resume: () => scheduler.resume(),
     suspend: ({ reason, lift }) => (lift === true ? scheduler.lift(reason) : scheduler.suspend(reason)),
-    decide: permissions.decide,
+    usageLimit: ({ limit }) => scheduler.shareUsageLimit(limit),
+    decide: (answer) => {
+      if (!scheduler.answerOffer(answer.id, answer.allow)) permissions.decide(answer);
+    },
     turn,
     turnWithFiles: turn,
     cancelTurn: ({ id }) => {

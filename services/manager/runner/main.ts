@@ -66,7 +66,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
   await Promise.allSettled(releasers.map((release) => release(how)));
   context.transcript.add("runner", failure === undefined ? "Stopped" : `Stopped: ${failure.message}`);
   context.transcript.flush();
-  context.status.save({ state: "stopped", program: undefined, permissions: [], failure });
+  context.status.save({ state: "stopped", program: undefined, permissions: [], offer: undefined, failure });
 }
 
 /** Imports on demand, so that the agent program starts while the SDK loads, and an SDK program's runner stays small. */

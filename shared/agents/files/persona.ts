@@ -82,6 +82,8 @@ export const PersonaFields = z
     variant: Text,
     /** The persona or preset with which the agent continues when its provider's quota ends. */
     fallback: z.string("expected the name of one persona or preset").min(1).max(MAX_TEXT_LENGTH),
+    /** Like `fallback`, but the agent's owner is asked first. It has no effect beside `fallback`. */
+    offerFallback: z.string("expected the name of one persona or preset").min(1).max(MAX_TEXT_LENGTH),
     /** Extra options of the agent program, by name. */
     launchOptions: z.record(Text, z.union([z.string(), z.number(), z.boolean()]).transform(String)),
     capabilities: listOf(Text),

@@ -38,7 +38,8 @@ export function resolveFallbacks(own: FoundPersona, find: FindPersona, presetOf:
   const [fallbacks, problems]: [NamedPersona[], string[]] = [[], []];
   /** Each name that was reached, with the position of the first usable persona from there on. */
   const positions = new Map([[own.name, 0]]);
-  let name = own.persona.fallback;
+  const first = own.persona.fallback ?? own.persona.offerFallback;
+  let name = first;
   while (name !== undefined && !positions.has(name)) {
     positions.set(name, fallbacks.length + 1);
     let found: ReturnType<FindPersona>;
@@ -57,7 +58,7 @@ export function resolveFallbacks(own: FoundPersona, find: FindPersona, presetOf:
     }
     name = found?.persona.fallback;
   }
-  if (own.persona.fallback === own.name) problems.push("its fallback is the persona itself");
+  if (first === own.name) problems.push("its fallback is the persona itself");
   return { fallbacks, returnsTo: name === undefined ? undefined : positions.get(name), problems };
 }
 

@@ -188,6 +188,8 @@ export const WorktreeInfo = z.object({
   target: z.string().optional(),
   /** Absent if only the branch remains. */
   path: z.string().optional(),
+  /** The disk space of its directory, a few minutes ago at most. Absent until that has been measured. */
+  bytes: unlisted(count),
   /** Whether an agent or a step is using it now. */
   inUse: z.boolean(),
   /** The instance id of its manager. */

@@ -58,6 +58,7 @@ export function openTestWorkspace(root: string, subdirectory = "", more: Partial
     repository,
     /** The directory that has the worktrees. */
     folder,
+    context,
     operations,
     worktrees: opened.worktrees,
     outcomeOf,

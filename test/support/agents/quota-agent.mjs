@@ -1,8 +1,9 @@
 /**
  * An ACP agent whose first argument is a file. While that file exists, each prompt fails with its text, after some
  * work that costs 0.25. Otherwise it answers with the file's name and its whole prompt. `--broken` fails its start.
+ * Each prompt adds a line to FILE.prompts.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { createInterface } from "node:readline";
 
@@ -28,4 +29,5 @@ for await (const line of createInterface({ input: process.stdin })) {
     say(`${basename(file)} read: ${params.prompt[0].text}`);
     send({ id, result: { stopReason: "end_turn" } });
   }
+  appendFileSync(`${file}.prompts`, "prompt\n");
 }

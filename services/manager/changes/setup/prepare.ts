@@ -108,7 +108,7 @@ export async function refreshSetup(tools: Tools, checkout: Copy, options: SiteOp
 }
 
 /** A setup such as `npm install` or `make` would leave an edited file as it is. */
-async function removeInstalled({ git }: Tools, { path, copied = [] }: Copy): Promise<void> {
+export async function removeInstalled({ git }: Tools, { path, copied = [] }: Copy): Promise<void> {
   const input = copied.map((entry) => `:(literal)${withoutFinalSlash(entry)}`).join("\0");
   const clean = gitCommand(["clean", "--quiet", "-ffdx", "--"], {});
   if (input !== "") await git.program(path, ["xargs", "-0", ...clean], { input }, "git clean");

@@ -104,6 +104,8 @@ const WorktreeRecord = Worktree.extend({
   resources: Resources.optional(),
   /** Set from the start of a teardown, or a change of its ports, until the command `setup` has succeeded again. */
   needsSetup: z.literal(true).optional(),
+  /** Whether `run` and its forks had ended at the last check. See `expiry.ts`. */
+  hasEnded: z.boolean().optional(),
   /** Stored before the target branch moves. */
   landing: Landing.optional(),
   /** Stored after it has moved. */

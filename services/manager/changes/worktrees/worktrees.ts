@@ -260,6 +260,11 @@ export class Worktrees {
     });
   }
 
+  /** Deletes the directory, and keeps the branch. Call it within `exclusively`, once all the work is committed. */
+  removeDirectory(record: WorktreeRecord): Promise<void> {
+    return this.#delete(record, false);
+  }
+
   /** Finishes the removals that a restart interrupted, and forgets worktrees that were deleted long ago. */
   async recover(): Promise<void> {
     for (const record of this.records.all()) {

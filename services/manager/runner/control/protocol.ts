@@ -37,6 +37,8 @@ export type Launch = {
         readonly name: string;
         /** From when another persona can take over, if there is one. */
         readonly nextAt?: number | undefined;
+        /** Whether a person must approve the switch first. */
+        readonly needsApproval?: boolean | undefined;
       }
     | undefined;
   /** Runs the agent program as this user. The runner stays the manager's user, so the agent cannot control it. */
@@ -98,6 +100,15 @@ export type PermissionRequest = {
   readonly expiresAt: number;
 };
 
+/** A provider's refusal of all requests for a long time. Times are epoch milliseconds. */
+export type UsageLimit = {
+  /** The provider's error. */
+  readonly message: string;
+  readonly seenAt: number;
+  /** Absent if the provider does not say. */
+  readonly resetsAt?: number | undefined;
+};
+
 export const RUNNER_EVENTS = ["stall", "loop", "steer"] as const;
 export type RunnerEvent = (typeof RUNNER_EVENTS)[number];
 
@@ -111,6 +122,10 @@ export type RunnerStatus = {
   readonly events?: Readonly<Partial<Record<RunnerEvent, number>>>;
   /** Asks the manager to switch the agent to its fallback, because its quota has ended. */
   readonly needsFallback?: boolean | undefined;
+  /** Set while work waits because of this limit. */
+  readonly usageLimit?: UsageLimit | undefined;
+  /** The question whether to switch to the fallback. It is answered with `decide`, but the agent is not `waiting`. */
+  readonly offer?: PermissionRequest | undefined;
   /** The agent program, which leads a process group. */
   readonly program?: ProcessIdentity | undefined;
   /** Totals across restarts. */
@@ -183,6 +198,8 @@ export type Commands = {
   resume(args: object): void;
   /** Pauses the agent and cancels its running turn, which is repeated after the pause. `lift` ends only that pause. */
   suspend(args: { readonly reason: string; readonly lift?: boolean | undefined }): void;
+  /** Reports that another agent of the same account has reached a `limit`, or without one that it was lifted. */
+  usageLimit(args: { readonly limit?: UsageLimit | undefined }): void;
   /** Replies when the turn has ended. A repeated id waits for the same turn, or gets its stored result. */
   turn(args: WorkflowTurn): Promise<TurnResult>;
   /** Has its own name because an older runner would ignore the `files` of `turn`. */

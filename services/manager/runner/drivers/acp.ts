@@ -30,7 +30,17 @@ import { type Collected, collectUpdates } from "./acp-updates.ts";
 import { countCost, openUsageMeter } from "./acp-usage.ts";
 import type { Child } from "./child.ts";
 import type { BackgroundListener, Decision, Driver } from "./driver.ts";
-import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from "./vendors.ts";
+import { claudeResetTime, resetTimeOf } from "./reset-time.ts";
+import {
+  type Explained,
+  earlyStopIn,
+  endingOf,
+  explainError,
+  isQuotaEnd,
+  refusesImages,
+  tokensOf,
+  uncountedThoughts,
+} from "./vendors.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 
 /** Decides a permission request. */
@@ -53,7 +63,10 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   let attached: { files: readonly AttachedFile[]; sentTo?: string } = { files: [] };
   let listener: BackgroundListener | undefined;
   let quietTimer: NodeJS.Timeout | undefined;
+  /** Set once the model has refused an image, although its program accepts them. */
+  let isTextOnly = false;
   const usage = openUsageMeter(context, store);
+  const claudeReset = claudeResetTime();
 
   const endBackgroundWork = (): void => {
     const text = current?.updates.finish().text ?? "";
@@ -91,7 +104,10 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     .onNotification(
       CLAUDE_MESSAGE,
       (params: unknown) => params,
-      ({ params }) => usage.claudeMessage(params),
+      ({ params }) => {
+        usage.claudeMessage(params);
+        claudeReset.receive(params);
+      },
     )
     .onRequest("session/request_permission", async ({ params }) =>
       selectOption(params, await denials.decide(() => decide(params.toolCall))),
@@ -104,6 +120,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   });
   const readable = (error: Explained): Explained => ({
     ...error,
+    resetsAt: isQuotaEnd(error) ? resetTimeOf(error.message, Date.now(), claudeReset.get()) : undefined,
     message: transcript.clean(error.message.replace(/\s+/g, " "), MAX_ERROR_LENGTH),
   });
   const explain = async (error: unknown): Promise<Explained> => {
@@ -143,7 +160,8 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       .digest("hex");
     const text = withoutMentions(store.state.instructed === instructed ? body : instructions + body, preset.expands);
     try {
-      const images = takesImages && attached.sentTo !== sessionId ? attached.files.flatMap(imageBlocks) : [];
+      const wantsImages = takesImages && !isTextOnly && attached.sentTo !== sessionId;
+      const images = wantsImages ? attached.files.flatMap(imageBlocks) : [];
       attached.sentTo = sessionId;
       const response = await agent.request("session/prompt", {
         sessionId,
@@ -152,7 +170,8 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       // The SDK can deliver a response before the notifications that arrived with it.
       await nextTurn();
       const collected = turn.updates.finish();
-      const tokens = usage.endPrompt(tokensOf(response) ?? collected.tokens);
+      const reported = tokensOf(response) ?? collected.tokens;
+      const tokens = usage.endPrompt(reported && reported + uncountedThoughts(context.command.preset, response));
       const ending = endingOf(response, collected);
       if ("message" in ending) return failed(readable(ending), { ...collected, tokens });
       turn.isComplete = ending.stoppedEarly === undefined;
@@ -166,11 +185,27 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       if (turn.hasStrayTurn === true) cancelPrompt();
     }
   };
+  /** Repeats a prompt without its images if the model refuses them. Its text has their paths. */
+  const sendWhatModelTakes: Send = async (sessionId, body) => {
+    const attempt = await send(sessionId, body);
+    const hasImages = attached.files.some(({ imageType }) => imageType !== undefined);
+    if (!hasImages || attempt.ended === "normally" || !refusesImages(attempt)) return attempt;
+    // The program has kept the image in this conversation. Errors that are no outage lead to a new one.
+    if (isTextOnly) return { ...attempt, outage: undefined };
+    isTextOnly = true;
+    context.status.warn("images", "its model takes no images, so it gets only their paths");
+    return sendWhatModelTakes(sessionId, body);
+  };
   const reopen: Conversations["open"] = (sessionId) => {
     current = undefined;
     return open(sessionId);
   };
-  const prompt = recovering(context, store, first, { send: denials.sending(send), close, open: reopen, explain });
+  const prompt = recovering(context, store, first, {
+    send: denials.sending(sendWhatModelTakes),
+    close,
+    open: reopen,
+    explain,
+  });
   const steer: Driver["steer"] = async (text) => {
     const turn = current;
     if (turn?.isPrompted !== true) return "refused";

@@ -15,8 +15,14 @@ export type PromptResult = { readonly tokens?: number | undefined } & (
       /** Set if the agent wrote nothing after its last tool call. */
       readonly endedSilently?: boolean;
     }
-  /** `outage` is set if the model's provider is at fault, not the prompt. */
-  | { readonly ended: "with-error"; readonly message: string; readonly outage?: ConditionCode | undefined }
+  | {
+      readonly ended: "with-error";
+      readonly message: string;
+      /** Set if the model's provider is at fault, not the prompt. */
+      readonly outage?: ConditionCode | undefined;
+      /** When the provider's usage limit resets, if that is the cause. In epoch milliseconds. */
+      readonly resetsAt?: number | undefined;
+    }
 );
 
 /** `allow` is undefined if the request was withdrawn. `note` is a line of a prompt, which says why it was denied. */

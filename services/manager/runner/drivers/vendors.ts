@@ -1,5 +1,6 @@
 /** Reads what ACP leaves to each vendor: the cause of an error or an early stop, token counts, and which tool wants permission. */
 import type { PromptResponse } from "@agentclientprotocol/sdk";
+import type { PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { ConditionCode } from "./driver.ts";
 import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 import { OTHER_SERVER_NAME } from "../../../../shared/agents/programs/presets/gemini.ts";
@@ -29,6 +30,8 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   ],
 ];
 const QUOTA_END = /quota|usage limit|you.ve (?:hit|reached) your/i;
+/** Qwen Code: "Quota exhausted: … or switch to another API key", which would otherwise count as a rejected key. */
+const QUOTA_EXHAUSTED = /\bQuota exhausted: /;
 const PER_MINUTE = /per[ _-]?min/i;
 const HTTP_STATUS = /(?:status|code|error|http|details)\W{1,6}([45]\d\d)\b/i;
 
@@ -38,6 +41,9 @@ const OUTPUT_LIMIT = /max_output_tokens|output token maximum/i;
 const REFUSED = /content_filter|usage polic/i;
 /** Qwen Code reports this after it has repeated the request itself. */
 const EMPTY_ANSWER = /stream ended with empty response/i;
+/** Such as Codex's "The current model does not support image input", or "image_url is only supported by certain models". */
+const NO_IMAGES =
+  /(?:not|n't) support (?:\w+ )?(?:image|vision)|image\w*(?: inputs?)? (?:is|are) (?:not|only) supported|no endpoints found that support image|not a multimodal model/i;
 const CONVERSATION_ENDED =
   /session (?:not found|has ended)|resource not found.{0,8}sessionId|start a new session|process (?:has )?exited|connection to codex was lost/i;
 const EARLY_STOPS: Readonly<Record<string, string>> = {
@@ -51,6 +57,8 @@ export type Explained = {
   readonly message: string;
   /** Set if the model's provider is at fault. */
   readonly outage?: ConditionCode | undefined;
+  /** When the provider's usage limit resets. */
+  readonly resetsAt?: number | undefined;
   /** Set if the conversation can take no more prompts. */
   readonly conversation?: "full" | "ended" | undefined;
 };
@@ -65,6 +73,7 @@ export function explainError(error: unknown): Explained {
   const status = typeof code === "number" && code > 0 ? String(code) : (HTTP_STATUS.exec(message)?.[1] ?? "");
   // A limit of tokens per minute can have the same wording.
   if (CONTEXT_FULL.test(message) && status !== "429") return { message, conversation: "full" };
+  if (QUOTA_EXHAUSTED.test(message)) return { message, outage: "rate_limit" };
   const row = OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(message));
   return { message, outage: row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined) };
 }
@@ -72,6 +81,8 @@ export function explainError(error: unknown): Explained {
 /** Whether an error says that the provider will refuse requests for long, unlike a limit on their rate. */
 export const isQuotaEnd = ({ outage, message }: Explained): boolean =>
   outage === "billing" || (outage === "rate_limit" && QUOTA_END.test(message) && !PER_MINUTE.test(message));
+
+export const refusesImages = ({ message }: Explained): boolean => NO_IMAGES.test(message);
 
 /** Says how a turn with a response ended: normally, early, or with an error that the vendor reports in the response. */
 export function endingOf(
@@ -115,6 +126,18 @@ export function tokensOf(message: unknown): number | undefined {
   const models = [at(message, "_meta", "quota", "model_usage")].flat();
   const all = sumOfCounts(models.map((model) => at(model, "token_count", "totalTokens")));
   return all === undefined ? own : Math.max(all, own ?? 0);
+}
+
+/**
+ * Returns the thinking tokens that a response's total leaves out. Gemini CLI counts them neither there nor as output,
+ * unlike the other programs.
+ */
+export function uncountedThoughts(preset: PresetName, response: PromptResponse): number {
+  if (preset !== "gemini") return 0;
+  const sumOf = (...names: string[]): number | undefined =>
+    sumOfCounts(names.map((name) => at(response, "usage", name)));
+  const all = sumOf("inputTokens", "outputTokens", "thoughtTokens") ?? 0;
+  return Math.max(0, all - (sumOf("totalTokens") ?? all));
 }
 
 /** Returns undefined if none of the values is a count. */

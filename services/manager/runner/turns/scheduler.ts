@@ -4,12 +4,15 @@
  * Invariants
  * 1. One turn runs at a time.
  * 2. Role requests are fetched only while the agent is idle. A paused agent returns the one it holds.
+ * 3. No turn starts before the reset time of a usage limit, unless a person lifts it or a fallback is due.
  */
 import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
-import { timerDelay } from "../../../../shared/core/async/wait.ts";
+import { describeUsageLimit } from "../../../../shared/agents/contract/usage-limit.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
+import type { UsageLimit } from "../control/protocol.ts";
 import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { isQuotaEnd } from "../drivers/vendors.ts";
+import { FallbackOffer } from "./fallback-offer.ts";
 import { reachedLimit } from "./limits.ts";
 import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 
@@ -17,6 +20,9 @@ import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 type Delay = { readonly reason: string; readonly until: number; readonly code?: ConditionCode };
 
 const MAX_RETRY_MS = 5 * 60_000;
+/** Timers stand still while the machine sleeps, so a long wait is compared with the clock this often. */
+const CLOCK_CHECK_MS = 60_000;
+const PROGRESS_CHECK_MS = 1000;
 const MAX_NAMED = 5;
 /** A rate limit that does not say that the quota has ended is taken to mean that after this many turns in a row. */
 const MAX_RATE_LIMITS = 3;
@@ -30,6 +36,9 @@ export class Scheduler {
   /** The latest turn that someone waited for. Text that the agent writes between turns is for that person. */
   #lastRequested: Turn | undefined;
   #rateLimits = 0;
+  /** From the last turn's error, or from another agent of the same account. */
+  #usageLimit: UsageLimit | undefined;
+  readonly #offer: FallbackOffer;
   #worksInBackground = false;
   #timer: NodeJS.Timeout | undefined;
   #fetchesRole = false;
@@ -38,6 +47,7 @@ export class Scheduler {
   constructor(context: TurnContext, driver: Driver) {
     this.#context = context;
     this.#driver = driver;
+    this.#offer = new FallbackOffer(context);
     context.queue.on("added", () => (this.#turn === undefined ? this.#advance() : this.#turn.steer()));
     driver.onBackground?.({
       text: (text) => void this.#lastRequested?.followUp(text),
@@ -77,7 +87,28 @@ export class Scheduler {
     store.state.paused = undefined;
     store.save();
     this.#retry = undefined;
+    this.#endUsageLimit();
     this.#advance();
+  }
+
+  /** Takes a usage limit that another agent of the same account has reached, or without `limit` its end. */
+  shareUsageLimit(limit: UsageLimit | undefined): void {
+    if (limit === undefined) {
+      if (this.#usageLimit !== undefined) this.#retry = undefined;
+      this.#endUsageLimit();
+    } else if (this.#automaticFallbackAt() > Date.now()) {
+      // Otherwise its next turn fails and switches it to its fallback, which is better than waiting.
+      this.#usageLimit = limit;
+    }
+    this.#advance();
+  }
+
+  /** Returns false if `id` is not that of the offer to continue with a fallback. */
+  answerOffer(id: string, isApproved: boolean): boolean {
+    if (!this.#offer.answer(id, isApproved)) return false;
+    // A retry may be running, and its result then decides.
+    if (isApproved && this.#turn === undefined) this.#context.status.set({ needsFallback: true });
+    return true;
   }
 
   /** Pauses the agent, and cancels its running turn so that it is repeated afterwards. Safe to repeat. */
@@ -110,7 +141,47 @@ export class Scheduler {
     if (store.state.paused !== undefined) return { reason: store.state.paused, until: Infinity };
     const limit = reachedLimit(launch.persona, store.state, Date.now());
     if (limit !== undefined) return { ...limit, code: "budget" };
+    const untilReset = this.#delayUntilReset();
+    if (untilReset !== undefined) return untilReset;
     return this.#retry !== undefined && this.#retry.until > Date.now() ? this.#retry : undefined;
+  }
+
+  #delayUntilReset(): Delay | undefined {
+    const limit = this.#blockingUsageLimit();
+    if (limit?.resetsAt === undefined) return undefined;
+    const until = Math.min(limit.resetsAt, this.#automaticFallbackAt());
+    if (until <= Date.now()) return undefined;
+    const next = `cotal agent resume ${this.#context.session.me.name} tries earlier`;
+    return { code: "rate_limit", until, reason: `${describeUsageLimit(limit)} (${next}): ${limit.message}` };
+  }
+
+  /** An agent without work stays idle. One with a role always pauses, so that other holders get the requests. */
+  #blockingUsageLimit(): UsageLimit | undefined {
+    const { queue, session } = this.#context;
+    const hasWork = session.me.role !== undefined || queue.all().some(({ kind }) => kind !== "quiet-post");
+    return hasWork ? this.#usageLimit : undefined;
+  }
+
+  #endUsageLimit(): void {
+    this.#usageLimit = undefined;
+    this.#offer.withdraw();
+  }
+
+  /** Puts the usage limit in the status, and offers the fallback if that needs a person's approval. */
+  #reportUsageLimit(): void {
+    const { status, launch } = this.#context;
+    if ((this.#usageLimit?.resetsAt ?? Infinity) <= Date.now()) this.#endUsageLimit();
+    const usageLimit = this.#blockingUsageLimit();
+    status.set({ usageLimit });
+    const { needsApproval, nextAt = Infinity } = launch.fallback ?? {};
+    if (usageLimit === undefined) this.#offer.withdraw();
+    else if (needsApproval === true && nextAt <= Date.now()) this.#offer.make(usageLimit);
+  }
+
+  /** From when the agent switches to a fallback without a further question, if its quota ends. */
+  #automaticFallbackAt(): number {
+    const { needsApproval, nextAt = Infinity } = this.#context.launch.fallback ?? {};
+    return needsApproval === true && !this.#offer.isAccepted ? Infinity : nextAt;
   }
 
   #advance(): void {
@@ -118,6 +189,7 @@ export class Scheduler {
     if (this.#turn !== undefined || stopping.aborted) return;
     const hold = this.#hold();
     clearTimeout(this.#timer);
+    this.#reportUsageLimit();
     const delay = this.#delay();
     // A prompt would mix the answer of the work in the background with its own.
     const next = this.#worksInBackground
@@ -129,7 +201,7 @@ export class Scheduler {
     }
     const wakeAt = delay?.until ?? Math.min(next?.dueAt ?? Infinity, hold?.until ?? Infinity);
     if (wakeAt !== Infinity)
-      this.#timer = setTimeout(() => this.#advance(), timerDelay(Math.max(0, wakeAt - Date.now())));
+      this.#timer = setTimeout(() => this.#advance(), Math.min(CLOCK_CHECK_MS, Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
     const isIdle = delay === undefined && !this.#worksInBackground;
@@ -168,7 +240,13 @@ export class Scheduler {
     const { status, timings, fail } = this.#context;
     this.#turn = turn;
     if (turn.inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested = turn;
+    // Without a reset time, only a retry that gets to work shows that the limit has ended.
+    const progressCheck =
+      this.#usageLimit &&
+      setInterval(() => this.#driver.hasWorked?.() === true && this.#endUsageLimit(), PROGRESS_CHECK_MS);
+    const startedAt = Date.now();
     run().then((error) => {
+      clearInterval(progressCheck);
       const count = (this.#retry?.count ?? 0) + 1;
       this.#turn = undefined;
       this.#retry = error && {
@@ -179,23 +257,28 @@ export class Scheduler {
         until: Date.now() + backoffDelay({ baseMs: timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 }, count - 1),
       };
       this.#rateLimits = error?.outage === "rate_limit" ? this.#rateLimits + 1 : 0;
-      if (error && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS)) this.#awaitFallback(error);
+      if (error && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS)) {
+        this.#usageLimit = { message: error.message, resetsAt: error.resetsAt, seenAt: Date.now() };
+        this.#awaitFallback(error);
+      } else if ((this.#usageLimit?.seenAt ?? Infinity) <= startedAt) {
+        // A limit that another agent has reported during the turn still applies.
+        this.#endUsageLimit();
+      }
       this.#advance();
     }, fail);
     // An outage is not over until a turn has succeeded.
     const isOutage = this.#retry !== undefined && this.#retry.code !== "retrying";
     const reason = isOutage ? `retrying after ${this.#retry?.reason}` : undefined;
-    status.set({ state: "working", reason, needsFallback: undefined });
+    status.set({ state: "working", reason, needsFallback: undefined, usageLimit: undefined });
     this.#updateRole(false);
   }
 
   /** Asks the manager to replace this runner, if another persona can take over. The turn is retried if it does not. */
   #awaitFallback({ message }: TurnError): void {
-    const { launch, status } = this.#context;
-    if (this.#retry === undefined || (launch.fallback?.nextAt ?? Infinity) > Date.now()) return;
+    if (this.#retry === undefined || this.#automaticFallbackAt() > Date.now()) return;
     const reason = `switching to a fallback, because its quota ended: ${message}`;
     this.#retry = { ...this.#retry, code: "retrying", reason, until: Date.now() + MAX_RETRY_MS };
-    status.set({ needsFallback: true });
+    this.#context.status.set({ needsFallback: true });
   }
 
   #updateRole(isIdle: boolean): void {

@@ -18,8 +18,8 @@ export const claude: Preset = {
   configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
   sessionMeta: (setup) => ({
     claudeCode: {
-      // For the totals that the runner's `claude-usage.ts` reads.
-      emitRawSDKMessages: [{ type: "result" }],
+      // For the runner's `claude-usage.ts` and `reset-time.ts`.
+      emitRawSDKMessages: [{ type: "result" }, { type: "rate_limit_event" }],
       options: {
         allowedTools: [OWN_TOOLS],
         // Each suggestion costs a request to the model, and nobody would see it.
