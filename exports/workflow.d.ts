@@ -69,6 +69,8 @@ declare namespace Cotal {
     readonly to?: Agent;
     /** The agent's final text. */
     readonly note?: string;
+    /** The ids of the messages that a person added to the turn with the SDK's `steer`, and that the agent read. */
+    readonly steered?: readonly string[];
     readonly at: number;
   };
 

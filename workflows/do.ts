@@ -11,6 +11,7 @@ import { type Options, readTask } from "./do/input.ts";
 import { reportToIssue } from "./do/issue.ts";
 import type { Delivery, Job, Next, Outcome, RoundStart } from "./do/job.ts";
 import { askToLand, land } from "./do/landing.ts";
+import { acceptMessages, heedUser } from "./do/messages.ts";
 import { outputForPlan } from "./do/part-of-plan.ts";
 import { prepare } from "./do/prepare.ts";
 import { followPullRequest, unchangedPullRequest } from "./do/pull-request.ts";
@@ -24,6 +25,7 @@ export type { Options };
 export async function doTask(options: Options = {}): Promise<void> {
   const task = readTask(options);
   const issueReport = reportToIssue(task);
+  await acceptMessages();
   const base = await prepare(task);
   const running: Cotal.Agent[] = [];
   try {
@@ -52,8 +54,10 @@ async function repeatRounds(job: Job, firstRound: RoundStart): Promise<Delivery>
 }
 
 /** Goes as far towards landing as the work gets. The first stage that objects ends the round with a setback. */
-async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
+async function takeRound(job: Job, start: RoundStart): Promise<Outcome | RoundStart> {
   if (start.kind === "code") await code(job, start.prompt);
+  const afterCoding = await heedUser(job);
+  if (afterCoding !== undefined) return afterCoding;
 
   const tested = start.kind === "review" ? start.tested : await commitAndTest(job, job.work, start.commitMessage);
   const unchanged = unchangedPullRequest(job, tested);
@@ -68,7 +72,7 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
   if (fullyTested.kind === "setback") return fullyTested;
   const { change } = fullyTested;
 
-  const refusal = await askToLand(job, change, review);
+  const refusal = (await heedUser(job)) ?? (await askToLand(job, change, review)) ?? (await heedUser(job));
   if (refusal !== undefined) return refusal;
 
   return land(job, change, { review });

@@ -6,6 +6,7 @@
  */
 import { z } from "zod";
 import { CommentArgs, IssuesArgs, RepositoryArgs } from "../../shared/changes/contract/forge.ts";
+import { SteerAnswer, SteerArgs } from "../../shared/agents/contract/activity.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
 import * as workspace from "../../shared/changes/contract/workspace.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -106,6 +107,7 @@ const OPERATIONS = {
   find: [Agent.extend({ uid: text.optional() }), Found.nullable()],
   list: [shape.PsArgs.omit({ allOwners: true }).extend({ owner: text.optional() }), z.array(shape.AgentInfo)],
   control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo, WAITS],
+  steer: [Agent.extend({ ...SteerArgs.omit({ agent: true }).shape, from: text }), SteerAnswer, WAITS],
   despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo, WAITS],
   turn: TURN,
   /** Has its own name because an older manager would ignore the `files` of `turn`. */
@@ -134,6 +136,7 @@ const OPERATIONS = {
   cancelJob: [Job, JobOutcome.nullable(), WAITS],
   /** Returns `null` if this manager does not have the worktree. */
   patch: [workspace.PatchArgs.extend({ owner: text }), workspace.PatchPart.nullable(), WAITS],
+  progress: [workspace.ProgressArgs.extend({ owner: text }), workspace.WorktreeProgress, WAITS],
   worktrees: [z.object({ owner: text }), z.array(workspace.WorktreeInfo)],
   removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree, WAITS],
   /** Returns whether this manager has the worktree. */

@@ -7,6 +7,8 @@ import { TOKEN, doInSandbox } from "./do-in-sandbox.ts";
 import { doTask } from "./do-task.ts";
 import { fixFailingTest } from "./fix-failing-test.ts";
 import { fixIssue } from "./fix-issue.ts";
+import { watchTask } from "./watch-task.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 
 let sandbox: Sandbox;
 
@@ -83,17 +85,22 @@ test(
       // The repository has no forge to comment on, which does not fail the task.
       steps: [
         "report",
+        "check-messages",
         "base",
         "try-to-start",
         "coder",
         "reviewer",
+        "check-messages",
         "code",
+        "check-messages",
         "message",
         "change",
         "test",
         "review",
         "restore",
+        "check-messages",
         "accept",
+        "check-messages",
         "land",
         "comment",
       ].map((name) => `${name} ${name === "comment" ? "failed" : "ok"}`),
@@ -141,13 +148,28 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
   });
 }, 600_000);
 
+test.each([["claude", "Claude Code"], ...longOnly([["codex", "Codex"]])])(
+  "a terminal shows the tool call of %s while it runs, and a message is in the model's next request",
+  async (coder, name) => {
+    const machine = await startOfflineMachine(sandbox.programs);
+    onTestFinished(machine.remove);
+    const { whileWorking, atQuestion, ...outcome } = await watchTask(machine, sandbox.cotal, coder);
+    expect(whileWorking).toMatch(
+      new RegExp(`● ${name} is coding.*\\n +Run .*echo hi > note.txt.*\\n○ Your message is queued`),
+    );
+    expect(atQuestion).toContain('✓ The coder has read your message: "Name it PAPAYA"');
+    expect(outcome).toEqual({ isInNextRequest: true, turns: 1, isInReview: true });
+  },
+  600_000,
+);
+
 test.runIf(TESTS_SANDBOX)(
   "cotal do --sandbox needs no approval but the last, and confines Claude, Codex, their MCP servers and the tests",
   async () => {
     const machine = await startOfflineMachine(sandbox.programs);
     onTestFinished(machine.remove);
     const { question, agents, logs, seen, ...outcome } = await doInSandbox(machine, sandbox.cotal);
-    expect(question).toMatch(/sandbox +the agents and the tests[^]*Land this change\?[^]*Review: approved. It adds/);
+    expect(question).toMatch(/sandbox: the agents and the tests[^]*Land this change\?[^]*Review: approved. It adds/);
     expect(outcome).toEqual({ exitCode: 0, escaped: false, commits: "Fix add\nFirst commit", uncommitted: "" });
     expect(agents).toMatchObject([{ sandbox: {} }, { sandbox: {} }]);
     for (const [escape, token] of [seen["coder"], seen["reviewer"]]) {

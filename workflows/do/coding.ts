@@ -12,6 +12,7 @@ import {
   setbackForUser,
   summaryOf,
 } from "./job.ts";
+import { turnWithMessages } from "./messages.ts";
 import { commitMessagePrompt } from "./prompts.ts";
 import { type TestPlace, testRound } from "./testing.ts";
 
@@ -25,7 +26,8 @@ const ENDS_WITH_TRAILERS = /\n\n(?:[\w-]+: .+\n?)+$/;
 export async function code(job: Job, prompt: string): Promise<void> {
   job.rounds += 1;
   job.roundsLeft -= 1;
-  recordWork(job, await takeTurn(job, prompt, job.rounds === 1));
+  const work = await turnWithMessages(job, prompt, (whole) => takeTurn(job, whole, job.rounds === 1));
+  recordWork(job, work);
 }
 
 export function takeTurn({ task, coder }: Workplace, prompt: string, isFirst: boolean): Promise<Work> {

@@ -16,11 +16,28 @@ export type Workplace = {
 };
 
 /** How a turn of the coder ended. */
-export type Work = Pick<Cotal.TurnResult, "status" | "note">;
+export type Work = Pick<Cotal.TurnResult, "status" | "note" | "steered">;
+
+/** A client also offers a message to the running turn, whose result then has its `id` in `steered`. */
+export type Message = { readonly id: string; readonly text: string };
+
+/** What the user has sent while the task runs. See `messages.ts`. */
+export type Inbox = {
+  nextIndex: number;
+  /** Everything that the user has written, for the reviewer. */
+  readonly texts: string[];
+  unread: Message[];
+  /** The ids of the messages that the coder read during its turns. */
+  readonly steered: string[];
+  isInterrupted: boolean;
+  /** The prompt of the last turn if that was interrupted, perhaps before the model had got it. Otherwise empty. */
+  unfinished: string;
+};
 
 /** A task whose coder and reviewer have started. */
 export type Job = Workplace & {
   readonly reviewer: Cotal.Agent;
+  readonly inbox: Inbox;
   /** The coder's latest turn. */
   work: Work;
   /** The summaries of all its turns, because a later turn usually describes only its correction. */
@@ -85,6 +102,8 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
   return {
     ...workplace,
     reviewer,
+    // The signal with the index 0 is from `acceptMessages`.
+    inbox: { nextIndex: 1, texts: [], unread: [], steered: [], isInterrupted: false, unfinished: "" },
     work: { status: "done" },
     summary: "",
     rounds,
@@ -96,6 +115,7 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
 
 export function recordWork(job: Job, work: Work): void {
   job.work = work;
+  job.inbox.steered.push(...(work.steered ?? []));
   job.summary = endOf(`${job.summary}\n\n${summaryOf(work)}`.trim(), MAX_SUMMARY_LENGTH);
 }
 

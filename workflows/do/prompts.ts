@@ -5,6 +5,9 @@ import type { Options, Task } from "./input.ts";
 
 type PromptName = keyof NonNullable<Options["prompts"]>;
 
+/** A prompt must stay below 131,072 characters. */
+const MAX_MESSAGES_LENGTH = 60_000;
+
 function withProjectEdit(task: Task, name: PromptName, prompt: string): string {
   const edit = task.options.prompts?.[name];
   if (edit === undefined) return prompt;
@@ -45,6 +48,23 @@ export function notePrompt(task: Task, note: string): string {
   return withProjectEdit(task, "revision", noteText(note));
 }
 
+/** Starts a round for the user's messages, which `withMessages` adds. */
+export function messagePrompt(task: Task): string {
+  return withProjectEdit(task, "revision", "Your change needs more work, because the user sent a message.");
+}
+
+export function withMessages(prompt: string, messages: readonly string[]): string {
+  return paragraphs(prompt, messagesText(messages));
+}
+
+export function withUnfinished(prompt: string, unfinished: string): string {
+  return paragraphs(prompt, unfinished === "" ? "" : `The interrupted turn had this request:\n${unfinished}`);
+}
+
+function messagesText(messages: readonly string[]): string {
+  return endOf(paragraphs(...messages.map((text) => noteText(text))), MAX_MESSAGES_LENGTH);
+}
+
 /** `afterRebase` is what the coder must know about the newer commits under its work. */
 export function retryPrompt(task: Task, afterRebase: string): string {
   return withProjectEdit(task, "revision", `The user asks you to try again: ${task.text}\n\n${afterRebase}`.trim());
@@ -69,12 +89,21 @@ export function commitMessagePrompt(task: Task, base: Change, refusal: string | 
 }
 
 /** `summary` is the coder's. `feedback` is what people and checks have said about the pull request, or empty. */
-export function reviewerPrompt(task: Task, change: Change, summary: string, feedback: string): string {
+export function reviewerPrompt(
+  task: Task,
+  change: Change,
+  summary: string,
+  feedback: string,
+  messages: readonly string[],
+): string {
   const { earlier } = task;
   // A change that includes earlier work must also fulfil the earlier task.
   const wholeTask = earlier.change === undefined ? task.text : `${earlier.task}\n\nFollow-up: ${task.text}`;
   const prompt = paragraphs(
     `Review a change for this task: ${wholeTask}`,
+    messages.length === 0
+      ? ""
+      : `It must also follow what the user told the coder meanwhile.\n${messagesText(messages)}`,
     feedback === "" ? "" : `It must also address this feedback on its pull request:\n${feedback}`,
     `Read it with: git diff ${change.base} ${change.commit}`,
     `Tests: ${testsText(task, change)}`,

@@ -10,8 +10,10 @@ import { choosesSpace } from "../../core/connection/target.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
-import { indented, oneLine, table } from "../../core/output/text.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { followTask } from "../progress/follow.ts";
+import { startLines } from "../progress/start-lines.ts";
 import { readAttached } from "../task/attach.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { prepareTask } from "../task/prepare.ts";
@@ -20,10 +22,11 @@ import { MAX_ATTEMPTS, type TaskOptions, parseAttempts, parseTask } from "../tas
 import { type PlanFlags, doPlan, planOptions, wantsPlan } from "../plan/start.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
-import { followRun, printRun, runItem } from "../../workflows/run/progress.ts";
+import { printRun, runItem } from "../../workflows/run/progress.ts";
 
 type DoOptions = TaskOptions & {
   readonly detach?: boolean;
+  readonly verbose?: boolean;
   readonly continue?: string | true;
   readonly attach?: string[];
 };
@@ -62,6 +65,7 @@ export function registerDo(program: Command): void {
     .addOption(budgetOption())
     .option("--pr", "open a pull request on GitHub or Gitea instead of landing")
     .option("--follow", "like --pr, and have the coder address failed checks, conflicts and comments until the merge")
+    .option("--verbose", "show every step of the workflow instead of the task's stages")
     .option("-d, --detach", "print the run's id and return at once")
     .addHelpText(
       "after",
@@ -118,19 +122,19 @@ export async function doTask(
     const { args, plan, branch, lacksSandbox } = prepared;
     if (store !== undefined) return store(args, plan);
     const started = await runs.start(args);
-    out.item(
-      { ...runItem(started), output: null, project },
-      `Started run ${started.runId}.`,
-      ...table(plan.map(([name = "", value = ""]) => [`  ${name}`, oneLine(value)])),
-    );
-    if (lacksSandbox)
-      out.note("The coder's code runs with your rights. With --sandbox it is confined, and needs no approvals.");
+    const verbose = options.verbose === true;
+    const hasStages = !verbose && options.detach !== true;
+    out.item({ ...runItem(started), output: null, project }, ...startLines(started.runId, plan, hasStages));
+    if (lacksSandbox) out.note("The coder's code runs with your rights. To confine it, use --sandbox.");
     if (options.detach === true) {
       out.note(`Follow it with: cotal run show ${started.runId} --follow`);
       return Exit.Done;
     }
-    out.note("The run continues if you press Ctrl-C.");
-    return followRun({ runs, session, target, out }, started.runId, (run) => reportEnd(out, run, branch));
+    if (verbose) out.note("The run continues if you press Ctrl-C.");
+    return followTask({ runs, session, target, out }, started.runId, {
+      verbose,
+      reportEnd: (run) => reportEnd(out, run, branch),
+    });
   });
 }
 

@@ -1,6 +1,5 @@
 /** Shows a plan until it ends, and on a terminal asks its questions and those of its tasks. */
 import { type Approval, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
-import { pause } from "../../../shared/core/async/wait.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { retryOutages } from "../../../shared/workflows/client/runs.ts";
@@ -12,9 +11,12 @@ import { indented, oneLine } from "../../core/output/text.ts";
 import { hasKeyboard } from "../../workflows/run/keyboard.ts";
 import { noteOnInterrupt } from "../../workflows/run/progress.ts";
 import { type RunContext, askAbout } from "../../workflows/run/questions.ts";
+import { handleKey } from "../progress/keys.ts";
+import { Screen } from "../progress/screen.ts";
 import { type Board, type BoardTask, PlanClient } from "./board.ts";
 import { formatChecklist } from "./checklist/format.ts";
 import { editInEditor } from "./editor.ts";
+import { planStagesReader } from "./stages.ts";
 import { liveTable, printBoard } from "./table.ts";
 
 type Context = RunContext & { readonly session: Session };
@@ -56,31 +58,38 @@ async function ask(context: Context, plan: PlanClient, board: Board, question: Q
   await askAbout({ ...context, runId, approvals: approvalsOf(session) }, item, agents, isOwn ? edit : undefined);
 }
 
-export async function followPlan(context: Context, runId: string): Promise<Exit> {
+/** With `verbose` or `--json`, it shows only the table of tasks, without their stages. */
+export async function followPlan(given: Context, runId: string, verbose: boolean): Promise<Exit> {
+  const stopListening = noteOnInterrupt(given.out, runId);
+  const screen = new Screen(given.out);
+  const context = { ...given, out: screen.out };
   const { session, out } = context;
-  const [plan, table, asked] = [new PlanClient(session, runId), liveTable(out), new Set<string>()];
-  const stopListening = noteOnInterrupt(out, runId);
+  const [plan, showTable, asked] = [new PlanClient(session, runId), liveTable(screen), new Set<string>()];
+  const readStages = verbose || out.json ? undefined : planStagesReader(session, runId, screen);
   try {
-    for (; ; await pause(POLL_MS, undefined)) {
+    for (;;) {
       const board = await retryOutages(() => plan.read(), {});
+      const { lines = [], tasks = [] } = (await readStages?.(board)) ?? {};
       if (!isActive(board.run.state)) {
-        table.clear();
         printBoard(out, board);
         if (board.run.state === "completed") return Exit.Done;
         if (board.phase === "running")
           out.note("Any work that has not landed is kept. List it with: cotal run worktree list");
         return Exit.Refused;
       }
-      table.show(board);
+      showTable(board, lines);
       const question = questionsOf(board).find(({ item }) => !asked.has(item.id));
-      if (question === undefined) continue;
-      table.clear();
-      await ask(context, plan, board, question).then(
-        () => asked.add(question.item.id),
-        (thrown: unknown) => out.error(toCotalError(thrown)),
-      );
+      if (question !== undefined) {
+        screen.release();
+        await ask(context, plan, board, question).then(
+          () => asked.add(question.item.id),
+          (thrown: unknown) => out.error(toCotalError(thrown)),
+        );
+      }
+      await handleKey(await screen.nextKey(POLL_MS), tasks, screen);
     }
   } finally {
+    screen.close();
     stopListening();
   }
 }

@@ -26,7 +26,13 @@ import { followPlan } from "./follow.ts";
 import { taskOfIssue } from "./issue-task.ts";
 import { DEFAULT_JOBS, type PlanOptions, preparePlan } from "./prepare.ts";
 
-export type PlanFlags = PlanOptions & { plan?: boolean; file?: string; label?: string; detach?: boolean };
+export type PlanFlags = PlanOptions & {
+  plan?: boolean;
+  file?: string;
+  label?: string;
+  detach?: boolean;
+  verbose?: boolean;
+};
 
 const MAX_JOBS = 16;
 const MAX_FILE_BYTES = 512 * 1024;
@@ -115,7 +121,7 @@ export async function doPlan(invocation: Invocation<PlanFlags>, text?: string): 
     if (prepared.lacksSandbox)
       out.note("The coders' code runs with your rights. With --sandbox it is confined, and needs no approvals.");
     out.note(`Change its tasks at any time with: cotal run plan ${runId} --edit`);
-    if (options.detach !== true) return followPlan({ runs, session, target, out }, runId);
+    if (options.detach !== true) return followPlan({ runs, session, target, out }, runId, options.verbose === true);
     out.note(`Follow it with: cotal run show ${runId} --follow`);
     return Exit.Done;
   });

@@ -6,6 +6,7 @@ import type { Item, Output } from "../../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { budgetLines } from "../../workflows/run/budget.ts";
 import { runItem } from "../../workflows/run/progress.ts";
+import type { Screen } from "../progress/screen.ts";
 import type { Board, BoardTask } from "./board.ts";
 
 /** A terminal that is too short for all tasks shows the first of these states. */
@@ -19,7 +20,6 @@ const STYLES = {
 } as const;
 const HEADER = ["id", "state", "task", "cost", "detail"];
 const TEXT_WIDTH = 40;
-const [WRAP_OFF, WRAP_ON] = ["\u001b[?7l", "\u001b[?7h"];
 
 const taskItem = ({ approvals, ...task }: BoardTask): Item => ({
   kind: "task",
@@ -73,28 +73,20 @@ export function printBoard(out: Output, board: Board): void {
   out.item({ ...runItem(run), summary, usage, integrationBranch, notLanded: notLanded.map(({ id }) => id) }, ...lines);
 }
 
-/** Redraws the table on a terminal, and elsewhere prints each task whose state changes. Call `clear` before other output. */
-export function liveTable(out: Output): { readonly show: (board: Board) => void; readonly clear: () => void } {
-  const { stdout } = process;
+/**
+ * Returns a function that redraws the table above some other lines on a terminal, and elsewhere prints each task whose
+ * state changes.
+ */
+export function liveTable(screen: Screen): (board: Board, below: readonly string[]) => void {
+  const { out } = screen;
   const states = new Map<string, string>();
-  let shown: string[] = [];
-  const clear = (): void => {
-    if (shown.length > 0) stdout.write(`\u001b[${shown.length}F\u001b[J`);
-    shown = [];
-  };
-  const redraw = (board: Board): void => {
-    const [footer, order] = [footerOf(board), Object.keys(STYLES)];
-    const room = Math.max(1, (stdout.rows || 24) - footer.length - 3);
+  const redraw = (board: Board, below: readonly string[]): void => {
+    const [footer, order] = [[...footerOf(board), ...below], Object.keys(STYLES)];
+    const room = Math.max(1, screen.rows - footer.length - 2);
     const hidden = board.tasks.length - room;
     const urgent = board.tasks.toSorted((a, b) => order.indexOf(a.state) - order.indexOf(b.state)).slice(0, room);
-    const lines = [
-      ...(hidden > 0 ? [...tableOf(out, urgent), `and ${hidden} more`] : tableOf(out, board.tasks)),
-      ...footer,
-    ];
-    if (lines.join("\n") === shown.join("\n")) return;
-    clear();
-    stdout.write(`${WRAP_OFF}${lines.join("\n")}\n${WRAP_ON}`);
-    shown = lines;
+    const rows = hidden > 0 ? [...tableOf(out, urgent), `and ${hidden} more`] : tableOf(out, board.tasks);
+    screen.draw([...rows, ...footer]);
   };
   const printChanges = ({ tasks }: Board): void => {
     for (const task of tasks.filter(({ id, state }) => states.get(id) !== state)) {
@@ -102,5 +94,5 @@ export function liveTable(out: Output): { readonly show: (board: Board) => void;
       out.item(taskItem(task), cellsOf(out, task).filter(Boolean).join("  "));
     }
   };
-  return { show: stdout.isTTY && !out.json && process.env["TERM"] !== "dumb" ? redraw : printChanges, clear };
+  return (board, below) => (screen.isLive ? redraw(board, below) : printChanges(board));
 }

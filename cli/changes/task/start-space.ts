@@ -26,6 +26,6 @@ export async function startSpace(options: CommonOptions, out: Output): Promise<b
     return false;
   }
   const down = `${ownCommand()} down${options.state === undefined ? "" : ` --state ${shellQuote(state)}`}`;
-  out.note(oneLine(`Anyone who can read ${state} can use the space. It runs until: ${down}`), "");
+  out.note(oneLine(`Anyone who can read ${state} can use the space. It runs until: ${down}`));
   return true;
 }

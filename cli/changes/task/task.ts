@@ -1,4 +1,5 @@
 /** The text and the options of a task for `cotal do`. */
+import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { Target } from "../../core/connection/target.ts";
@@ -27,7 +28,7 @@ export type Context = {
   readonly directory?: string;
 };
 
-export const WORKFLOW = "do.js";
+export const WORKFLOW = TASK_WORKFLOW;
 
 /** The task must fit in a commit message, and in the reviewer's prompt. */
 const MAX_TASK_LENGTH = 10_000;

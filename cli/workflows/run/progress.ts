@@ -204,7 +204,7 @@ function errorLines({ name, state, error }: RunSummary): string[] {
   ];
 }
 
-function reportRun(out: Output, run: Run): Exit {
+export function reportRun(out: Output, run: Run): Exit {
   printRun(out, run);
   return run.state === "completed" ? Exit.Done : Exit.Refused;
 }

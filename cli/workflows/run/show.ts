@@ -3,6 +3,7 @@ import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
+import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
@@ -13,6 +14,7 @@ import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { followPlan } from "../../changes/plan/follow.ts";
+import { followTask } from "../../changes/progress/follow.ts";
 import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
@@ -20,6 +22,7 @@ import {
   followRun,
   formatDuration,
   printRun,
+  reportRun,
   runItem,
   stepResult,
   type Labeller,
@@ -39,7 +42,7 @@ type ListOptions = OperatorFlag & {
   schedule?: string;
   limit: number;
 };
-type ShowOptions = { follow?: boolean; keys?: boolean; source?: boolean };
+type ShowOptions = { follow?: boolean; verbose?: boolean; keys?: boolean; source?: boolean };
 
 const MAX_PAGE = 200;
 const BAR_WIDTH = 20;
@@ -61,6 +64,7 @@ export function registerShow(run: Command): void {
     .command("show <run>")
     .description("Show a run's timeline, and its result or what it is waiting for.")
     .option("-f, --follow", "show progress until the run ends")
+    .option("--verbose", "with --follow: show the steps of a task from cotal do instead of its stages")
     .option("--keys", "show each step's key, for fork and migrate")
     .option("--source", "print the run's program instead");
   handle(showCommand, show);
@@ -109,7 +113,10 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const context = { runs, session, target: invocation.target(), out };
     if (options.follow === true) {
       const { name } = await retryOutages(() => runs.get(runId), {});
-      return name === PLAN_WORKFLOW && session ? followPlan({ ...context, session }, runId) : followRun(context, runId);
+      const verbose = options.verbose === true;
+      if (name === PLAN_WORKFLOW && session) return followPlan({ ...context, session }, runId, verbose);
+      if (name !== TASK_WORKFLOW) return followRun(context, runId);
+      return followTask(context, runId, { verbose, reportEnd: (run) => reportRun(out, run) });
     }
     const run = await runs.get(runId, { program: options.source });
     if (run.program !== undefined) {

@@ -10,7 +10,7 @@ import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { procedure } from "./procedure.ts";
-import { failedLandings } from "../runs/outcome.ts";
+import { failedLandings, withoutDeclined } from "../runs/outcome.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
 export type Concern = {
@@ -39,7 +39,7 @@ export const INBOX = {
       changedRuns(session, args.cursor ?? changesCursor(0)),
       runsOf(session).list({ stuck: true, limit: MAX_STUCK_RUNS }),
     ]);
-    const failed = runs.filter(hasFailed).map(async (run, index, all) => {
+    const failed = (await withoutDeclined(session, runs.filter(hasFailed))).map(async (run, index, all) => {
       if (index < all.length - NAMED_FAILURES) return runConcern(run);
       // A run that cannot be read is still listed, under its workflow's name.
       const whole = await runsOf(session)

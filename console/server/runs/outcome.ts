@@ -1,5 +1,6 @@
 /** Finds which task a run works on, and whether its changes landed. A run can complete although they did not. */
 import { LRUCache } from "lru-cache";
+import { mayBeDeclined, wasDeclined } from "../../../cli/changes/progress/declined.ts";
 import { Feedback } from "../../../shared/changes/contract/forge.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
@@ -16,6 +17,8 @@ export type Outcome = {
   readonly task?: string | undefined;
   /** Absent until the run has ended, and if it tried to land nothing. */
   readonly landing?: Landing | undefined;
+  /** True if the run has the state `failed` only because the user declined or stopped it. */
+  readonly isDeclined?: boolean | undefined;
 };
 
 type Known = Outcome & { readonly needsSteps: boolean };
@@ -25,7 +28,8 @@ const CONCURRENCY = 4;
 const mayLand = (source: string): boolean => /\bland\b/.test(source);
 const caches = new WeakMap<Session, LRUCache<string, Known>>();
 
-export async function outcomeOf(session: Session, { runId, programHash, endedAt }: RunSummary): Promise<Outcome> {
+export async function outcomeOf(session: Session, run: RunSummary): Promise<Outcome> {
+  const { runId, programHash, endedAt } = run;
   const cache = caches.get(session) ?? new LRUCache<string, Known>({ max: CACHED_RUNS });
   caches.set(session, cache);
   const [runs, key] = [runsOf(session), `${runId} ${programHash}`];
@@ -35,10 +39,23 @@ export async function outcomeOf(session: Session, { runId, programHash, endedAt 
     // Reading steps makes the host replay the run, so that is left out for programs that cannot land anything.
     known = { task: taskOf(input), needsSteps: mayLand(source) };
   }
-  if (known.needsSteps && endedAt !== undefined)
-    known = { ...known, needsSteps: false, landing: landingOf((await readAllSteps(runs, runId, {})).steps) };
+  if (known.needsSteps && endedAt !== undefined) {
+    const { steps } = await readAllSteps(runs, runId, {});
+    known = { ...known, needsSteps: false, landing: landingOf(steps), isDeclined: wasDeclined(run, steps) };
+  }
   cache.set(key, known);
-  return { task: known.task, landing: known.landing };
+  return { task: known.task, landing: known.landing, isDeclined: known.isDeclined };
+}
+
+/** Leaves out the runs that the user declined or stopped. One whose steps cannot be read stays. */
+export async function withoutDeclined(session: Session, failed: readonly RunSummary[]): Promise<RunSummary[]> {
+  const isDeclined = await mapConcurrent(failed, CONCURRENCY, async (run) => {
+    if (!mayBeDeclined(run)) return false;
+    // This needs no replay.
+    const read = await readAllSteps(runsOf(session), run.runId, { changedAfter: 0 }).catch(() => undefined);
+    return read !== undefined && wasDeclined(run, read.steps);
+  });
+  return failed.filter((_run, index) => !isDeclined[index]);
 }
 
 type FailedLanding = { readonly run: RunSummary; readonly state: string; readonly detail: string };

@@ -12,6 +12,7 @@ import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
 import { HEALTH } from "../api/health.ts";
+import { PROGRESS } from "../api/progress.ts";
 import type { SourceContext } from "./context.ts";
 import { directSource } from "./direct.ts";
 import { channelSource, postsSource } from "./posts.ts";
@@ -41,6 +42,7 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   delivery: deliverySource,
   runs: runsSource,
   run: runSource,
+  progress: progressSource,
   approvals: ({ login }) => polled(1000, () => approvalsOf(login.session).list()),
   agents: agentsSource,
   log: ({ login }, address) => polled(500, async () => AGENTS.transcript(login, { agent: refOf(address), limit: 1 })),
@@ -108,6 +110,18 @@ function runsSource({ login }: SourceContext): Source {
     ({ cursor } = await runs.list({ cursor: cursor ?? changesCursor(0), createdAfter: Number.MAX_SAFE_INTEGER }));
     return version;
   });
+}
+
+function progressSource({ login }: SourceContext, runId: string): Source {
+  let hasEnded = false;
+  return polled(
+    () => (hasEnded ? 10_000 : 700),
+    async () => {
+      const progress = await PROGRESS.progress(login, { runId });
+      ({ hasEnded } = progress);
+      return progress;
+    },
+  );
 }
 
 function runSource({ login }: SourceContext, runId: string): Source {

@@ -18,6 +18,7 @@ export type Topic =
   | `channel:${string}`
   | `delivery:${"chat" | "dm"}:${number}:${string}`
   | `log:${string}`
+  | `progress:${string}`
   | `run:${string}`;
 
 /** Says that a topic may have changed. A `payload` only saves the page a request, so it can be left out at any time. */

@@ -10,6 +10,7 @@ import "../styles/board.css";
 import { Loaded, Problem } from "../ui/elements.tsx";
 import { capitalise } from "../ui/format.ts";
 import { DialogButton, Field } from "../ui/forms.tsx";
+import { CurrentStage } from "./stages.tsx";
 import { costText } from "./text.ts";
 
 type Task = Result<"board">["tasks"][number];
@@ -95,6 +96,7 @@ function Card({ task, edit, isExpanded = false }: { task: Task; edit: Edit; isEx
         {[id, state === "dropped" && state, usage && `cost: ${costText(usage)}`].filter(Boolean).join(" · ")}
       </small>
       {status && <p class="status">{status}</p>}
+      {state === "working" && run !== undefined && <CurrentStage runId={run} />}
       {more &&
         (isExpanded ? (
           <p>{more}</p>

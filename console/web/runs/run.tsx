@@ -1,8 +1,9 @@
 /** One run: its state, open checkpoints, timeline, source and output. */
 import type { VNode } from "preact";
-import { useMemo } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
+import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import type { Outcome } from "../../server/runs/outcome.ts";
@@ -11,8 +12,20 @@ import { useModule } from "../approvals/on-demand.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, useAction, useLive, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
-import { Badge, Choices, Empty, Facts, Header, Json, Loaded, Problem, Search, useNow } from "../ui/elements.tsx";
-import { clock, duration, shortId } from "../ui/format.ts";
+import {
+  Badge,
+  Choices,
+  Empty,
+  Facts,
+  Header,
+  Json,
+  Loaded,
+  type Parent,
+  Problem,
+  Search,
+  useNow,
+} from "../ui/elements.tsx";
+import { capitalise, clock, duration, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
 import { placeOf } from "./failure.ts";
 import { agentPath, stepPath } from "./links.ts";
@@ -48,14 +61,20 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   const program = useLive(runId, async (previous?: Result<"program">) => previous ?? call("program", { runId }), []);
   const isActive = state === "running" || state === "waiting";
   const outcome = useLive(`${runId} ${run.endedAt}`, () => call("runOutcome", { runId }), []);
-  const { task, landing } = outcome.data ?? {};
+  const { task = run.task, landing, isDeclined } = outcome.data ?? {};
+  const hasStages = run.name === TASK_WORKFLOW || run.name === PLAN_WORKFLOW;
+  const tabs = <Tabs run={run} steps={steps} program={program} />;
   return (
     <>
-      <Actions run={{ ...run, landing }} program={program.data} />
+      <Actions title={(hasStages && task) || run.name} run={{ ...run, landing, isDeclined }} program={program.data} />
       <div class="page">
-        {task !== undefined && <h2>{task}</h2>}
+        {task !== undefined && !hasStages && <h2>{task}</h2>}
         <Summary run={run} me={me} rows={steps.data?.rows ?? []} />
-        <Problem error={error && isActive ? { ...error, message: `Retried after: ${error.message}` } : error} />
+        {isDeclined === true ? (
+          <p class="notice neutral">{capitalise(error?.message ?? "")}</p>
+        ) : (
+          <Problem error={error && isActive ? { ...error, message: `Retried after: ${error.message}` } : error} />
+        )}
         {landing?.hasFailed === false && <p class="notice good">{landing.text}</p>}
         {landing?.hasFailed === true && <Problem error={{ message: landing.text }} />}
         {outcome.error && <Problem error={{ message: `cannot read the run's outcome: ${outcome.error.message}` }} />}
@@ -63,12 +82,9 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
           <ApprovalCard key={item.id} item={item} />
         ))}
         {approvals.length > MAX_APPROVALS && <a href="/approvals">{approvals.length - MAX_APPROVALS} more to answer</a>}
-        {run.name === PLAN_WORKFLOW ? (
-          <LoadedBoard run={run} />
-        ) : (
-          isActive && approvals.length === 0 && <Waits runId={runId} />
-        )}
-        <Tabs run={run} steps={steps} program={program} />
+        {run.name === PLAN_WORKFLOW && <LoadedBoard run={run} />}
+        {hasStages ? <LoadedStages runId={runId} /> : isActive && approvals.length === 0 && <Waits runId={runId} />}
+        {hasStages ? <Folded>{tabs}</Folded> : tabs}
       </div>
     </>
   );
@@ -78,12 +94,32 @@ function LoadedBoard({ run }: { run: Run }): VNode {
   return <Loaded live={useModule(() => import("./board.tsx"))}>{({ Board }) => <Board run={run} />}</Loaded>;
 }
 
-function Actions({ run, program }: { run: Run & Outcome; program: Result<"program"> | undefined }): VNode {
+function LoadedStages({ runId }: { runId: string }): VNode {
+  return <Loaded live={useModule(() => import("./stages.tsx"))}>{({ Stages }) => <Stages runId={runId} />}</Loaded>;
+}
+
+/** It starts open if the address selects something in it. */
+function Folded({ children }: Parent): VNode {
+  const selections = [useParam("tab"), useParam("step"), useParam("q")];
+  const [isOpen, setOpen] = useState(selections.some(([value]) => value !== ""));
+  return (
+    <>
+      <button class="quiet fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        {isOpen ? "Hide" : "Show"} the workflow's timeline
+      </button>
+      {isOpen && children}
+    </>
+  );
+}
+
+type ActionsProps = { title: string; run: Run & Outcome; program: Result<"program"> | undefined };
+
+function Actions({ title, run, program }: ActionsProps): VNode {
   const { runId, state, endedAt } = run;
   const action = useAction();
   return (
     <>
-      <Header title={run.name} detail={<Badge state={stateText(run)} />}>
+      <Header title={title} detail={<Badge state={stateText(run)} />}>
         {state === "paused" && (
           <button class="primary" onClick={() => action.run(() => call("resumeRun", { runId }))}>
             Resume

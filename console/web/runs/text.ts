@@ -17,8 +17,10 @@ export function costText(usage: RunUsage | undefined): string {
   return usage.agents.every(({ cost }) => cost !== undefined) ? sum : `at least ${sum}`;
 }
 
-export const stateText = ({ state, landing }: Pick<RunStatus, "state" | "landing">): string =>
-  state === "completed" && landing?.hasFailed === true ? "not landed" : state;
+export function stateText({ state, landing, isDeclined }: Pick<RunStatus, "state" | "landing" | "isDeclined">): string {
+  if (isDeclined === true) return "declined";
+  return state === "completed" && landing?.hasFailed === true ? "not landed" : state;
+}
 
 export function waitText({ on, text, until }: Wait): string {
   if (on === "timer") return until === undefined ? text : `${text} until ${clock(until)}`;

@@ -22,6 +22,7 @@ import { awaitFeedback } from "./forge/feedback.ts";
 import { comment, listIssues } from "./forge/issues.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
+import { readProgress } from "./worktrees/progress.ts";
 import type { Worktree, WorktreeRecord } from "./worktrees/records.ts";
 import { teardownSweep } from "./worktrees/resources/sweep.ts";
 import { expireWorktrees } from "./worktrees/expiry.ts";
@@ -40,7 +41,7 @@ type Context = Pick<
 };
 type Operations = Pick<
   HostApi,
-  "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
+  "offerJob" | "job" | "cancelJob" | "patch" | "progress" | "worktrees" | "removeWorktree" | "adoptWorktree"
 >;
 
 /** The steps that run on this machine. The others wait for a forge. */
@@ -94,6 +95,7 @@ export function workspaceOperations(
       const record = findRecord(context, owner, args.change);
       return record === undefined ? null : readPatch(worktrees.tools.git, record.repository, args);
     },
+    progress: (args) => readProgress(worktrees, args),
     worktrees: async ({ owner }) => {
       const own = worktrees.records.all().filter((record) => record.owner === owner && record.state !== "deleted");
       const sizes = await measureSizes(own);

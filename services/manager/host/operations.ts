@@ -51,6 +51,9 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     list: ({ owner, run, ended }) =>
       infos(ended).filter((info) => info.owner === (owner ?? info.owner) && info.run === (run ?? info.run)),
     logs: (args) => readLog(agents, args),
+    activity: ({ agentId }) => agents.get(agentId)?.readyRunner?.call("activity", {}) ?? { calls: [], text: "" },
+    steer: ({ agentId, ...message }) =>
+      running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
     control: (args) => control(running(agents, args.agentId), args),
     membership: (args) => changeMembership(running(agents, args.agentId), args),
     suspend: async ({ agentId, reason, lift }) => {

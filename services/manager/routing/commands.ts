@@ -82,6 +82,10 @@ function agentHandlers(context: RoutingContext): HandlerTable {
       }
       return fleet.call(info.manager, "control", { agentId, action, by: from });
     },
+    steer: async ({ agent, ...message }, { caller, from }) => {
+      const { agentId, info } = await locateForChange(context, caller, agent);
+      return fleet.call(info.manager, "steer", { agentId, ...message, from });
+    },
     despawn: (args, { caller }) => despawn(context, caller, args),
     personas: ({ name }, { caller }) => listPersonas(context, caller, name),
     "persona-set": ({ name, text }, { caller }) => setPersona(context, caller, name, text),

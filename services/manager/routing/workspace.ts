@@ -54,6 +54,15 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
       if (part === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(args.change);
       return part;
     },
+    progress: async (args, { caller }) => {
+      await assertNotAgent(context, caller, "watch the worktrees of a run");
+      const { owner } = caller.principal;
+      const { answers, failures } = await fleet.gather("progress", { ...args, owner }, { owner });
+      const diff = answers.find(({ result }) => result.diff !== undefined)?.result.diff;
+      if (args.diffOf !== undefined && diff === undefined)
+        throw relevant(failures)[0]?.error ?? noWorktreeError({ worktree: args.diffOf, run: args.run });
+      return { tests: answers.flatMap(({ result }) => result.tests), ...(diff && { diff }) };
+    },
     worktrees: async (_args, { caller: { principal } }) => {
       const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner }, principal);
       const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);

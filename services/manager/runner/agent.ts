@@ -71,6 +71,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   publishPresence(context, scheduler);
   return {
     ...turnControls(context, scheduler),
+    activity: () => driver.recentWork?.() ?? { calls: [], text: "" },
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };
 }
@@ -147,6 +148,10 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     },
     turn,
     turnWithFiles: turn,
+    steer: async (message) => {
+      assertAccepted(context, message.from);
+      return { isQueued: (await scheduler.turn?.addMessage(message)) === true };
+    },
     cancelTurn: ({ id }) => {
       if (scheduler.turn?.key === workflowKey(id)) scheduler.interrupt();
       workflows.settle(workflowKey(id), { status: "cancelled", note: "the turn was cancelled" });

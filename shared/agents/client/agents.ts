@@ -3,6 +3,7 @@ import type { z } from "zod";
 import { pollInterval } from "../../core/async/timings.ts";
 import { pause } from "../../core/async/wait.ts";
 import { isCode } from "../../core/broker/errors.ts";
+import { AgentActivity, SteerAnswer, SteerArgs } from "../contract/activity.ts";
 import * as shape from "../contract/manager-shapes.ts";
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
 import * as forge from "../../changes/contract/forge.ts";
@@ -58,6 +59,10 @@ export type Agents = {
   readonly waitUntilDown: (agent: AgentAddress, signal?: AbortSignal) => Promise<shape.AgentEnd | undefined>;
   /** Iterates over the entries of an agent's log. Requires the capability `approve`. */
   readonly logs: (agent: AgentAddress, options?: LogOptions) => AsyncIterable<shape.LogEntry>;
+  /** Says what an agent is doing in its running turn. Requires the capability `approve`. */
+  readonly activity: (agent: AgentAddress) => Promise<AgentActivity>;
+  /** Adds a person's message to a running `turn`, if the agent program supports that. It never starts a turn. */
+  readonly steer: (args: SteerArgs) => Promise<SteerAnswer>;
   /** Prompts an agent and waits for its turn to end. The turn survives a restart of the agent or its manager. */
   readonly turn: (args: shape.TurnArgs, options?: AgentGoalOptions) => Promise<shape.TurnResult>;
   /** Like `turn`, but the agent must answer with the fields in `schema`. */
@@ -73,6 +78,8 @@ export type Agents = {
    * else's run, pass its `owner` token. That needs the capability `review`.
    */
   readonly patch: (change: workspace.ChangeRef, owner?: string) => AsyncIterable<string>;
+  /** Reads the output of the tests that are running in a run's worktrees, and the work so far. It changes nothing. */
+  readonly progress: (args: workspace.ProgressArgs) => Promise<workspace.WorktreeProgress>;
   /** Lands a result of `diff`, once, on the branch that its worktree started from. */
   readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
   /** Says where the manager would push a change. Throws if it could not push it, or open or follow its pull request. */
@@ -170,6 +177,7 @@ export function agentsOf(session: Transport): Agents {
         offset = next;
       }
     },
+    progress: async (args) => request("progress", checked(workspace.ProgressArgs, args), workspace.WorktreeProgress),
     worktrees: () => request("worktrees", {}, workspace.WorktreesAnswer),
     removeWorktree: async ({ worktree, run }) =>
       request("worktree-remove", checked(workspace.WorktreeRef, { worktree, run }), workspace.RemovedWorktree),
@@ -189,6 +197,8 @@ export function agentsOf(session: Transport): Agents {
     despawn: async (agent, options) => waitWhile("stopping", await callOnAgent("despawn", agent, options), get),
     waitUntilDown: (agent, signal = NEVER) => waitUntilDown(get, agent, signal),
     logs: (agent, options = {}) => readLog(request, () => get(agent), options),
+    activity: async (agent) => request("activity", { agent: refOf(agent) }, AgentActivity),
+    steer: async (args) => request("steer", checked(SteerArgs, withRef(args)), SteerAnswer),
     personas: async (name) => request("personas", checked(shape.PersonasArgs, { name }), shape.PersonasAnswer),
     definePersona: (name, text) => setPersona(request, name, text),
     removePersona: (name) => setPersona(request, name, null),

@@ -36,8 +36,10 @@ export type {
   FeedbackArgs,
   LandArgs,
   LandResult,
+  ProgressArgs,
   RemovedWorktree,
   WorktreeInfo,
+  WorktreeProgress,
   WorktreeRef,
   WorktreesAnswer,
 } from "../../changes/contract/workspace.ts";
@@ -60,6 +62,7 @@ export type {
   RepositoryArgs,
   RepositoryInfo,
 } from "../../changes/contract/forge.ts";
+export type { AgentActivity, SteerAnswer, SteerArgs, ToolActivity } from "../contract/activity.ts";
 export type { UploadedFile } from "../contract/uploads.ts";
 export type { Usage } from "../contract/usage.ts";
 export { attach } from "./attach.ts";

@@ -197,6 +197,8 @@ export const TurnResult = z.object({
   note: z.string().optional(),
   /** What the turn used, including any retries. */
   usage: unlisted(Usage),
+  /** The ids of the messages from `Agents.steer` that the agent read. Absent if there are none. */
+  steered: unlisted(z.array(z.string())),
 });
 export type TurnResult = z.infer<typeof TurnResult>;
 

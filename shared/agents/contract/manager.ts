@@ -6,6 +6,7 @@ import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { AgentActivity, SteerAnswer, SteerArgs } from "./activity.ts";
 import * as shape from "./manager-shapes.ts";
 import { UploadAnswer, UploadArgs } from "./uploads.ts";
 
@@ -33,7 +34,7 @@ export function refusePersonaPath(args: unknown): void {
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
-  revision: 3,
+  revision: 4,
   commands: [
     {
       name: "spawn",
@@ -52,6 +53,8 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     read("ps", shape.PsArgs, shape.PsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
     read("inspect", shape.InspectArgs, shape.AgentInfo, { callers: ["cap:spawn", "cap:approve"] }),
     read("logs", shape.LogsArgs, shape.LogsAnswer, { callers: ["cap:approve"], onAgent }),
+    read("activity", shape.InspectArgs, AgentActivity, { callers: ["cap:approve"], onAgent }),
+    write("steer", SteerArgs, SteerAnswer, { callers: ["cap:spawn"] }),
     write("control", shape.ControlArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
     write("membership", shape.MembershipArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
     write("suspend", shape.SuspendArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),

@@ -2,6 +2,9 @@
 import { isObject } from "../../core/contract/json.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
 
+/** The name of the runs that `cotal do` starts. */
+export const TASK_WORKFLOW = "do.js";
+
 const MAX_TASK_LENGTH = 200;
 
 /** Returns the first line of the `task` in a run's input, or the title of the task's `issue`. */

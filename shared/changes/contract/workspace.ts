@@ -123,6 +123,19 @@ export type PatchArgs = z.infer<typeof PatchArgs>;
 export const PatchPart = z.object({ text: z.string(), next: count.optional() });
 export type PatchPart = z.infer<typeof PatchPart>;
 
+/** The argument of `Agents.progress`. With `diffOf`, it also reads the work so far in that worktree of the run. */
+export const ProgressArgs = z.strictObject({ run: id, diffOf: id.optional() });
+export type ProgressArgs = z.infer<typeof ProgressArgs>;
+
+/** What is happening in the worktrees of a run. */
+export const WorktreeProgress = z.object({
+  /** The tests that are running, with the end of their output. */
+  tests: z.array(z.object({ worktree: id, output: z.string() })),
+  /** A unified diff, which includes uncommitted work. It `isCut` after 40,000 characters or 100 new files. */
+  diff: z.object({ text: z.string(), isCut: z.boolean() }).optional(),
+});
+export type WorktreeProgress = z.infer<typeof WorktreeProgress>;
+
 /** The argument of `Agents.land`. */
 export const LandArgs = z.strictObject({
   change: ChangeRef,
@@ -219,7 +232,7 @@ const action = {
 export const WORKSPACE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.workspace.v1",
-  revision: 3,
+  revision: 4,
   commands: [
     { name: "exec", ...action, input: ExecArgs, output: ExecResult, callers: ["cap:spawn"] },
     { name: "diff", ...action, input: DiffArgs, output: Change, callers: ["cap:spawn"] },
@@ -235,6 +248,7 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "issues", ...action, input: forge.IssuesArgs, output: forge.IssuesAnswer, callers: ["cap:spawn"] },
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
     read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn", "cap:review"] }),
+    read("progress", ProgressArgs, WorktreeProgress, { callers: ["cap:spawn"] }),
     read("worktrees", z.strictObject({}), WorktreesAnswer, { callers: ["cap:spawn"] }),
     write("worktree-remove", WorktreeRef, RemovedWorktree, { callers: ["cap:spawn"] }),
     write("worktree-adopt", AdoptArgs, z.strictObject({}), { callers: ["cap:spawn"] }),

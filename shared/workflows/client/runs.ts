@@ -140,7 +140,11 @@ async function* follow(runs: Runs, runId: string, options: FollowOptions): Async
   }
 }
 
-function* budgetEvents(before: shape.Run["budget"], now: shape.Run["budget"]): Generator<RunEvent> {
+/** Yields the warnings and the question that a budget has gained. */
+export function* budgetEvents(
+  before: shape.Run["budget"],
+  now: shape.Run["budget"],
+): Generator<Extract<RunEvent, { kind: "log" }>> {
   if (now === undefined) return;
   const { id, prompt = "" } = now.question ?? {};
   const known = before === undefined ? [] : budgetWarnings(before);

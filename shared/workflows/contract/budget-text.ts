@@ -22,6 +22,9 @@ const PROGRAM_NAMES: Readonly<Record<string, string>> = {
   qwen: "Qwen Code",
 };
 
+/** Returns undefined for a preset that is no vendor's program, such as `scripted`. */
+export const programName = (preset: string): string | undefined => PROGRAM_NAMES[preset];
+
 export function describeUncounted({ persona, agent = "", measure }: Uncounted, unit = ""): string {
   const [program, label] = [PROGRAM_NAMES[agent], personaLabel(persona)];
   const who = program === undefined ? `The persona ${label}` : label === agent ? program : `${program} (${label})`;

@@ -7,7 +7,7 @@ import { git } from "../../support/changes/repository.ts";
 import { click, expectText } from "../browser.ts";
 import { MARKUP, expectAccessible, space } from "./shared.ts";
 
-async function photograph(page: Page, name: string): Promise<void> {
+export async function photograph(page: Page, name: string): Promise<void> {
   const directory = process.env["COTAL_TEST_SCREENSHOTS"];
   if (directory === undefined) return;
   for (const [colorScheme, width] of [

@@ -12,6 +12,7 @@ import { click, expectText } from "../browser.ts";
 import { numbered } from "../sizes.ts";
 import { linkOf } from "../space.ts";
 import { expectFinishedPlan } from "./plan.ts";
+import { expectWatchedTask } from "./progress.ts";
 import { MARKUP, alice, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
 
 const PATIENT = { timeout: 80_000, interval: 200 };
@@ -59,7 +60,7 @@ async function post(from: number, to: number): Promise<void> {
 export function reviewCases(): void {
   beforeAll(() => {
     // The tests wait while the file `hold` exists.
-    const script = `touch ${inRoot("testing")}; while [ -e ${inRoot("hold")} ]; do sleep 0.1; done; echo all good`;
+    const script = `echo testing; touch ${inRoot("testing")}; while [ -e ${inRoot("hold")} ]; do sleep 0.1; done; echo all good`;
     const commands = { test: { command: ["sh", "-c", script], repeatable: true }, write: ["cp", "-R"] };
     createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
   });
@@ -139,12 +140,12 @@ export function reviewCases(): void {
     await click(own, "Approve");
     await expectText(own, ".header .badge", "completed");
     await expectText(own, ".notice.good", `Landed ${git(space.workspace, "rev-parse", "main").slice(0, 12)}`);
-    await expectText(own, "h2", `Greet ${MARKUP}`);
+    await expectText(own, "h1", `Greet ${MARKUP}`);
 
     expect((await space.runs.get(runId)).output).toMatchObject({ landed: true, rounds: 2 });
     const round = ["code", "message", "change", "test", "review", "restore", "accept"];
     const { steps } = await space.runs.steps(runId);
-    expect(steps.map(({ name }) => name)).toEqual([
+    expect(steps.map(({ name }) => name).filter((name) => name !== "check-messages")).toEqual([
       "base",
       "try-to-start",
       "coder",
@@ -161,6 +162,10 @@ export function reviewCases(): void {
     expect(await waitingOf(runId)).toEqual([]);
     await expectText(page, ".message", "message 5");
     expect(await page.locator(".markdown").allTextContents()).toEqual(numbered(0, 6));
+  });
+
+  test("shows a task's stages, takes a message and an interruption, and does not call a declined change a failure", async () => {
+    await expectWatchedTask(await openWithoutAgents());
   });
 
   test("offers a question's choices under their own names", async () => {

@@ -88,6 +88,73 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
   expect((await cotal("run", "diff", runId)).out.trimEnd()).toBe(git(cwd, "diff", before, "HEAD"));
 });
 
+test("a plain task prints at most ten rows before its diff, and one line for each stage without a terminal", async () => {
+  const command = [process.execPath, programFile("cli/main"), "do", "Add a title", "--check", "grep -q . SCRIPTED.md"];
+  const terminal = startTerminal(command, { cwd, env, cols: 80 });
+  onTestFinished(terminal.kill);
+  await terminal.next("[l] later: ");
+  const rows = await terminal.rows();
+  const beforeDiff = rows.slice(0, rows.indexOf("diff --git a/SCRIPTED.md b/SCRIPTED.md"));
+  expect(beforeDiff.join("\n")).toMatch(
+    /\n✓ Prepared.* passed .*\n✓ The coder finished.*\n✓ Tests: passed .*\n✓ The reviewer approved.*\n$/,
+  );
+  expect(beforeDiff.length).toBeLessThanOrEqual(10);
+  terminal.type("y");
+  expect(await terminal.exitCode()).toBe(0);
+
+  const follow = async (...flags: string[]) => (await cotal("run", "show", runIdOf(terminal), "-f", ...flags)).out;
+  expect((await follow()).split("\n").map((line) => line.replace(/(:| \().*/, ""))).toEqual([
+    "Prepared the worktree. Tests before the change",
+    "The coder finished",
+    "Tests",
+    "The reviewer approved",
+    "Approved",
+    "The change landed",
+    expect.stringContaining("completed"),
+    "Output",
+    "",
+  ]);
+  expect(await follow("--verbose")).toMatch(/^ok +diff restore/m);
+});
+
+test("the keys show the work so far, send a message and interrupt, and running tests show their output", async () => {
+  const go = join(home, "go");
+  const waits = `echo suite-$((1 + 1)); until test -f ${go}; do /bin/sleep 0.1; done`;
+  const terminal = inTerminal("do", "work 3600", "--check", `if grep -q 'work 3600' SCRIPTED.md; then ${waits}; fi`);
+  await terminal.next("[i] interrupt");
+  const showsWork = async (): Promise<string> => {
+    terminal.type("d");
+    await terminal.next("The work so far");
+    return terminal.next("leave it running");
+  };
+  await expect
+    .poll(showsWork, { timeout: 60_000 })
+    .toContain("+The scripted agent noted this, but did not do it: work");
+
+  // The scripted agent takes no messages during a turn.
+  terminal.type("m");
+  await terminal.next("Message for the coder");
+  terminal.type("Use tabs\r");
+  await terminal.next('Your message is waiting for the coder: "Use tabs"');
+  terminal.type("i");
+  await terminal.next("[n] no: ");
+  terminal.type("y");
+  expect(await terminal.answer("n")).toContain("the coder's work was interrupted");
+  expect(terminal.screen()).not.toContain("has read your message");
+  await terminal.next("Enter to go back");
+  terminal.type("Be quick\r");
+  expect(await terminal.next("    suite-2")).toContain('The coder has read your message: "Use tabs"');
+  writeFileSync(go, "");
+  await terminal.answer("y");
+  expect(await terminal.exitCode()).toBe(0);
+  expect((await terminal.rows()).join("\n")).not.toMatch(/suite-2|leave it running/);
+
+  const steps = (await cotal("run", "show", runIdOf(terminal), "--json")).items();
+  const promptOf = (wanted: string): string => JSON.stringify(steps.findLast(({ name }) => name === wanted)?.["input"]);
+  expect(promptOf("code")).toMatch(/Be quick.*work 3600.*Use tabs/);
+  expect(promptOf("review")).toContain("Use tabs");
+});
+
 test("do asks on the terminal each time that its budget is used up, and a no cancels the run", async () => {
   const before = head();
   const terminal = inTerminal("do", "Add a farewell", "--budget", "0.1s");
@@ -198,9 +265,10 @@ async function paidSteps(runId: string): Promise<unknown[]> {
 test("tests that cannot run stop the task before any agent starts", async () => {
   const { code, out } = await cotal("do", "Anything", "--check", "nosuchrunner test");
   expect([code, out]).toEqual([1, expect.stringMatching(/nosuchrunner was not found.*install it/)]);
-  expect(out).not.toContain("spawn");
+  expect(out).toContain("Tests before the change: COULD NOT RUN");
   const [latest] = (await cotal("run", "list", "--search", "anything", "--json")).items();
   const shown = (await cotal("run", "show", String(latest?.["runId"]))).out;
+  expect(shown).not.toContain("spawn");
   expect(shown).toContain("\n  the tests cannot run");
   expect(shown).not.toMatch(/\\n|assert\(|the condition/);
 });
@@ -334,7 +402,7 @@ test("do refuses a pull request without a remote, warns of a missing identity, a
   };
   const keys = { OPENAI_API_KEY: "unused", GEMINI_API_KEY: "", GOOGLE_API_KEY: "" };
   const { out, err } = await cli(["do", "Anything"], { cwd, env: { ...env, ...noIdentity, ...keys } });
-  expect(out).toMatch(/coder +codex\n +reviewer +codex/);
+  expect(out).toMatch(/coder: codex +reviewer: codex/);
   expect(err).toMatch(/Git has no identity/);
   const refused = await cotal("do", "Anything", "--pr");
   expect(refused).toMatchObject({ code: 1, out: "", err: expect.stringContaining("has no remote origin") });

@@ -1,6 +1,7 @@
 /** Runs a program in a real pseudo-terminal. */
 import { stripVTControlCharacters } from "node:util";
 import { type IPtyForkOptions, spawn } from "@lydell/node-pty";
+import xterm from "@xterm/headless";
 import { printed } from "../harness/printed.ts";
 import { until } from "../until.ts";
 
@@ -28,6 +29,8 @@ export function startTerminal([file = "", ...args]: readonly string[], options: 
     screen,
     /** The output with its colour codes. */
     raw: () => raw,
+    /** The rows that a person sees, including those that have scrolled away. Unlike `screen`, it lacks erased text. */
+    rows: () => render(raw, pty.cols, pty.rows),
     next,
     type: (keys: string) => pty.write(keys),
     /** Waits for the next question of a run, presses the key, and returns what was shown. */
@@ -43,6 +46,15 @@ export function startTerminal([file = "", ...args]: readonly string[], options: 
     },
     kill: () => void (exit ?? pty.kill("SIGKILL")),
   };
+}
+
+async function render(output: string, cols: number, rows: number): Promise<string[]> {
+  const emulator = new xterm.Terminal({ cols, rows, scrollback: 10_000, allowProposedApi: true });
+  await new Promise<void>((resolve) => emulator.write(output, resolve));
+  const { active } = emulator.buffer;
+  const lines = Array.from({ length: active.length }, (_, row) => active.getLine(row).translateToString(true));
+  emulator.dispose();
+  return lines.join("\n").trimEnd().split("\n");
 }
 
 /** Answers the question that a project's first task asks if its tests fail: keep their command, and write no file. */

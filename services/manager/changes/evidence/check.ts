@@ -14,6 +14,7 @@ import type { TeamCommand } from "../../../../shared/agents/files/team-commands.
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { type Report, missingProgram, ranNoTests, readReport, readResults } from "./check-output.ts";
 import { excerptOfFailure, excerptOfSuccess } from "./excerpt.ts";
+import { showingOutput } from "./live-output.ts";
 import { type Reads, type Watch, recordReads } from "./observe/access-times.ts";
 import { createCheckQueue } from "../worktrees/check-queue.ts";
 import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
@@ -70,11 +71,14 @@ function runTests(
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
     if (failedBuild !== undefined) return { result: failedBuild };
     return recordReads(tools.git, checkout.path, watch, (variables) =>
-      tools.commands.run(command, commandDirectory(tools, checkout), {
-        signal,
-        variables: { ...singleRun, ...variables },
-        keepBytes: SEARCHED_BYTES,
-      }),
+      showingOutput(checkout.path, (onOutput) =>
+        tools.commands.run(command, commandDirectory(tools, checkout), {
+          signal,
+          variables: { ...singleRun, ...variables },
+          keepBytes: SEARCHED_BYTES,
+          onOutput,
+        }),
+      ),
     );
   });
 }

@@ -22,7 +22,10 @@ const KEPT_BYTES = 64 * 1024;
 /** Both streams must fit in the result of a goal. */
 const KEPT_JSON_BYTES = 100 * 1024;
 
-export type CommandOptions = Pick<ProcessRequest, "input" | "variables" | "sandbox" | "signal" | "beforeStart"> & {
+export type CommandOptions = Pick<
+  ProcessRequest,
+  "input" | "variables" | "sandbox" | "signal" | "beforeStart" | "onOutput"
+> & {
   readonly args?: readonly string[] | undefined;
   readonly timeoutMs?: number | undefined;
   /** How much of each output stream to return. The default fits in the result of a goal. */

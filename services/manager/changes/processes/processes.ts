@@ -72,6 +72,8 @@ export type ProcessRequest = CommandLine & {
   readonly signal?: AbortSignal | undefined;
   /** Called just before the process starts. */
   readonly beforeStart?: (() => void) | undefined;
+  /** Receives both output streams while the process runs. */
+  readonly onOutput?: ((chunk: Buffer) => void) | undefined;
 };
 
 export type ProcessResult = {
@@ -174,6 +176,7 @@ async function run(
   };
   const collect = (tail: OutputTail) => (chunk: Buffer) => {
     tail.add(chunk);
+    request.onOutput?.(chunk);
     if (stdout.total + stderr.total > MAX_OUTPUT_BYTES) stop("output-limit");
   };
   child.stdout?.on("data", collect(stdout));

@@ -35,7 +35,7 @@ const MAX_FINDING_BYTES = 10_000;
 const MAX_MESSAGE_CHARACTERS = 16_384;
 
 /** As JSON, a character takes up to six bytes of a reply. */
-const PATCH_CHARACTERS = 40_000;
+export const PATCH_CHARACTERS = 40_000;
 
 export async function readPatch(git: Git, repository: string, { change, offset = 0 }: PatchArgs): Promise<PatchPart> {
   const all = await git.run(repository, [...GIT_DIFF, change.base, change.commit, "--"]);
@@ -183,7 +183,7 @@ function recordEvidence(
 }
 
 /** Returns the commit at which the unlanded work begins. `heads` are the parents of the next commit. */
-async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]): Promise<string> {
+export async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]): Promise<string> {
   const { repository, branch, target, start, landed } = record;
   const [newest, first] = await Promise.all([git.tipOf(repository, target), git.commitOf(repository, start)]);
   // With several commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.

@@ -3,6 +3,7 @@
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
+import type { AgentActivity, SteerAnswer } from "../../../../shared/agents/contract/activity.ts";
 import type { WorktreeSettings } from "../../changes/worktrees/environment.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
@@ -171,7 +172,7 @@ export type TurnOutcome =
   | { readonly status: "done" | "blocked" | "handoff"; readonly to?: string; readonly note?: string }
   | { readonly status: "answered"; readonly value: { readonly [field: string]: Json } }
   | { readonly status: "unanswered" | "failed" | "cancelled"; readonly note: string };
-export type TurnResult = TurnOutcome & { readonly at: number; readonly usage?: Usage };
+export type TurnResult = TurnOutcome & { readonly at: number; readonly usage?: Usage; readonly steered?: string[] };
 
 export type TranscriptEntry = {
   /** Increases by one per entry, across restarts. */
@@ -204,6 +205,9 @@ export type Commands = {
   turn(args: WorkflowTurn): Promise<TurnResult>;
   /** Has its own name because an older runner would ignore the `files` of `turn`. */
   turnWithFiles(args: WorkflowTurn): Promise<TurnResult>;
+  activity(args: object): AgentActivity;
+  /** Adds a person's message to the running workflow turn, if there is one. */
+  steer(args: { readonly id: string; readonly from: string; readonly text: string }): Promise<SteerAnswer>;
   cancelTurn(args: { readonly id: string }): void;
   /** Only for an SDK program. */
   "turn-yield"(args: TurnYieldArgs): Promise<TurnYieldAnswer>;

@@ -16,7 +16,7 @@ const MAX_DIFFS = 20;
 export type TextRecorder = { readonly add: (chunk: string) => void; readonly end: () => void };
 
 /** Records text in whole lines while it is produced, so that no part of a secret is written before it is recognised. */
-export function textRecorder(transcript: Transcript): TextRecorder {
+export function textRecorder(transcript: Transcript, onText?: (text: string) => void): TextRecorder {
   let recorded = "";
   let pending = "";
   let timer: NodeJS.Timeout | undefined;
@@ -25,7 +25,9 @@ export function textRecorder(transcript: Transcript): TextRecorder {
     const [before, after] = [transcript.clean(recorded, Infinity), transcript.clean(all, Infinity)];
     let same = 0;
     while (same < before.length && before[same] === after[same]) same += 1;
-    transcript.add("text", after.slice(same).replace(/^\n+/, ""));
+    const text = after.slice(same).replace(/^\n+/, "");
+    transcript.add("text", text);
+    onText?.(text);
     [recorded, pending] = [all.slice(-CONTEXT_LENGTH), pending.slice(length)];
   };
   const recordLines = (): void => {

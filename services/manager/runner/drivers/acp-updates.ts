@@ -1,12 +1,14 @@
 /** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { collectText } from "../long-text.ts";
 import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
 import { CHANGES_FILES } from "../turns/rules.ts";
 import { diffsOf } from "../turns/tool-call.ts";
+import { trackRecentWork } from "./acp-recent-work.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
 import type { Activity } from "./driver.ts";
 import { isWork, tokensOf } from "./vendors.ts";
@@ -30,13 +32,14 @@ export type TurnUpdates = {
   /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
   readonly asked: (toolCall: ToolCallUpdate) => Promise<ToolCallUpdate>;
   readonly activity: () => Activity;
+  readonly recentWork: () => AgentActivity;
   /** Returns what has been collected since the last call. */
   readonly finish: () => Collected;
 };
 
 /** `onWork` is called when a tool call ends that was for more than messages. */
 export function collectUpdates(
-  { transcript, status, command, launch: { persona } }: RunnerContext,
+  { transcript, status, command, launch: { persona, cwd } }: RunnerContext,
   onWork: () => void,
 ): TurnUpdates {
   const counts = { updates: 0, outputs: 0 };
@@ -46,7 +49,8 @@ export function collectUpdates(
   const requested = new Map<string, ToolCallUpdate["content"]>();
   const outputs = new Map<string, ReturnType<typeof collectText>>();
   const passage = collectText();
-  const recorder = textRecorder(transcript);
+  const recent = trackRecentWork(transcript, cwd);
+  const recorder = textRecorder(transcript, recent.setText);
   const nothing: Collected = { text: "", writtenAt: 0, tokens: undefined, usedTools: false, endedSilently: true };
   let collected = nothing;
   let chunkAt = 0;
@@ -70,6 +74,7 @@ export function collectUpdates(
     }
     collected = { ...collected, usedTools: true };
     running.set(call.toolCallId, call);
+    recent.setCall(call);
     const output = outputs.get(call.toolCallId) ?? collectText();
     outputs.set(call.toolCallId, output);
     output.add(streamedOutputOf(update));
@@ -92,6 +97,7 @@ export function collectUpdates(
   return {
     // Some programs send a further update for a call that has ended.
     activity: () => ({ ...counts, isInTool: [...running.keys()].some((id) => !ended.has(id)) }),
+    recentWork: recent.read,
     add: (update) => {
       counts.updates += 1;
       if (update.sessionUpdate === "tool_call") ended.delete(update.toolCallId);

@@ -214,6 +214,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   };
   return {
     activity: () => (current?.isPrompted === true ? current.updates.activity() : NO_ACTIVITY),
+    recentWork: () => (current?.isPrompted === true ? current.updates.recentWork() : undefined),
     hasWorked: () => hasWorked,
     steer: canSteer ? steer : undefined,
     prompt: (text, files = []) => {

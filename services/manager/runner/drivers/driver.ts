@@ -1,4 +1,5 @@
 /** What the turn scheduler needs from an ACP or terminal agent. */
+import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 
@@ -55,6 +56,8 @@ export type Driver = {
   readonly cancel: () => void;
   /** Absent if the program's silence ends its turn. */
   readonly activity?: () => Activity;
+  /** What the agent has done lately in its running turn, for people. */
+  readonly recentWork?: () => AgentActivity | undefined;
   /** Whether the agent has used a tool for more than messages since the turn started. */
   readonly hasWorked?: () => boolean;
   /** Adds text to the running turn. Absent if the program does not support that. Never rejects. */

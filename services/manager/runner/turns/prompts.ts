@@ -24,6 +24,7 @@ export const Heading = {
   Retry: "An earlier attempt at this was cut short. Check what is already done before you repeat it.",
   Steering:
     "A person sent this while you work. Take it into account and finish your work. Your final text answers it too:",
+  Added: "A person sent this while you work. Take it into account, and finish your work:",
   Denied: "A person denied a tool call of yours, and gave a reason. Take it into account, and continue your work:",
 } as const;
 

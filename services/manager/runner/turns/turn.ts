@@ -15,6 +15,7 @@ import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
 import type { SenderFilter } from "../../../../shared/agents/files/accept-from.ts";
+import { type AddedMessage, type AddedMessages, createAddedMessages } from "./added-messages.ts";
 import { type Exchanges, contextIdOf, nextInExchange } from "./exchanges.ts";
 import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
@@ -69,6 +70,7 @@ export class Turn {
   readonly #context: TurnContext;
   readonly #driver: Driver;
   readonly #steering: Steering;
+  readonly #added: AddedMessages;
   /** The input's failure count if this turn is a retry. A retry always starts with a single input. */
   readonly #earlierFailures: number | undefined;
   #phase: "prompting" | Cancellation | "settling" = "settling";
@@ -82,12 +84,13 @@ export class Turn {
     this.#context = context;
     this.#driver = driver;
     this.#earlierFailures = first && context.queue.failures(first);
-    this.#steering = createSteering(
-      context,
-      driver,
-      first,
-      () => this.#phase === "prompting" && this.outcome === undefined && context.store.state.paused === undefined,
-    );
+    this.#steering = createSteering(context, driver, first, () => this.#isOpen());
+    this.#added = createAddedMessages(context, driver);
+  }
+
+  /** Whether a message can still change the turn's result. */
+  #isOpen(): boolean {
+    return this.#phase === "prompting" && this.outcome === undefined && this.#context.store.state.paused === undefined;
   }
 
   /** Returns the error if the inputs are to be tried again. */
@@ -142,6 +145,13 @@ export class Turn {
   /** Call when a message has been queued. */
   steer(): void {
     this.#steering.offer();
+  }
+
+  /** Returns whether the agent program has queued the message. Only a workflow's `turn` takes one, and no `ask`. */
+  async addMessage(message: AddedMessage): Promise<boolean> {
+    const workflowTurn = this.#context.workflows.get(this.key);
+    if (workflowTurn === undefined || workflowTurn.schema !== undefined || !this.#isOpen()) return false;
+    return this.#added.add(message);
   }
 
   /** Returns the exchange of a message that the agent sends now. */
@@ -278,6 +288,9 @@ export class Turn {
       queue.finish([input]);
       status.count("steer");
     }
+    const added = this.#added.handled();
+    added.forEach(() => status.count("steer"));
+    workflows.markSteered(this.key, added);
     const hidden = preset.hidesEarlyStops === true && ending.endedSilently === true ? HIDDEN_STOP : undefined;
     if (this.outcome === undefined) workflows.settleWithText(this.key, ending.text, ending.stoppedEarly ?? hidden);
     else workflows.settle(this.key, this.outcome);

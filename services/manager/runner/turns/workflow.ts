@@ -30,10 +30,12 @@ export type WorkflowTurns = {
   readonly settleWithText: (key: string, text: string, stoppedEarly?: string) => void;
   /** Adds what one prompt has used to the result. This and `settle` do nothing unless `key` names an open turn. */
   readonly count: (key: string, usage: Usage) => void;
+  /** Lists a person's messages in the result, as read by the agent. */
+  readonly markSteered: (key: string, ids: string[]) => void;
   readonly settle: (key: string, outcome: TurnOutcome) => void;
 };
 
-type OpenTurn = { turn: WorkflowTurn; files: AttachedFile[]; attempts: number } & ReturnType<
+type OpenTurn = { turn: WorkflowTurn; files: AttachedFile[]; attempts: number; steered?: string[] } & ReturnType<
   typeof deferred<TurnResult>
 >;
 
@@ -63,7 +65,13 @@ export function createWorkflowTurns(
     const waiting = open.get(key);
     if (waiting === undefined) return;
     const [usage = {}] = takeUsage(key);
-    const result = { ...outcome, at: Date.now(), ...(Object.keys(usage).length > 0 && { usage }) };
+    const { steered } = waiting;
+    const result = {
+      ...outcome,
+      at: Date.now(),
+      ...(steered && { steered }),
+      ...(Object.keys(usage).length > 0 && { usage }),
+    };
     mkdirSync(results, { recursive: true, mode: 0o700 });
     replaceFile(join(results, key), JSON.stringify(result));
     for (const old of pushBounded(store.state.results, key, MAX_STORED_RESULTS))
@@ -97,6 +105,10 @@ export function createWorkflowTurns(
       const total = totalUsage([...takeUsage(key), usage]);
       pushBounded(store.state.used, [key, total], MAX_STORED_RESULTS);
       store.saveSoon();
+    },
+    markSteered: (key, ids) => {
+      const waiting = open.get(key);
+      if (waiting !== undefined && ids.length > 0) waiting.steered = ids;
     },
     settle,
   };

@@ -34,7 +34,8 @@ async function simulate(doJs: string, script = {}, input = {}) {
   const options = { input: { task: "Fix it", ...input }, script: parseScript(script), defaults: true };
   const { result, steps } = await dryRun(compile(source), options);
   const prompts = (name: string) => steps.filter(({ entry }) => entry.name === name).map(({ input }) => input.prompt);
-  return { result, steps, prompts, names: steps.map(({ entry }) => entry.name).join(" ") };
+  const names = steps.map(({ entry }) => entry.name).filter((name) => name !== "check-messages");
+  return { result, steps, prompts, names: names.join(" ") };
 }
 
 test("the built-in workflows compile without a warning", () => {

@@ -1,0 +1,199 @@
+/**
+ * Describes one step of a task or a plan in the user's words.
+ *
+ * A project's `do.js` may be any program, such as an edited copy from an earlier release. So a step's name only chooses
+ * the words, and its result alone decides the state.
+ */
+import { stripVTControlCharacters } from "node:util";
+import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
+import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
+import { type CheckRun, Verdict } from "../../../shared/changes/contract/evidence.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { answerOf } from "../../../shared/workflows/contract/answers.ts";
+import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import { takesAnswer } from "../../../shared/workflows/contract/waiting.ts";
+import type { Stage } from "./stage.ts";
+
+export type StepText = Pick<Stage, "state" | "text" | "quote" | "detail" | "answeredBy">;
+
+/** Steps of these kinds only contain other steps, or pass values between them. */
+const UNSHOWN_KINDS = new Set(["parallel", "race", "fanOut", "once", "defer", "signal", "receive", "child", "despawn"]);
+const MAX_DETAIL_LINES = 10;
+const TEST_STATES = { good: "done", warn: "warning", bad: "failed" } as const;
+
+/** What the task is doing during a step, by `KIND NAME`. */
+const ACTIVITIES: Readonly<Record<string, string>> = {
+  "diff base": "Preparing the worktree",
+  "diff prepare": "Preparing the worktree",
+  "diff change": "Committing the change",
+  "diff test": "Testing the change",
+  "diff result": "Testing the whole plan",
+  "diff quick-check": "Running a quick check",
+  "diff restore": "Restoring the worktree",
+  "diff rebase": "Moving the work onto newer commits",
+  "land land": "Delivering the change",
+  "call repository": "Checking that a pull request can be opened",
+  "call feedback": "Following the pull request",
+  "call end": "Watching the pull request",
+  "call comment": "Writing a comment",
+  "call remove": "Removing a worktree",
+};
+
+/** What an agent is doing during a step, by `KIND NAME`. */
+const AGENT_ACTIVITIES: Readonly<Record<string, string>> = {
+  "turn code": "coding",
+  "ask message": "writing the commit message",
+  "ask review": "reviewing",
+  "ask propose": "planning",
+};
+
+/** Returns undefined for a step that is not worth a line. `program` is the name of its agent's program, if known. */
+export function describeStep(step: RunStep, program?: string): StepText | undefined {
+  if (UNSHOWN_KINDS.has(step.kind)) return undefined;
+  if (step.state === "pending")
+    return takesAnswer(step)
+      ? { state: "waiting", text: "Waiting for an answer" }
+      : { state: "running", text: activityOf(step, program) };
+  if (step.state === "ok") return describeResult(step);
+  const what =
+    step.agent === undefined ? activityOf(step) : `${roleOf(step)}'s ${step.kind === "spawn" ? "start" : "turn"}`;
+  if (step.state !== "cancelled") return { state: "failed", text: `${what} failed`, detail: step.error?.message };
+  // A question or a wait is withdrawn whenever something else ends it first.
+  const wasWork = ["turn", "ask", "diff", "exec", "land"].includes(step.kind);
+  return wasWork ? { state: "info", text: `${what} was cancelled` } : undefined;
+}
+
+/** Such as "The coder". */
+export const roleOf = ({ agent = "agent" }: RunStep): string => `The ${agentLabel(agent)}`;
+
+function activityOf(step: RunStep, program?: string): string {
+  const { kind, name = kind } = step;
+  if (kind === "spawn") return `Starting the ${name}`;
+  if (kind === "turn" || kind === "ask")
+    return `${program ?? roleOf(step)} is ${AGENT_ACTIVITIES[`${kind} ${name}`] ?? `working on ${name}`}`;
+  if (kind === "sleep") return "Waiting";
+  return ACTIVITIES[`${kind} ${name}`] ?? `Running the step ${name}`;
+}
+
+function describeResult(step: RunStep): StepText | undefined {
+  const { kind, name = kind, result } = step;
+  switch (kind) {
+    case "turn":
+      return describeTurn(step);
+    case "ask":
+      return describeAnswer(step);
+    case "checkpoint":
+      return describeDecision(step);
+    case "diff": {
+      const change = Change.safeParse(result).data;
+      return change && describeDiff(name, change);
+    }
+    case "exec": {
+      const exec = ExecResult.safeParse(result).data;
+      return exec && describeCommand(name, exec);
+    }
+    case "land": {
+      const landing = LandResult.safeParse(result).data;
+      return landing && describeLanding(landing);
+    }
+    default:
+      return undefined;
+  }
+}
+
+const textIn = (record: unknown, field: string): string | undefined =>
+  isObject(record) && typeof record[field] === "string" && record[field].trim() !== "" ? record[field] : undefined;
+
+function describeTurn(step: RunStep): StepText {
+  const quote = textIn(step.result, "note");
+  return textIn(step.result, "status") === "done"
+    ? { state: "done", text: `${roleOf(step)} finished`, quote }
+    : { state: "warning", text: `${roleOf(step)} did not finish`, quote };
+}
+
+function describeAnswer(step: RunStep): StepText | undefined {
+  if (step.name === "message") return undefined;
+  const verdict = step.name === "review" ? Verdict.safeParse(step.result).data : undefined;
+  if (verdict === undefined) return { state: "info", text: `${roleOf(step)} answered` };
+  return verdict.approved
+    ? { state: "done", text: `${roleOf(step)} approved`, quote: textIn(verdict, "feedback") }
+    : { state: "warning", text: `${roleOf(step)} asks for changes`, detail: textIn(verdict, "feedback") };
+}
+
+function describeDecision(step: RunStep): StepText {
+  const answer = answerOf(step);
+  if (answer === undefined) return { state: "warning", text: "The question expired" };
+  const note = textIn(step.result, "note");
+  const choice = textIn(isObject(step.result) ? step.result["value"] : undefined, "choice");
+  const texts = { approved: "Approved", answered: "Answered", denied: note === undefined ? "Declined" : "Sent back" };
+  return { state: "info", text: texts[answer.verdict], quote: choice ?? note, answeredBy: answer.by };
+}
+
+function describeDiff(name: string, { evidence, files }: Change): StepText | undefined {
+  const { tests, refusal, conflicts = [], setup = [] } = evidence ?? {};
+  const label = name === "quick-check" ? `Quick check (${tests?.command})` : "Tests";
+  if (name === "base" || name === "prepare") {
+    const prepared = "Prepared the worktree";
+    if (tests === undefined) return { state: "info", text: prepared, detail: setup.join("; ") || undefined };
+    const before = describeTests(`${prepared}. Tests before the change`, tests.before);
+    return { ...before, detail: [setup.join("; "), before.detail].filter(Boolean).join("\n") || undefined };
+  }
+  if (tests?.after !== undefined) return describeTests(label, tests.after);
+  if (tests !== undefined) return describeTests(`${label} before the change`, tests.before);
+  if (name === "rebase") {
+    const moved = "Moved the work onto the newest commit";
+    return conflicts.length === 0
+      ? { state: "info", text: moved }
+      : { state: "warning", text: `${moved}, with conflicts`, detail: lastLines(conflicts.join("\n")) };
+  }
+  if (name !== "change") return undefined;
+  if (refusal !== undefined)
+    return {
+      state: "failed",
+      text: `A Git hook refused the commit's ${refusal.of}`,
+      detail: lastLines(refusal.output),
+    };
+  return files.length === 0 ? { state: "warning", text: "No file was changed" } : undefined;
+}
+
+function describeTests(label: string, run: CheckRun): StepText {
+  const { tone, text } = checkFact(run);
+  const count = run.status === "passed" && (run.counts?.skipped ?? 0) === 0 ? run.counts?.passed : undefined;
+  return {
+    state: TEST_STATES[tone],
+    text: `${label}: ${count ? `${count} passed` : text}`,
+    detail: tone === "bad" ? lastLines(run.output) : undefined,
+  };
+}
+
+/** An exit code of 0 does not show that anything was tested, so it gets no tick. */
+function describeCommand(name: string, { ok, exitCode, stopped, stdout, stderr }: ExecResult): StepText {
+  const text = `The step ${name} ${stopped === undefined ? `exited with ${exitCode}` : `was stopped (${stopped})`}`;
+  return ok ? { state: "info", text } : { state: "failed", text, detail: lastLines(`${stdout}\n${stderr}`) };
+}
+
+function describeLanding({ landed, url, pushed, tests = "passed", detail }: LandResult): StepText {
+  if (!landed && url === undefined && pushed === undefined)
+    return { state: "failed", text: "The change did not land", detail: lastLines(detail ?? "") };
+  const text = landed ? "The change landed" : `The change was pushed${url === undefined ? "" : ` to ${url}`}`;
+  if (tests === "passed") return { state: "done", text };
+  return {
+    state: "warning",
+    text: `${text}. Tests after its rebase: ${checkFact({ status: tests, output: "" }).text}`,
+  };
+}
+
+function lastLines(text: string): string | undefined {
+  const lines = plainLines(text);
+  const omitted = lines.length > MAX_DETAIL_LINES ? [`[${lines.length - MAX_DETAIL_LINES} earlier lines omitted]`] : [];
+  return [...omitted, ...lines.slice(-MAX_DETAIL_LINES)].join("\n") || undefined;
+}
+
+/** Splits a command's output into the lines that are not blank, without colours. */
+export function plainLines(output: string): string[] {
+  return stripVTControlCharacters(output)
+    .split(/[\r\n]+/)
+    .map((line) => line.trimEnd())
+    .filter((line) => line !== "");
+}
