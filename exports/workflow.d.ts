@@ -71,7 +71,14 @@ declare namespace Cotal {
     readonly note?: string;
     /** The ids of the messages that a person added to the turn with the SDK's `steer`, and that the agent read. */
     readonly steered?: readonly string[];
+    /** Present if the agent is `blocked` until a person answers these. Give it the answers in its next turn. */
+    readonly questions?: readonly AgentQuestion[];
     readonly at: number;
+  };
+
+  type AgentQuestion = {
+    readonly text: string;
+    readonly choices: readonly { readonly label: string; readonly description?: string }[];
   };
 
   type Decision<Value> = {
@@ -113,6 +120,8 @@ declare namespace Cotal {
     readonly ignored?: readonly string[];
     /** Present if `cotal.diff` was given an option other than `name` and `message`. */
     readonly evidence?: Evidence;
+    /** Commits with the edits that were discarded from the worktree since the last result with `evidence`. */
+    readonly saved?: readonly string[];
   };
 
   /** "flaky" failed and then passed. "unconfirmed" exited with 0, but ran no tests or may have tested other code. */
@@ -328,8 +337,10 @@ declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean"
     review?: Cotal.Verdict;
     /** Up to five ways to approve, instead of a `schema`. The answer's `value.choice` names one. */
     choices?: readonly string[];
+    /** Lets the terminal open the worktree of `change`. It then answers `{ approved: false, edited: true }`. */
+    editable?: boolean;
   },
-): Promise<Cotal.Decision<Cotal.Answer<S> & { readonly choice?: string }>>;
+): Promise<Cotal.Decision<Cotal.Answer<S> & { readonly choice?: string; readonly edited?: boolean }>>;
 declare function sleep(duration: Cotal.Duration, options?: Partial<Cotal.Named>): Promise<null>;
 /** Waits for an event. Returns null after the timeout. With `since`, a loop gets every post of the run's lifetime. */
 declare function wait<R>(

@@ -9,7 +9,7 @@ import { chooseAmongAttempts } from "./do/attempts.ts";
 import { code, commitAndTest } from "./do/coding.ts";
 import { type Options, readTask } from "./do/input.ts";
 import { reportToIssue } from "./do/issue.ts";
-import type { Delivery, Job, Next, Outcome, RoundStart } from "./do/job.ts";
+import type { Delivery, Job, Next, Outcome, RoundStart, Work } from "./do/job.ts";
 import { askToLand, land } from "./do/landing.ts";
 import { acceptMessages, heedUser } from "./do/messages.ts";
 import { outputForPlan } from "./do/part-of-plan.ts";
@@ -59,7 +59,9 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome | RoundSt
   const afterCoding = await heedUser(job);
   if (afterCoding !== undefined) return afterCoding;
 
-  const tested = start.kind === "review" ? start.tested : await commitAndTest(job, job.work, start.commitMessage);
+  // Once the user has finished the work by hand, it no longer matters how the coder's turn ended.
+  const work: Work = job.hasNewHandEdits ? { ...job.work, status: "done" } : job.work;
+  const tested = start.kind === "review" ? start.tested : await commitAndTest(job, work, start.commitMessage);
   const unchanged = unchangedPullRequest(job, tested);
   if (unchanged !== undefined) return unchanged;
   if (tested.kind === "setback") return tested;

@@ -17,6 +17,8 @@ export type Step =
   | { write: string; text: string }
   | { edit: string; from: string; to: string }
   | { read: string }
+  /** Uses the program's own tool for questions, in Claude Code and Codex. */
+  | { ask: string; choices: string[] }
   | { tool: string; args: object; server?: string }
   /** `fields` are added to the response's `error`. */
   | { status: number; message?: string; code?: string; fields?: object; headers?: Record<string, string> }
@@ -47,6 +49,12 @@ const flatten = (content) =>
 const events = (list, named = false) =>
   list.map((event) => `${named ? `event: ${event.type}\n` : ""}data: ${JSON.stringify(event)}\n\n`).join("");
 
+const questionOf = ({ ask, choices }) => ({
+  question: ask,
+  header: "Question",
+  options: choices.map((label) => ({ label, description: "A choice" })),
+});
+
 /** The tools that Gemini CLI, Qwen Code, OpenCode and Claude Code offer differ only in their names. */
 function namedCall(step, tools) {
   const pick = (pattern, args) => {
@@ -60,6 +68,7 @@ function namedCall(step, tools) {
     return pick(/^(bash|run_shell_command)$/i, { command: step.shell, description: "Run it", ...background });
   }
   if ("write" in step) return pick(/^write(_file)?$/i, { ...file(step.write), content: step.text });
+  if ("ask" in step) return pick(/^AskUserQuestion$/, { questions: [{ ...questionOf(step), multiSelect: false }] });
   if ("read" in step) return pick(/^read(_file)?$/i, file(step.read));
   if ("edit" in step) {
     const change = isOpenCode
@@ -82,6 +91,7 @@ function codexCall(step) {
   if ("shell" in step) {
     return call("exec_command", { cmd: step.shell, sandbox_permissions: "require_escalated", justification: "Run it" });
   }
+  if ("ask" in step) return { name: "request_user_input", args: { questions: [{ id: "first", ...questionOf(step) }] } };
   if ("read" in step) return call("exec_command", { cmd: `cat ${step.read}` });
   if ("write" in step) return patch(`*** Add File: ${step.write}\n${marked("+", step.text)}`);
   if ("edit" in step) {
@@ -138,8 +148,12 @@ const APIS = {
     tools: (body) => (body.text?.format?.schema ? [] : ["exec"]),
     call: codexCall,
     reply: ({ say, stop, name, args }, id) => {
+      const call =
+        typeof args === "string"
+          ? { type: "custom_tool_call", input: args }
+          : { type: "function_call", arguments: JSON.stringify(args) };
       const item = name
-        ? { type: "custom_tool_call", id: `fc_${id}`, call_id: `call_${id}`, name, input: args }
+        ? { ...call, id: `fc_${id}`, call_id: `call_${id}`, name }
         : { type: "message", id: `msg_${id}`, role: "assistant", content: [{ type: "output_text", text: say }] };
       const response = { id: `resp_${id}`, usage: { input_tokens: 10, output_tokens: 5, total_tokens: 15 } };
       const reason = { refusal: "content_filter", length: "max_output_tokens" }[stop];

@@ -1,13 +1,15 @@
 /** Gives a task to several coders at once, each in its own worktree, and lets the user pick one result. */
 import { asStepError } from "../lib/errors.ts";
-import { endOf } from "../lib/text.ts";
-import { type Change, removeWorktree } from "../lib/worktrees.ts";
+import { endOf, paragraphs } from "../lib/text.ts";
+import { type Change, isEditedSince, removeWorktree } from "../lib/worktrees.ts";
 import { type Started, coderAt, spawnCoder, spawnReviewer } from "./agents.ts";
 import { commitAndTest, takeTurn } from "./coding.ts";
+import { HAND_EDITS, findHandEdits } from "./hand-edits.ts";
 import { type Task, worktreeOf } from "./input.ts";
 import { type Tested, type Work, type Workplace, newJob, recordWork } from "./job.ts";
+import { offerLastingRule } from "./lasting-rule.ts";
 import { prepareCoder } from "./prepare.ts";
-import { notePrompt, revisionPrompt } from "./prompts.ts";
+import { notePrompt, noteText, revisionPrompt } from "./prompts.ts";
 import { answerOf } from "./questions.ts";
 import { finishTesting, withFullCheck } from "./testing.ts";
 
@@ -17,6 +19,8 @@ type Attempt = {
   /** Null if the coder did not start. */
   readonly coder: Cotal.Agent | null;
   readonly rounds: number;
+  /** As in `Job`. */
+  readonly decisions: readonly string[];
   readonly lastRound: { readonly work: Work; readonly tested: Tested } | null;
   /** The error that ended the attempt. */
   readonly failure: string | null;
@@ -49,8 +53,9 @@ export async function chooseAmongAttempts(task: Task, base: Change, running: Cot
   });
   running.push(...attempts.flatMap(({ coder }) => coder ?? []));
 
-  const { attempt, coder, work, tested } = await pickAttempt(task, base, attempts);
-  for (const other of attempts.filter(({ index }) => index !== attempt.index)) await removeAttempt(task, base, other);
+  const { picked, others } = await pickAttempt(task, base, attempts);
+  const { attempt, coder, work, tested, change } = picked;
+  for (const other of others) await removeAttempt(task, base, other);
   running.splice(0, running.length, coder);
 
   const workplace = workplaceOf(task, base, attempt.index, coder);
@@ -58,7 +63,8 @@ export async function chooseAmongAttempts(task: Task, base: Change, running: Cot
   running.push(reviewer);
   const job = newJob(workplace, reviewer, attempt.rounds);
   recordWork(job, work);
-  return { job, firstRound: { kind: "review", tested } };
+  job.decisions.push(...attempt.decisions);
+  return { job, firstRound: (await findHandEdits(job, change)) ?? { kind: "review", tested } };
 }
 
 function workplaceOf(task: Task, base: Change, index: number, coder: Cotal.Agent): Workplace {
@@ -71,7 +77,7 @@ function failed(attempt: Attempt, error: unknown): Attempt {
 }
 
 async function startAttempt(task: Task, base: Change, index: number): Promise<Attempt> {
-  const attempt: Attempt = { index, coder: null, rounds: 0, lastRound: null, failure: null };
+  const attempt: Attempt = { index, coder: null, rounds: 0, decisions: [], lastRound: null, failure: null };
   const persona = coderAt(task, index).coder;
   try {
     const prompt = await prepareCoder(task, base, index, persona);
@@ -84,15 +90,16 @@ async function startAttempt(task: Task, base: Change, index: number): Promise<At
 
 /** Lets a coder work until its change is ready, needs the user or stops changing, or until it has no rounds left. */
 async function continueAttempt(place: Workplace, start: Attempt, firstPrompt: string): Promise<Attempt> {
+  const decisions = [...start.decisions];
   let attempt = start;
   let prompt = firstPrompt;
   try {
     for (let round = 1; round <= place.task.maxRounds; round += 1) {
-      const work = await takeTurn(place, prompt, attempt.rounds === 0);
+      const work = await takeTurn(place, prompt, attempt.rounds === 0, decisions);
       const tested = await testFully(place, await commitAndTest(place, work));
       const previous = attempt.lastRound?.tested;
       const isStuck = previous !== undefined && tested.change?.evidence.tree === previous.change?.evidence.tree;
-      attempt = { ...attempt, rounds: attempt.rounds + 1, lastRound: { work, tested } };
+      attempt = { ...attempt, rounds: attempt.rounds + 1, decisions: [...decisions], lastRound: { work, tested } };
       if (tested.kind === "ready" || tested.needsUser || isStuck) break;
       prompt = revisionPrompt(place.task, tested.problem, tested.output);
     }
@@ -153,7 +160,11 @@ function describeAttempt(task: Task, attempt: Attempt): string {
 }
 
 /** Shows the attempts, best first, until the user picks one. A note goes to the coder of the one that is shown. */
-async function pickAttempt(task: Task, base: Change, attempts: readonly Attempt[]): Promise<Candidate> {
+async function pickAttempt(
+  task: Task,
+  base: Change,
+  attempts: readonly Attempt[],
+): Promise<{ picked: Candidate; others: Attempt[] }> {
   const ranked = attempts.flatMap((attempt) => candidateOf(attempt) ?? []).toSorted(compareCandidates);
   const unusable = attempts.filter((attempt) => candidateOf(attempt) === undefined);
   const inOrder = [...ranked.map(({ attempt }) => attempt), ...unusable];
@@ -168,10 +179,10 @@ async function pickAttempt(task: Task, base: Change, attempts: readonly Attempt[
       const decision = await checkpoint("pick", question, { change: shown.change, choices });
       const { approved, choice, note } = answerOf(decision);
       if (approved && choice === VIEW_NEXT) continue;
-      if (approved) return shown;
+      if (approved) return { picked: shown, others: attempts.filter((other) => other.index !== index) };
       assert(note !== null, "you picked no attempt");
       const workplace = workplaceOf(task, base, index, shown.coder);
-      const revised = await continueAttempt(workplace, shown.attempt, notePrompt(task, note));
+      const revised = await reviseAttempt(workplace, shown, note);
       if (candidateOf(revised) !== undefined) return pickAttempt(task, base, attempts.with(index, revised));
       // Its earlier commit can still be picked.
       log(`${describeAttempt(task, revised)}\nYour note was not applied, so its earlier change is shown.`);
@@ -180,10 +191,31 @@ async function pickAttempt(task: Task, base: Change, attempts: readonly Attempt[
   }
 }
 
-async function removeAttempt(task: Task, base: Change, { index, coder }: Attempt): Promise<void> {
-  if (coder !== null) await cotal.despawn(coder);
+async function reviseAttempt(place: Workplace, { attempt, change }: Candidate, note: string): Promise<Attempt> {
+  const aboutEdits = (await isEditedSince(change)) ? HAND_EDITS : "";
+  const aboutRule = await offerLastingRule(place, note);
+  const decisions = [...attempt.decisions, paragraphs(noteText(note), aboutEdits, aboutRule)];
+  return continueAttempt(
+    place,
+    { ...attempt, decisions },
+    paragraphs(notePrompt(place.task, note), aboutEdits, aboutRule),
+  );
+}
+
+/** An attempt stays if its worktree has anything that the user was not shown, because the user may have written it. */
+async function removeAttempt(task: Task, base: Change, { index, coder, lastRound }: Attempt): Promise<void> {
+  const worktree = worktreeOf(task, index);
+  if (coder !== null) {
+    // This comes first, because the end of its coder may remove the directory, which would have to be prepared again.
+    const isEdited = await isEditedSince({ worktree, commit: (lastRound?.tested.change ?? base).commit });
+    await cotal.despawn(coder);
+    if (isEdited) {
+      log(`Attempt ${index + 1} is kept, because it has edits that were not shown. See cotal run worktree list.`);
+      return;
+    }
+  }
   try {
-    await removeWorktree(worktreeOf(task, index), base.run);
+    await removeWorktree(worktree, base.run);
   } catch (error) {
     log(`Attempt ${index + 1} was not removed: ${asStepError(error).message}`);
   }

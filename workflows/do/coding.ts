@@ -1,6 +1,9 @@
 /** The stage "code": the coder's turn, and the commit of its work through the repository's hooks. */
 import { asStepError } from "../lib/errors.ts";
+import { paragraphs } from "../lib/text.ts";
 import { type Change, commitAsOne } from "../lib/worktrees.ts";
+import { answerQuestions } from "./coder-questions.ts";
+import { HAND_EDITS } from "./hand-edits.ts";
 import {
   type Job,
   type Setback,
@@ -26,13 +29,16 @@ const ENDS_WITH_TRAILERS = /\n\n(?:[\w-]+: .+\n?)+$/;
 export async function code(job: Job, prompt: string): Promise<void> {
   job.rounds += 1;
   job.roundsLeft -= 1;
-  const work = await turnWithMessages(job, prompt, (whole) => takeTurn(job, whole, job.rounds === 1));
+  const request = job.hasNewHandEdits ? paragraphs(prompt, HAND_EDITS) : prompt;
+  const work = await turnWithMessages(job, request, (whole) => takeTurn(job, whole, job.rounds === 1, job.decisions));
   recordWork(job, work);
 }
 
-export function takeTurn({ task, coder }: Workplace, prompt: string, isFirst: boolean): Promise<Work> {
+/** Adds the user's answers to the coder's questions to `decisions`. */
+export async function takeTurn(place: Workplace, prompt: string, isFirst: boolean, decisions: string[]): Promise<Work> {
+  const { task, coder } = place;
   const files = isFirst && task.attachedFiles.length > 0 ? task.attachedFiles : undefined;
-  return turn(coder, { name: "code", prompt, files });
+  return answerQuestions(place, await turn(coder, { name: "code", prompt, files }), decisions);
 }
 
 /** Commits and tests the work of a turn. Without `commitMessage`, the coder writes one. */

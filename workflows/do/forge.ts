@@ -43,7 +43,10 @@ async function awaitEnd(change: Change): Promise<Feedback> {
 }
 
 /** Asks a question. If the job's pull request ends first, withdraws it and throws `PullRequestEnded`. */
-export async function withdrawIfEnded<T>({ pullRequest }: Job, question: () => Promise<T>): Promise<T> {
+export async function withdrawIfEnded<T>(
+  { pullRequest }: Pick<Job, "pullRequest">,
+  question: () => Promise<T>,
+): Promise<T> {
   if (pullRequest === null) return question();
   const { change } = pullRequest.pushed;
   const first = await race({ you: () => question(), forge: () => awaitEnd(change) }, { name: "question" });

@@ -42,6 +42,10 @@ export type Job = Workplace & {
   work: Work;
   /** The summaries of all its turns, because a later turn usually describes only its correction. */
   summary: string;
+  /** What the user has decided since the task began, such as the answers to the coder's questions. For the reviewer. */
+  readonly decisions: string[];
+  /** Whether the user has edited the change since the coder's last turn. */
+  hasNewHandEdits: boolean;
   /** How many turns the coder has had, and how many more it gets before the user is asked. */
   rounds: number;
   roundsLeft: number;
@@ -78,7 +82,8 @@ export type Result = Omit<Cotal.LandResult, "tests"> & {
 /** A change that has landed or been pushed. */
 export type Delivery = { readonly kind: "delivered"; readonly result: Result; readonly change: Change };
 
-export type Outcome = Delivery | Setback;
+/** A round ends with the start of another if the user has edited its change. */
+export type Outcome = Delivery | Setback | RoundStart;
 
 /** The stage at which a round begins. A retry tests the same work again, and a picked attempt is already tested. */
 export type RoundStart =
@@ -106,6 +111,8 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
     inbox: { nextIndex: 1, texts: [], unread: [], steered: [], isInterrupted: false, unfinished: "" },
     work: { status: "done" },
     summary: "",
+    decisions: [],
+    hasNewHandEdits: false,
     rounds,
     roundsLeft: workplace.task.maxRounds,
     lastSetback: null,
@@ -116,6 +123,7 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
 export function recordWork(job: Job, work: Work): void {
   job.work = work;
   job.inbox.steered.push(...(work.steered ?? []));
+  job.hasNewHandEdits = false;
   job.summary = endOf(`${job.summary}\n\n${summaryOf(work)}`.trim(), MAX_SUMMARY_LENGTH);
 }
 

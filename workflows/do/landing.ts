@@ -3,8 +3,9 @@ import { asStepError } from "../lib/errors.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { hasWorkingTests, mayHaveSecret } from "./evidence.ts";
 import { PullRequestEnded } from "./forge.ts";
-import { type Delivery, type Job, type Outcome, type Setback, setback, summaryOf } from "./job.ts";
-import { askAboutSetback, askUser } from "./questions.ts";
+import { findHandEdits } from "./hand-edits.ts";
+import { type Delivery, type Job, type Outcome, setback, summaryOf } from "./job.ts";
+import { askAboutChange, askAboutSetback } from "./questions.ts";
 import { rebase } from "./rebase.ts";
 
 /** What allows a change to land: the reviewer's verdict, or the user's choice to land it despite a setback. */
@@ -15,17 +16,18 @@ type LandAttempt = Omit<Cotal.LandResult, "reason"> & {
 };
 
 /** Returns nothing if the change may land. Fails the run if the user declines it without a note. */
-export async function askToLand(job: Job, change: Change, review: Cotal.Verdict): Promise<Setback | undefined> {
+export async function askToLand(job: Job, change: Change, review: Cotal.Verdict): Promise<Outcome | undefined> {
   // A secret cannot wait for a later decision: it would be pushed, or stay in the history after a later task removed it.
-  if (isDecidedLater(job) && !mayHaveSecret(change)) return undefined;
-  const { approved, note } = await askUser(job, "accept", questionFor(job), { change, review });
+  if (isDecidedLater(job) && !mayHaveSecret(change) && !job.hasNewHandEdits) return undefined;
+  const { approved, note, edits } = await askAboutChange(job, "accept", questionFor(job), { change, review });
+  if (edits !== undefined && (approved || note === null)) return edits;
   if (approved) return undefined;
   assert(note !== null, "you declined the change");
   return { ...setback("the change was declined with a note", ""), note };
 }
 
 /** People review an update in its pull request, and a task on an integration branch with the rest of its plan. */
-function isDecidedLater({ task, pullRequest }: Job): boolean {
+export function isDecidedLater({ task, pullRequest }: Job): boolean {
   return pullRequest !== null || (task.partOfPlan?.integrationBranch ?? null) !== null;
 }
 
@@ -57,7 +59,10 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
     const obstacle = setback(problem, [detail, ...conflicts].join("\n"), change);
     const decision = await askAboutSetback(job, obstacle, canLandUnsigned);
     if (decision.kind === "note") return { ...setback("landing failed", detail), note: decision.note };
+    if (decision.kind === "edited") return decision.round;
     if (decision.kind === "land-anyway") isSigned = false;
+    const edits = decision.kind === "retry" ? await findHandEdits(job, change) : undefined;
+    if (edits !== undefined) return edits;
   }
 }
 

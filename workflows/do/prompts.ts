@@ -7,6 +7,7 @@ type PromptName = keyof NonNullable<Options["prompts"]>;
 
 /** A prompt must stay below 131,072 characters. */
 const MAX_MESSAGES_LENGTH = 60_000;
+const MAX_DECISIONS_LENGTH = 20_000;
 
 function withProjectEdit(task: Task, name: PromptName, prompt: string): string {
   const edit = task.options.prompts?.[name];
@@ -27,6 +28,7 @@ export function firstPrompt(task: Task, base: Change, conflicts: readonly string
     "Work only in your current directory. Do not commit: that is done for you.",
     checksText(task),
     before?.status === "failed" ? `That fails already:\n${excerptOf(before.output, 2000)}` : "",
+    questionsText(task),
     "If the task is impossible, or you lack something, say why with the tool cotal_yield and the status blocked. " +
       "Never weaken, skip or delete a test to make it pass.",
     earlier.task === undefined ? "" : `This follows up an earlier task: ${earlier.task}`,
@@ -41,6 +43,27 @@ export function firstPrompt(task: Task, base: Change, conflicts: readonly string
 export function revisionPrompt(task: Task, problem: string, output: string, note: string | null = null): string {
   const reason = `Your change needs more work, because ${problem}:\n\n${output}`.trim();
   return withProjectEdit(task, "revision", paragraphs(reason, noteText(note)));
+}
+
+export function answersPrompt(answers: readonly string[]): string {
+  return paragraphs("Your turn was ended so that the user could answer you.", ...answers, "Continue with the task.");
+}
+
+export function findRulePrompt(note: string): string {
+  return paragraphs(
+    `The user wrote this note about your change:\n${note}`,
+    "Does it state a rule that should hold for all later work in this repository, and that its instructions for agents " +
+      "lack? If so, give that rule as lastingRule, in one short line. Most notes are only about the change at hand: " +
+      "then give empty text. Do not edit files yet.",
+  );
+}
+
+/** `remark` is what the user wrote when they accepted the rule. */
+export function addRuleText(rule: string, remark: string | null): string {
+  const request =
+    "The user wants this one line added to the repository's instructions for agents. That is AGENTS.md in its root, " +
+    "which may be new, unless the repository has only a CLAUDE.md, GEMINI.md or QWEN.md there:";
+  return paragraphs(`${request}\n${rule}`, noteText(remark));
 }
 
 /** Passes on the user's note about one of several attempts. */
@@ -95,6 +118,7 @@ export function reviewerPrompt(
   summary: string,
   feedback: string,
   messages: readonly string[],
+  decisions: readonly string[],
 ): string {
   const { earlier } = task;
   // A change that includes earlier work must also fulfil the earlier task.
@@ -105,6 +129,9 @@ export function reviewerPrompt(
       ? ""
       : `It must also follow what the user told the coder meanwhile.\n${messagesText(messages)}`,
     feedback === "" ? "" : `It must also address this feedback on its pull request:\n${feedback}`,
+    decisions.length === 0
+      ? ""
+      : `It must follow what the user has decided since:\n${endOf(decisions.join("\n"), MAX_DECISIONS_LENGTH)}`,
     `Read it with: git diff ${change.base} ${change.commit}`,
     `Tests: ${testsText(task, change)}`,
     `Warnings: ${endOf(JSON.stringify(change.evidence.findings), 2000)}`,
@@ -112,6 +139,15 @@ export function reviewerPrompt(
     "Do not edit files: your edits are discarded. Approve unless something must be fixed, and keep your feedback short.",
   );
   return withProjectEdit(task, "reviewer", prompt);
+}
+
+function questionsText({ partOfPlan }: Task): string {
+  if ((partOfPlan?.integrationBranch ?? null) !== null)
+    return "Nobody watches this task. If it is ambiguous, choose the likeliest meaning, and say so in your summary.";
+  return (
+    "If the task is ambiguous, and the repository does not settle it, ask the user instead of guessing. Offer choices, " +
+    "with your own tool for questions to the user or else with cotal_ask_user. A question in your final text is not seen."
+  );
 }
 
 function checksText({ quickChecks, check, checkLabel }: Task): string {

@@ -9,7 +9,14 @@ const MAX_FEEDBACK_LENGTH = 8000;
 export async function reviewChange(job: Job, change: Change): Promise<Cotal.Verdict> {
   const { approved, feedback } = await ask(job.reviewer, {
     name: "review",
-    prompt: reviewerPrompt(job.task, change, summaryOf(job.work), job.pullRequest?.feedback ?? "", job.inbox.texts),
+    prompt: reviewerPrompt(
+      job.task,
+      change,
+      summaryOf(job.work),
+      job.pullRequest?.feedback ?? "",
+      job.inbox.texts,
+      job.decisions,
+    ),
     schema: { approved: "boolean", feedback: "string" },
     attempts: 3,
   });

@@ -1,8 +1,9 @@
 /** Decides what follows a setback. What the coder can fix goes back to it, and the user is asked about the rest. */
-import { endOf } from "../lib/text.ts";
+import { endOf, paragraphs } from "../lib/text.ts";
 import type { Job, Next, RoundStart, Setback } from "./job.ts";
-import { land } from "./landing.ts";
-import { retryPrompt, revisionPrompt } from "./prompts.ts";
+import { isDecidedLater, land } from "./landing.ts";
+import { offerLastingRule } from "./lasting-rule.ts";
+import { noteText, retryPrompt, revisionPrompt } from "./prompts.ts";
 import { askAboutSetback } from "./questions.ts";
 import { rebase } from "./rebase.ts";
 import { withFullCheck } from "./testing.ts";
@@ -15,15 +16,18 @@ export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
   job.lastSetback = state;
 
   if (note !== null) return reviseWithNote(job, setback, note);
-  if (!needsUser && !isStuck && job.roundsLeft > 0) {
+  // The coder might undo the user's edits to remove a problem that they caused.
+  const isForUser = needsUser || job.hasNewHandEdits;
+  if (!isForUser && !isStuck && job.roundsLeft > 0) {
     log(`Back to the coder, because ${problem}.`);
     return { kind: "code", prompt: revisionPrompt(job.task, problem, output) };
   }
 
-  const shown = await withFullCheck(job, needsUser ? setback : whyCoderGaveUp(job, setback, isStuck));
+  const shown = await withFullCheck(job, isForUser ? setback : whyCoderGaveUp(job, setback, isStuck));
   const hasWork = shown.change !== null && shown.change.files.length > 0;
   const decision = await askAboutSetback(job, shown, hasWork);
   if (decision.kind === "note") return reviseWithNote(job, setback, decision.note);
+  if (decision.kind === "edited") return decision.round;
   if (decision.kind === "retry" || shown.change === null) return retry(job, setback);
   const outcome = await land(job, shown.change, { isAnyway: true });
   return outcome.kind === "setback" ? handleSetback(job, outcome) : outcome;
@@ -40,9 +44,12 @@ function whyCoderGaveUp(job: Job, setback: Setback, isStuck: boolean): Setback {
   };
 }
 
-function reviseWithNote(job: Job, { problem, output }: Setback, note: string): RoundStart {
+async function reviseWithNote(job: Job, { problem, output }: Setback, note: string): Promise<RoundStart> {
   job.roundsLeft = job.task.maxRounds;
-  return { kind: "code", prompt: revisionPrompt(job.task, problem, output, note) };
+  // A rule may land only with a diff that the user sees.
+  const aboutRule = isDecidedLater(job) ? "" : await offerLastingRule(job, note);
+  job.decisions.push(paragraphs(noteText(note), aboutRule));
+  return { kind: "code", prompt: paragraphs(revisionPrompt(job.task, problem, output, note), aboutRule) };
 }
 
 /** Tests the same work again, unless the coder has something to do first. */

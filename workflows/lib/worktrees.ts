@@ -1,4 +1,5 @@
 /** The steps that work on a Git worktree. `cotal.diff` does several jobs, depending on its options: each has a name here. */
+import { asStepError } from "./errors.ts";
 
 /** `cotal.diff` returns evidence whenever it gets an option other than a message, as it does in this file. */
 export type Change = Cotal.Change & { readonly evidence: Cotal.Evidence };
@@ -11,7 +12,13 @@ export type Origin = Pick<DiffOptions, "via" | "from">;
 export type Check = string | null;
 
 async function diff(worktree: string, options: DiffOptions): Promise<Change> {
-  return (await cotal.diff(worktree, options)) as Change;
+  const change = (await cotal.diff(worktree, options)) as Change;
+  for (const commit of change.saved ?? []) {
+    log(
+      `Edits made during the tests or the review are not in the change. See them with: git show ${commit.slice(0, 12)}`,
+    );
+  }
+  return change;
 }
 
 /** Creates a worktree with its dependencies, for an agent with this persona. */
@@ -44,7 +51,18 @@ export function testBranch(worktree: string, persona: string, check: Check): Pro
   return diff(worktree, { name: "result", persona, check: check ?? undefined });
 }
 
-/** Discards whatever has been written to a worktree since this change. */
+/** Whether anything has been edited or committed in a change's worktree since. Commits those edits, if it can. */
+export async function isEditedSince({ worktree, commit }: Pick<Change, "worktree" | "commit">): Promise<boolean> {
+  try {
+    return (await cotal.diff(worktree, { name: "edits", message: "Edit by hand" })).commit !== commit;
+  } catch (error) {
+    // A hook may refuse the edits, or the worktree may have left its branch. Neither may pass for "nothing was edited".
+    log(`The worktree ${worktree} may have been edited: ${asStepError(error).message}`);
+    return true;
+  }
+}
+
+/** Discards whatever has been written to a worktree since this change. The manager saves it first. */
 export async function discardLaterEdits(worktree: string, change: Change): Promise<void> {
   await diff(worktree, { name: "restore", reset: change });
 }

@@ -1,7 +1,7 @@
 /** Ends a plan once no task can run: asks about the tasks that have not landed, or about the integration branch. */
 import { asStepError } from "../lib/errors.ts";
 import { firstLineOf, startOf } from "../lib/text.ts";
-import { type Change, testBranch } from "../lib/worktrees.ts";
+import { type Change, isEditedSince, testBranch } from "../lib/worktrees.ts";
 import { askForApproval } from "./questions.ts";
 import { type Delivery, type Plan, WORKTREE, tasksIn, updateTasks } from "./state.ts";
 import { type PlanTask, changesOf, titleOf } from "./tasks.ts";
@@ -33,6 +33,10 @@ async function deliverIntegrationBranch(plan: Plan): Promise<Delivery | null> {
   const missing = unlanded === "" ? "" : `\nThese tasks are not included:\n${unlanded}`;
   const question = `${pr ? "Open a pull request for" : "Land"} the plan's commits? A note becomes another task.`;
   if ((await askForApproval(plan, "accept", `${question}${missing}`, { change })) === null) return null;
+  if (await isEditedSince(change)) {
+    log("Your edits are now part of the plan's commits. They are tested again before you decide.");
+    return null;
+  }
 
   const result = await tryToLand(plan, change, missing);
   if (result.landed || result.url !== undefined || result.pushed !== undefined) {

@@ -18,7 +18,9 @@ import { readAttached } from "../task/attach.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { prepareTask } from "../task/prepare.ts";
 import { startSpace } from "../task/start-space.ts";
-import { MAX_ATTEMPTS, type TaskOptions, parseAttempts, parseTask } from "../task/task.ts";
+import { modelOptions } from "../task/models.ts";
+import { MAX_ATTEMPTS } from "../../../shared/agents/files/team-do.ts";
+import { type TaskOptions, parseAttempts, parseTask } from "../task/task.ts";
 import { type PlanFlags, doPlan, planOptions, wantsPlan } from "../plan/start.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
@@ -66,6 +68,7 @@ export function registerDo(program: Command): void {
     .option("--pr", "open a pull request on GitHub or Gitea instead of landing")
     .option("--follow", "like --pr, and have the coder address failed checks, conflicts and comments until the merge")
     .option("--verbose", "show every step of the workflow instead of the task's stages")
+    .option("--no-defaults", "ignore the options under do in cotal.yaml")
     .option("-d, --detach", "print the run's id and return at once")
     .addHelpText(
       "after",
@@ -77,7 +80,7 @@ export function registerDo(program: Command): void {
         'do --continue "Also update the README"',
       ),
     );
-  for (const option of planOptions()) command.addOption(option);
+  for (const option of [...modelOptions(), ...planOptions()]) command.addOption(option);
   handle<DoOptions & PlanFlags>(command, (invocation, task) =>
     (wantsPlan(invocation.options) ? doPlan : doTask)(invocation, task),
   );

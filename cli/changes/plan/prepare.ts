@@ -5,6 +5,8 @@ import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { PLAN_WORKFLOW, type PlanTask } from "../../../shared/changes/contract/plan.ts";
 import { isLocal } from "../../agents/team-personas.ts";
 import { checkAgents, installAgent } from "../task/agents.ts";
+import { withDefaults } from "../task/defaults.ts";
+import { reviewerChoice } from "../task/models.ts";
 import type { Chosen } from "../task/earlier.ts";
 import { prepareTask } from "../task/prepare.ts";
 import type { Context, TaskOptions } from "../task/task.ts";
@@ -22,18 +24,16 @@ export type PlanOptions = TaskOptions & {
   readonly tasks?: readonly PlanTask[] | undefined;
 };
 
-export async function preparePlan(
-  context: Context,
-  goal: string,
-  options: PlanOptions,
-): ReturnType<typeof prepareTask> {
+export async function preparePlan(context: Context, goal: string, typed: PlanOptions): ReturnType<typeof prepareTask> {
   const { target, session, project, out } = context;
+  const local = isLocal(target) ? project : undefined;
+  const { options, rows: defaultRows } = withDefaults(local ?? ".", { ...typed, isPartOfPlan: true });
   const { jobs = DEFAULT_JOBS, pr = false, approve = pr ? "end" : "each", tasks = null, sandbox, fallback } = options;
   if (options.files?.length)
     throw badRequest("a plan cannot have attached files", "commit them, and name them in the goal");
   if (Buffer.byteLength(JSON.stringify(tasks)) > MAX_BYTES)
     throw badRequest("the plan has more than 150 kB", "split it, or put details in a committed file");
-  const prepared = await prepareTask(context, goal, { ...options, isPartOfPlan: true });
+  const prepared = await prepareTask(context, goal, { ...options, defaults: false });
   if (prepared === undefined) return undefined;
   const { source: taskSource, input: shared, budget } = prepared.args;
   const {
@@ -45,11 +45,13 @@ export async function preparePlan(
   const place = {
     agents: agentsOf(session),
     target,
-    project: isLocal(target) ? project : undefined,
+    project: local,
     sandbox,
+    isConfined: options.isConfined,
     fallback,
   };
-  const planner = await installAgent(place, "planner", options.planner ?? chosen.reviewer);
+  const choice = options.planner === undefined ? reviewerChoice(options) : {};
+  const planner = await installAgent(place, "planner", options.planner ?? chosen.reviewer, choice);
   await checkAgents(place, { planner: planner.persona }, out);
   const commitPrefix = taskInput["coderName"] === "scripted" ? "[scripted] " : "";
   const input = { task, tasks, planner: planner.persona, jobs, approve, pr, commitPrefix, taskInput };
@@ -65,6 +67,7 @@ export async function preparePlan(
     plan: [
       ...(tasks === null ? [["planner", planner.label]] : []),
       ...prepared.plan,
+      ...defaultRows,
       ["jobs", String(jobs)],
       ["you decide", approve === "each" ? "on the plan, and on each change" : "on the plan, and once at the end"],
     ],

@@ -2,6 +2,7 @@
 import { basename } from "node:path";
 import { Option } from "commander";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { MAX_JOBS } from "../../../shared/agents/files/team-do.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
@@ -34,7 +35,6 @@ export type PlanFlags = PlanOptions & {
   verbose?: boolean;
 };
 
-const MAX_JOBS = 16;
 const MAX_FILE_BYTES = 512 * 1024;
 const POLL_MS = 100;
 /** A line such as `- text` or `1. text`. */

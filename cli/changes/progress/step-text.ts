@@ -30,6 +30,7 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
   "diff test": "Testing the change",
   "diff result": "Testing the whole plan",
   "diff quick-check": "Running a quick check",
+  "diff edits": "Looking for your edits",
   "diff restore": "Restoring the worktree",
   "diff rebase": "Moving the work onto newer commits",
   "land land": "Delivering the change",
@@ -44,6 +45,7 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
 const AGENT_ACTIVITIES: Readonly<Record<string, string>> = {
   "turn code": "coding",
   "ask message": "writing the commit message",
+  "ask find-rule": "checking your note for a lasting rule",
   "ask review": "reviewing",
   "ask propose": "planning",
 };
@@ -106,6 +108,8 @@ const textIn = (record: unknown, field: string): string | undefined =>
   isObject(record) && typeof record[field] === "string" && record[field].trim() !== "" ? record[field] : undefined;
 
 function describeTurn(step: RunStep): StepText {
+  if (isObject(step.result) && step.result["questions"] !== undefined)
+    return { state: "info", text: `${roleOf(step)} has a question` };
   const quote = textIn(step.result, "note");
   return textIn(step.result, "status") === "done"
     ? { state: "done", text: `${roleOf(step)} finished`, quote }
@@ -113,7 +117,7 @@ function describeTurn(step: RunStep): StepText {
 }
 
 function describeAnswer(step: RunStep): StepText | undefined {
-  if (step.name === "message") return undefined;
+  if (step.name === "message" || step.name === "find-rule") return undefined;
   const verdict = step.name === "review" ? Verdict.safeParse(step.result).data : undefined;
   if (verdict === undefined) return { state: "info", text: `${roleOf(step)} answered` };
   return verdict.approved
@@ -125,9 +129,17 @@ function describeDecision(step: RunStep): StepText {
   const answer = answerOf(step);
   if (answer === undefined) return { state: "warning", text: "The question expired" };
   const note = textIn(step.result, "note");
-  const choice = textIn(isObject(step.result) ? step.result["value"] : undefined, "choice");
+  const value = isObject(step.result) && isObject(step.result["value"]) ? step.result["value"] : {};
+  const choice = textIn(value, "choice");
   const texts = { approved: "Approved", answered: "Answered", denied: note === undefined ? "Declined" : "Sent back" };
-  return { state: "info", text: texts[answer.verdict], quote: choice ?? note, answeredBy: answer.by };
+  // A note on the coder's question is its answer.
+  const verdict = step.name === "question" && note !== undefined ? "answered" : answer.verdict;
+  return {
+    state: "info",
+    text: value["edited"] === true ? "Opened the worktree" : texts[verdict],
+    quote: choice ?? note,
+    answeredBy: answer.by,
+  };
 }
 
 function describeDiff(name: string, { evidence, files }: Change): StepText | undefined {

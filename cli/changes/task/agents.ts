@@ -22,6 +22,7 @@ import { storePersona } from "../../agents/team-personas.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
+import { type ModelChoice, describeChoice, isChosen, personaFields } from "./models.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { otherVendor } from "./other-vendor.ts";
 
@@ -31,10 +32,12 @@ export type AgentOptions = {
   readonly fallback?: string | undefined;
   readonly permissions?: Persona["permissions"] | undefined;
   readonly sandbox?: boolean | undefined;
+  /** Like `sandbox`, but the agents keep asking for approvals. */
+  readonly isConfined?: boolean | undefined;
 };
 type Job = "coder" | "reviewer";
 /** `project` is undefined if the manager is not local. */
-type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox"> & {
+type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox" | "isConfined"> & {
   readonly agents: Agents;
   readonly target: Target;
   readonly project: string | undefined;
@@ -103,8 +106,10 @@ export async function installAgent(
   place: Place,
   job: Job | "planner",
   name: string,
+  choice: ModelChoice = {},
 ): Promise<{ persona: string; label: string; isScripted: boolean; isSandboxed: boolean }> {
   const { agents, target, project, permissions, sandbox = false } = place;
+  const needsSandbox = sandbox || place.isConfined === true;
   const fallback = place.fallback === name ? undefined : place.fallback;
   const unknown = new UsageError(`--${job}: no preset or persona is named ${name}`, {
     next: `use ${PRESETS.join(", ")}, or a persona from cotal persona list`,
@@ -127,9 +132,17 @@ export async function installAgent(
         next: "set fallback in that persona, or use a preset",
       });
     }
-    if (permissions === undefined && !sandbox)
+    if (isChosen(choice)) {
+      throw new UsageError(
+        `the model and effort of ${name} cannot be changed, because it is not a file on this machine`,
+        {
+          next: "set model and variant in that persona, or use a preset",
+        },
+      );
+    }
+    if (permissions === undefined && !needsSandbox)
       return { persona: name, label: name, isScripted: known.agent === "scripted", isSandboxed: false };
-    const flag = sandbox ? "--sandbox" : "--permissions";
+    const flag = needsSandbox ? "--sandbox" : "--permissions";
     throw new UsageError(`${flag} cannot change the persona ${name}, which is not a file on this machine`, {
       next: `omit ${flag}, or use a preset`,
     });
@@ -137,9 +150,15 @@ export async function installAgent(
   const isScripted = base.agent === "scripted";
   // The sandbox takes the place of approvals, but a manager accepts `allow` only from a file.
   const usual = sandbox && base.permissions === "ask" && project !== undefined ? "allow" : base.permissions;
-  const persona: Persona = { ...base, name: job, permissions: permissions ?? usual };
+  const persona: Persona = {
+    ...base,
+    ...personaFields(job, base, choice),
+    name: job,
+    permissions: permissions ?? usual,
+  };
+  if (job === "coder") persona.questionTool ??= true;
   // A persona keeps its list of hosts.
-  if (sandbox && sandboxOf(base) === undefined) persona.sandbox = true;
+  if (needsSandbox && sandboxOf(base) === undefined) persona.sandbox = true;
   // A manager accepts these two settings only from a file.
   if (job === "coder" && project !== undefined) {
     if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
@@ -157,7 +176,9 @@ export async function installAgent(
   if (shell !== "") writePrivate(shellFile(launcherPaths(target.state).managed(target.space), stored), shell);
   await storePersona(agents, target, stored, text);
   const program = preset === undefined && base.agent !== undefined ? `${name}, ${base.agent}` : name;
-  const label = isScripted ? `${program} (an example agent without a model)` : program;
+  const label = isScripted
+    ? `${program} (an example agent without a model)`
+    : [program, ...describeChoice(choice)].join(", ");
   return {
     persona: stored,
     label: next === undefined ? label : `${label}, then ${next} if its quota ends`,

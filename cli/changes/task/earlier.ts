@@ -1,24 +1,29 @@
 /** `cotal do --continue`: finds an earlier task, and what a follow-up takes over from it. */
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
-import { Change, ChangeRef, LandResult } from "../../../shared/changes/contract/workspace.ts";
+import { Change, ChangeRef, LandResult, type WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
+import { MODEL_SETTING } from "../../../shared/agents/files/team-do.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import { isLocal } from "../../agents/team-personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import { conversationOf } from "./conversation.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
+
+const ModelSetting = z.string().regex(MODEL_SETTING).optional();
 
 /** What a run's input records of the user's choices, because the names of stored personas do not tell them. */
 const Chosen = z.object({
@@ -27,7 +32,13 @@ const Chosen = z.object({
   fallback: z.string().optional(),
   check: z.string().optional(),
   permissions: z.enum(["ask", "allow", "deny"]).optional(),
+  model: ModelSetting,
+  effort: ModelSetting,
+  reviewerModel: ModelSetting,
+  reviewerEffort: ModelSetting,
   sandbox: z.boolean(),
+  /** True if `cotal.yaml` asked for a sandbox. */
+  isConfined: z.boolean().optional(),
   /** Also true if the coder's own persona has a sandbox. */
   isSandboxed: z.boolean(),
   project: z.string().optional(),
@@ -151,13 +162,23 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
     });
   }
   const hasNewAgent = (given.coder ?? given.reviewer) !== undefined;
+  const { coder = before.coder, reviewer = before.reviewer } = given;
+  // A model belongs to its program.
+  const ofCoder = coder === before.coder ? before : undefined;
+  const ofReviewer = reviewer === before.reviewer ? before : undefined;
   return {
-    coder: given.coder ?? before.coder,
-    reviewer: given.reviewer ?? before.reviewer,
+    coder,
+    reviewer,
+    model: given.model ?? ofCoder?.model,
+    effort: given.effort ?? ofCoder?.effort,
+    reviewerModel: given.reviewerModel ?? ofReviewer?.reviewerModel,
+    reviewerEffort: given.reviewerEffort ?? ofReviewer?.reviewerEffort,
+    isConfined: before.isConfined,
     ...(check !== undefined && { check }),
     permissions,
     fallback,
-    sandbox: given.sandbox === true || before.sandbox || (before.isSandboxed && hasNewAgent),
+    sandbox:
+      given.sandbox === true || before.sandbox || (before.isSandboxed && before.isConfined !== true && hasNewAgent),
     pr: given.pr === true || input.pr === true,
     ...((given.follow === true || input.follow === true) && { follow: true }),
     budget: given.budget ?? run.program?.budget,
@@ -165,27 +186,25 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
 }
 
 async function unlandedChange(
-  { session, out }: Context,
+  context: Context,
   { run: { runId }, input }: Task,
   steps: readonly RunStep[],
 ): Promise<ChangeRef | undefined> {
-  const agents = agentsOf(session);
-  const { worktrees, unreachable } = await agents.worktrees();
-  const isKept = ({ worktree, run }: ChangeRef): boolean =>
-    worktrees.some((each) => each.worktree === worktree && each.run === run);
+  const { session, out } = context;
+  const { worktrees, unreachable } = await agentsOf(session).worktrees();
   const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
-  const lastWork = steps.findLast(({ kind, state }) => kind === "turn" || (kind === "diff" && state === "ok"));
   const own = worktrees.find(
     ({ run, worktree }) =>
       run === (changes.at(-1)?.run ?? runId) && worktree === (changes.at(-1)?.worktree ?? worktree),
   );
-  if (lastWork?.kind === "turn" && own !== undefined)
-    changes.push(
-      await agents.diff({ worktree: own.worktree, run: own.run, message: "Save unfinished work", squash: true }),
-    );
+  const hasWorked = own !== undefined && steps.some(({ kind }) => kind === "turn");
+  const latest = hasWorked ? await currentWork(context, own, changes.at(-1)) : undefined;
+  if (latest !== undefined && latest.commit !== latest.base) return latest;
   // A follow-up can fail before it has taken over the earlier work.
-  const change = changes.findLast(({ files }) => files.length > 0) ?? input.earlier?.change;
-  if (change !== undefined && isKept(change)) return ChangeRef.parse(change);
+  const recorded = changes.findLast(({ files }) => files.length > 0);
+  const change = recorded ?? input.earlier?.change;
+  const kept = worktrees.find(({ worktree, run }) => worktree === change?.worktree && run === change.run);
+  if (kept !== undefined) return recorded ? ChangeRef.parse(recorded) : currentWork(context, kept, change);
   if (unreachable.length > 0) throw refusal("a manager that may have the earlier work is offline", "start it first");
   if (change !== undefined)
     warn(
@@ -194,6 +213,23 @@ async function unlandedChange(
       "see cotal run worktree list",
     );
   return undefined;
+}
+
+/** Returns all that a worktree has now, including what a turn left unfinished and what the user has added since. */
+async function currentWork(
+  { session, target, project }: Context,
+  { worktree, run, branch, path }: WorktreeInfo,
+  known: ChangeRef | undefined,
+): Promise<ChangeRef> {
+  if (path === undefined && known !== undefined && project !== undefined && isLocal(target)) {
+    // Only the branch is left. The manager would have to prepare a directory for it again.
+    const tip = spawnSync("git", ["rev-parse", "--verify", `refs/heads/${branch}`], { cwd: project, encoding: "utf8" });
+    if (tip.status === 0) return ChangeRef.parse({ ...known, commit: tip.stdout.trim() });
+  }
+  const agents = agentsOf(session);
+  const request = { worktree, run, message: "Save unfinished work" };
+  // Only `squash` commits what a hook refuses, but it also replaces the user's own commits on that branch.
+  return ChangeRef.parse(await agents.diff(request).catch(() => agents.diff({ ...request, squash: true })));
 }
 
 /** A manager keeps only the end of an ended agent's log. That still shows what an interrupted turn did. */

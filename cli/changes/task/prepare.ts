@@ -8,6 +8,9 @@ import { isLocal } from "../../agents/team-personas.ts";
 import { signedInAuthor } from "../../identity/sign-in.ts";
 import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
 import { requireBranch, warnOfCheckout } from "./checkout.ts";
+import { withDefaults } from "./defaults.ts";
+import { coderChoice, isChosen, reviewerChoice } from "./models.ts";
+import { UsageError } from "../../core/exit.ts";
 import { checkDestination } from "./destination.ts";
 import { type Chosen, followUp } from "./earlier.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
@@ -29,7 +32,7 @@ type PreparedTask = {
 export async function prepareTask(
   context: Context,
   task: string,
-  given: TaskOptions,
+  typed: TaskOptions,
   follows?: { readonly run: string | undefined },
 ): Promise<PreparedTask | undefined> {
   const { target, session, project, out } = context;
@@ -37,7 +40,14 @@ export async function prepareTask(
   const branch = local === undefined ? undefined : requireBranch(local);
   const workflow = chooseWorkflow(local ?? ".", out);
   if (workflow === undefined) return undefined;
+  // A follow-up has the options of its task instead.
+  const { options: given, rows: defaultRows } =
+    follows === undefined ? withDefaults(local ?? ".", typed) : { options: typed, rows: [] };
   const { named, count } = parseAttempts(given);
+  if (given.model !== undefined && new Set(named).size > 1)
+    throw new UsageError("--model is for one kind of coder, but --coder names several", {
+      next: "set model in their personas",
+    });
   const { files = [] } = given;
   if (follows !== undefined) requireFeature(workflow, FEATURES.continue);
   if (count > 1) requireFeature(workflow, FEATURES.attempts);
@@ -58,17 +68,19 @@ export async function prepareTask(
     permissions: options.permissions,
     fallback: options.fallback,
     sandbox: options.sandbox,
+    isConfined: options.isConfined,
   };
   const installCoder = async (name: string) => {
-    const agent = await installAgent(place, "coder", name);
+    const agent = await installAgent(place, "coder", name, coderChoice(options));
     const [known] = (await place.agents.personas(agent.persona)).personas;
     return { ...agent, program: known?.agent ?? name };
   };
   const coder = await installCoder(chosen.coder);
-  const reviewer = await installAgent(place, "reviewer", chosen.reviewer);
+  const reviewer = await installAgent(place, "reviewer", chosen.reviewer, reviewerChoice(options));
   await checkAgents(place, { coder: coder.persona, reviewer: reviewer.persona }, out);
   // A reviewer that Cotal chose is a second installed program, and attempts gain from different ones.
-  const second = local !== undefined && options.reviewer === undefined ? [chosen.reviewer] : [];
+  const mayVary = local !== undefined && options.reviewer === undefined && !isChosen(coderChoice(options));
+  const second = mayVary ? [chosen.reviewer] : [];
   const programs = [coder];
   for (const name of (named.length > 0 ? named.slice(1) : second).slice(0, count - 1)) {
     const other = await installCoder(name);
@@ -100,6 +112,10 @@ export async function prepareTask(
   const check = found.isForPackage === true ? tests?.label : givenCheck;
   const recorded: Chosen = {
     ...chosen,
+    ...coderChoice(options),
+    reviewerModel: options.reviewerModel,
+    reviewerEffort: options.reviewerEffort,
+    isConfined: options.isConfined,
     fallback,
     check,
     permissions,
@@ -145,6 +161,7 @@ export async function prepareTask(
     // Options that the earlier task supplied.
     ...(permissions === given.permissions ? [] : [["permissions", String(permissions)]]),
     ...(destination === undefined ? [] : [["result", destination]]),
+    ...defaultRows,
     ...(workflow.file === undefined ? [] : [["workflow", workflow.file]]),
   ];
   const lacksSandbox = local !== undefined && process.platform === "linux" && !coder.isSandboxed;

@@ -6,9 +6,12 @@ import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
 import type { AgentOptions } from "./agents.ts";
+import type { ModelOptions } from "./models.ts";
+import { MAX_ATTEMPTS } from "../../../shared/agents/files/team-do.ts";
 import type { UploadedFile } from "../../../shared/agents/contract/uploads.ts";
 
 export type TaskOptions = AgentOptions &
+  ModelOptions &
   BudgetOption & {
     readonly check?: string;
     readonly reconfigure?: boolean;
@@ -17,6 +20,8 @@ export type TaskOptions = AgentOptions &
     readonly attempts?: number | undefined;
     readonly files?: readonly UploadedFile[] | undefined;
     readonly isPartOfPlan?: boolean;
+    /** With false, the section `do` of `cotal.yaml` is not read. */
+    readonly defaults?: boolean;
   };
 /** `project` is where the space's agents work, if that is known. */
 export type Context = {
@@ -41,8 +46,6 @@ export function parseTask(text: string): string {
     next: "describe it in a sentence, and put long details in a committed file",
   });
 }
-
-export const MAX_ATTEMPTS = 5;
 
 /** Reads `--coder`, which can be a list, and `--attempts`. */
 export function parseAttempts({ coder, attempts }: TaskOptions): { named: string[]; count: number } {

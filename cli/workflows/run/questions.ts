@@ -1,4 +1,5 @@
 /** Asks the person at the terminal about a run's checkpoints, and about its agents' requests to use tools. */
+import { z } from "zod";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
@@ -21,6 +22,7 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { answerLines, canApproveAlways } from "../../checkpoints/commands/approvals.ts";
 import { readDiff } from "../../changes/commands/diff.ts";
+import { type HandTool, type OpenWorktree, worktreeOpener } from "../../changes/task/hand-edit.ts";
 import { isRequestOf, labelAmong } from "./held-agents.ts";
 import { hasKeyboard, readKey, readLine } from "./keyboard.ts";
 
@@ -38,6 +40,8 @@ type Question = {
   /** Edits the plan that the question is about, which withdraws the question. */
   readonly edit?: (() => Promise<void>) | undefined;
   readonly choices?: readonly string[] | undefined;
+  /** Lets the user edit the change that the question is about. */
+  readonly open?: OpenWorktree | undefined;
 };
 
 type AskerOptions = {
@@ -46,6 +50,8 @@ type AskerOptions = {
   /** The id of the question of the run's budget, which can name another run that shares the budget. */
   readonly budgetApproval: () => string | undefined;
 };
+
+const AboutChange = z.object({ change: Change, editable: z.boolean().optional() });
 
 const POLL_MS = 1000;
 const MAX_DIFF_LINES = 1000;
@@ -133,9 +139,10 @@ async function checkpointQuestion(context: Context, item: Approval, agents: Agen
   const [{ approval }, choices] = [item, choicesOf(item)];
   const { steps } = await readAllSteps(context.runs, context.runId, { state: "pending" });
   // Parallel checkpoints can have the same name, but each prompt ends with its own change.
-  const change = steps
-    .flatMap(({ input }) => (isObject(input) && Change.safeParse(input["change"]).data) || [])
-    .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
+  const { change, editable } =
+    steps
+      .flatMap(({ input }) => AboutChange.safeParse(input).data ?? [])
+      .find((each) => approval.prompt.endsWith(describeChange(each.change).toWellFormed())) ?? {};
   // A reviewer cannot list the agents of someone else's run.
   const isOwn = approval.owner === context.session?.me.principal.owner;
   const cost = isOwn
@@ -147,6 +154,7 @@ async function checkpointQuestion(context: Context, item: Approval, agents: Agen
     lines: change === undefined ? [prompt] : [...(await diffLines(context, change)), "", prompt, `  ${cost}`],
     noteLabel: choices ? "Note (Enter to go back): " : optionalNote,
     choices,
+    open: change !== undefined && editable === true ? await worktreeOpener(context, change) : undefined,
     mayRemember: false,
   };
 }
@@ -213,9 +221,10 @@ async function ask(
 }
 
 /** The keys that answer a question. An answer of "note" asks for one. */
-type Menu = Map<string, readonly [label: string, answer: CheckpointResponse | "note" | "edit" | undefined]>;
+type Menu = Map<string, readonly [label: string, answer: CheckpointResponse | "note" | "edit" | HandTool | undefined]>;
 
-export function menuOf({ choices, mayRemember, edit }: Pick<Question, "choices" | "mayRemember" | "edit">): Menu {
+export function menuOf({ choices, mayRemember, edit, open }: Omit<Question, "lines" | "noteLabel">): Menu {
+  const reserved = `ynsl${edit === undefined ? "" : "e"}${open === undefined ? "" : "o"}`;
   const menu: Menu = new Map();
   if (choices === undefined) {
     menu.set("y", ["yes", {}]).set("n", ["no", "note"]);
@@ -224,11 +233,12 @@ export function menuOf({ choices, mayRemember, edit }: Pick<Question, "choices" 
     for (const [index, choice] of choices.entries()) {
       // A choice gets the first free initial of its words. The habitual y and n never pick one.
       const initials = choice.toLowerCase().match(/\b[a-z]/g) ?? [];
-      const key = initials.find((each) => !"ynsl".includes(each) && !menu.has(each)) ?? String(index + 1);
+      const key = initials.find((each) => !reserved.includes(each) && !menu.has(each)) ?? String(index + 1);
       menu.set(key, [oneLine(choice), { value: { choice } }]);
     }
     menu.set("n", ["send a note", "note"]).set("s", ["stop", { deny: true }]);
   }
+  if (open !== undefined) menu.set("o", ["open in editor", "editor"]).set("!", ["shell", "shell"]);
   if (edit !== undefined) menu.set("e", ["edit the plan", "edit"]);
   return menu.set("l", ["later", undefined]);
 }
@@ -243,6 +253,10 @@ async function readAnswer(
   const labels = [...menu].map(([key, [label]]) => `[${key}] ${label}`);
   const key = await readKey(out.style("bold", `${labels.join("  ")}: `), [...menu.keys()], signal);
   const picked = menu.get(key ?? "")?.[1];
+  if (picked === "editor" || picked === "shell") {
+    await question.open?.(picked);
+    return { value: { approved: false, edited: true } };
+  }
   if (picked !== "note") return picked;
   for (;;) {
     const note = await readLine(question.noteLabel, signal);

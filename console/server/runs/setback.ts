@@ -12,7 +12,7 @@ export function setbackOf({ kind, state, result }: RunStep): string | undefined 
       return status === "blocked" ? "blocked" : undefined;
     case "checkpoint":
       if (status === "expired") return "expired";
-      return isObject(value) && value["approved"] === false ? "denied" : undefined;
+      return isObject(value) && value["approved"] === false && value["edited"] !== true ? "denied" : undefined;
     case "exec": {
       const exec = ExecResult.safeParse(result).data;
       if (exec?.stopped !== undefined) return `stopped: ${exec.stopped}`;

@@ -106,7 +106,14 @@ function resultOf(name: string, outcome: TurnResult): HostResult<"turn"> {
     case "done":
     case "blocked":
     case "handoff":
-      return { status: outcome.status, to: outcome.to, note: outcome.note, usage, steered: outcome.steered };
+      return {
+        status: outcome.status,
+        to: outcome.to,
+        note: outcome.note,
+        questions: outcome.questions,
+        usage,
+        steered: outcome.steered,
+      };
     default: {
       const message = `${name} did not complete the turn: ${outcome.note}`;
       const [code, next] = [ErrorCode.FailedPrecondition, `read cotal logs ${name}`];

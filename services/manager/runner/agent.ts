@@ -66,6 +66,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   await session.listen({ role: false });
   store.saveSoon();
   const scheduler = new Scheduler(context, driver);
+  driver.onQuestions?.((questions) => scheduler.turn?.ask(questions) ?? false);
   tools.start({ ...context, turn: () => scheduler.turn });
   receiveUntilStopped(context, scheduler);
   publishPresence(context, scheduler);

@@ -8,6 +8,7 @@ import {
   ROLE_TOKEN,
 } from "../../core/contract/grammar.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { AgentQuestion } from "./questions.ts";
 import { Usage } from "./usage.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { TurnFiles } from "./uploads.ts";
@@ -195,6 +196,8 @@ export const TurnResult = z.object({
   status: z.enum(["done", "blocked", "handoff"]),
   to: z.string().optional(),
   note: z.string().optional(),
+  /** Present if the agent is `blocked` until a person answers these. Give it the answers in its next turn. */
+  questions: unlisted(z.array(AgentQuestion)),
   /** What the turn used, including any retries. */
   usage: unlisted(Usage),
   /** The ids of the messages from `Agents.steer` that the agent read. Absent if there are none. */

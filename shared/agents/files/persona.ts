@@ -124,6 +124,8 @@ export const PersonaFields = z
     maxExchangeTurns: wholeNumber(1),
     /** Whether a person's message joins the running turn, if the program supports that. By default it does. */
     steer: Flag,
+    /** Whether its program's own tool for questions is turned on, with which it can end a workflow's turn. */
+    questionTool: Flag,
     /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
     stopWhenIdle: Duration,
     maxTurnsPerHour: wholeNumber(1),

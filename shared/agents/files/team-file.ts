@@ -14,6 +14,7 @@ import {
 import { type Persona, PersonaFields, type PresetName, defaultAgentName } from "./persona.ts";
 import { type ChannelSettings, parseChannels } from "./team-channels.ts";
 import { type TeamCommand, parseCommands } from "./team-commands.ts";
+import { parseDoDefaults } from "./team-do.ts";
 import {
   CHANNEL_RIGHTS,
   PersonaPermissions,
@@ -70,6 +71,7 @@ const TeamFields = z.object({
   channels: Fields.default({}),
   defaults: z.unknown().optional(),
   commands: z.unknown().optional(),
+  do: z.unknown().optional(),
   broker: z.unknown().optional(),
   runtime: z.unknown().optional(),
 });
@@ -81,17 +83,18 @@ const AgentFields = z.looseObject({
   personaPermissions: PersonaPermissions.optional(),
 });
 
-const readYaml = (file: string): YamlFile =>
+export const readTeamYaml = (file: string): YamlFile =>
   parseYamlFile(readTextFile(file, MAX_TEAM_BYTES).replaceAll(/\r\n?/g, "\n"), file);
 
 /** Reads only `commands`, so that a mistake in a persona does not stop them. */
-export const readTeamCommands = (file: string): ReadonlyMap<string, TeamCommand> => parseCommands(readYaml(file));
+export const readTeamCommands = (file: string): ReadonlyMap<string, TeamCommand> => parseCommands(readTeamYaml(file));
 
 /** Throws `bad-request` with the file, line and field. */
 export function readTeamFile(file: string): Team {
-  const yaml = readYaml(file);
-  // A file that has commands needs no agents.
-  const given = parseCommands(yaml).size > 0 ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
+  const yaml = readTeamYaml(file);
+  // A file that has commands or defaults for tasks needs no agents.
+  const entries = parseCommands(yaml).size + Object.keys(parseDoDefaults(yaml)).length;
+  const given = entries > 0 ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
   if (given["agents"] === undefined && typeof given["agent"] === "object" && given["agent"] !== null) {
     throw yaml.error(["agent"], "expected the name of the default preset", "list the agents under agents");
   }

@@ -95,6 +95,8 @@ export const Change = ChangeRef.extend({
   behind: count,
   /** Present if `diff` was given an option other than `message`. */
   evidence: unlisted(Evidence),
+  /** Commits with the edits that were discarded from the worktree since the last result with `evidence`, if any were. */
+  saved: unlisted(z.array(commit)),
 });
 export type Change = z.infer<typeof Change>;
 

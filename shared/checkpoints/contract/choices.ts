@@ -4,7 +4,7 @@
  */
 import { isObject } from "../../core/contract/json.ts";
 
-type Chosen = { approved: boolean; choice?: string; note?: string };
+type Chosen = { approved: boolean; choice?: string; note?: string; edited?: true };
 
 /** Reads the choices from the input of a step, or from the details of an approval that the workflow host wrote. */
 export function choicesIn(record: unknown): string[] | undefined {
@@ -16,9 +16,11 @@ export function choicesIn(record: unknown): string[] | undefined {
 export function chosen(choices: readonly string[], value: unknown): Chosen | undefined {
   const fields = value ?? { approved: true };
   if (!isObject(fields)) return undefined;
-  const { approved, choice, note, ...others } = fields;
+  const { approved, choice, note, edited, ...others } = fields;
   if (Object.keys(others).length > 0 || (note !== undefined && typeof note !== "string")) return undefined;
   const noted = note === undefined ? {} : { note };
+  if (edited !== undefined)
+    return edited === true && approved === false && choice === undefined ? { approved, edited, ...noted } : undefined;
   if (approved === false) return choice === undefined ? { approved, ...noted } : undefined;
   if (approved !== true && (approved !== undefined || choice === undefined)) return undefined;
   const picked = choice === undefined ? choices[0] : choices.find((each) => each === choice);

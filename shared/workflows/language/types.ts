@@ -138,6 +138,7 @@ export type EffectInputs = {
     review?: Verdict;
     /** The ways to approve. An approval's `value` is `{ approved: true, choice }`. */
     choices?: string[];
+    editable?: boolean;
     /** Asks what became of an `ask` inside `once`. The result's `value` is then exactly what the person gave. */
     hold?: true;
   };

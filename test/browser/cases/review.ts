@@ -134,7 +134,7 @@ export function reviewCases(): void {
       (await collect(space.agents.logs(coder)))
         .filter(({ kind }) => kind === "prompt")
         .map(({ text }) => text.replaceAll("\\n", "\n").includes(`SCRIPTED.md:1\n> ${line}\n${comment}`));
-    await expect.poll(prompts, PATIENT).toEqual([false, false, true, false]);
+    await expect.poll(prompts, PATIENT).toEqual([false, false, true, true, false]);
     expect(git(space.workspace, "rev-parse", "HEAD")).toBe(before);
     const shown = await own.locator("[data-line=added] .text").allTextContents();
     await click(own, "Approve");
@@ -143,7 +143,7 @@ export function reviewCases(): void {
     await expectText(own, "h1", `Greet ${MARKUP}`);
 
     expect((await space.runs.get(runId)).output).toMatchObject({ landed: true, rounds: 2 });
-    const round = ["code", "message", "change", "test", "review", "restore", "accept"];
+    const round = ["code", "message", "change", "test", "review", "restore", "accept", "edits"];
     const { steps } = await space.runs.steps(runId);
     expect(steps.map(({ name }) => name).filter((name) => name !== "check-messages")).toEqual([
       "base",
@@ -151,6 +151,7 @@ export function reviewCases(): void {
       "coder",
       "reviewer",
       ...round,
+      "find-rule",
       ...round,
       "land",
     ]);

@@ -9,14 +9,15 @@ import { cli } from "../../support/programs/cli.ts";
 import { localSpaceAt } from "../../support/spaces/local-space.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { programFile } from "../../support/programs/programs.ts";
-import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { type Terminal, startTerminal } from "../../support/programs/terminal.ts";
 
 const home = mkdtempSync(join(tmpdir(), "cotal-continue-"));
 const [bin, cwd, state] = [join(home, "bin"), join(home, "project"), join(home, "state")];
 const space = localSpaceAt(state, await freePort());
+const EDITOR = 'edit() { echo "Edited by hand" >> "$1"; }; edit';
 /** Its PATH has no agent program. */
-const env = { ...timingsEnv(process.env), PATH: bin, HOME: home, COTAL_STATE: state, COTAL_WITHOUT: "serving" };
+const env = { ...timingsEnv(process.env), PATH: bin, HOME: home, COTAL_STATE: state, COTAL_WITHOUT: "serving", EDITOR };
 const cotal = (...args: string[]) => cli(args, { cwd, env });
 const runIdOf = (terminal: Terminal): string => String(/Started run (\S+)\./.exec(terminal.screen())?.[1]);
 let first = "";
@@ -29,7 +30,8 @@ function inTerminal(...args: string[]): Terminal {
 
 beforeAll(async () => {
   mkdirSync(bin);
-  for (const name of ["git", "sh", "rm", "mkdir"]) symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
+  for (const name of ["git", "sh", "rm", "mkdir", "grep", "xargs", "sed", "basename", "uname"])
+    symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
   createRepository(cwd);
   const { code, err } = await cotal("up", "--detach", "--port", String(space.port));
   if (code !== 0) throw new Error(`up failed: ${err}`);
@@ -83,12 +85,48 @@ test("follow-ups keep the first task, the tests, and even work that a cancelled 
   expect(JSON.stringify(turn?.["input"])).toMatch(/you stopped the task.*run npm test.*cancelled/);
 });
 
+test("a question is answered, a rule is offered, and the user's own edits and commits are tested and land", async () => {
+  const before = git(cwd, "rev-parse", "HEAD");
+  const terminal = inTerminal("do", "choose tabs or spaces", "--check", "! grep -s Broken mine.txt");
+  expect(await terminal.answer("t")).toMatch(/The coder asks: Which one\?[^]*\[t\] tabs {2}\[2\] spaces/);
+  expect(await terminal.answer("o")).not.toContain("Edited by hand");
+  expect(await terminal.answer("n")).toMatch(/\+Edited by hand[^]*Land this change/);
+  await terminal.next("What should change?");
+  terminal.type("Always use tabs.\r");
+  expect(await terminal.answer("y")).toContain("+ Always use tabs.");
+
+  // A yes does not count for a file that was written after the question.
+  await terminal.next("[l] later: ");
+  const runId = String((await cotal("run", "list", "--json")).items().find((run) => !run["endedAt"])?.["runId"]);
+  const worktree = async () =>
+    (await cotal("run", "worktree", "list", "--json")).items().find(({ run }) => run === runId);
+  const { path, branch } = await worktree();
+  writeFiles(String(path), { "mine.txt": "Broken\n" });
+  terminal.type("y");
+  expect(await terminal.answer("s")).toMatch(/\+Broken[^]*the tests fail/);
+  expect([await terminal.exitCode(), git(cwd, "rev-parse", "HEAD")]).toEqual([1, before]);
+
+  await expect.poll(async () => (await worktree())["path"], { timeout: 60_000, interval: 500 }).toBeUndefined();
+  git(cwd, "switch", "--quiet", String(branch));
+  commitFiles(cwd, { "mine.txt": "Fixed\n" });
+  git(cwd, "switch", "--quiet", "main");
+  const followUp = inTerminal("do", "--continue", "Finish");
+  await followUp.answer("y");
+  expect(await followUp.exitCode()).toBe(0);
+  expect(readFileSync(join(cwd, "mine.txt"), "utf8")).toBe("Fixed\n");
+  expect(readFileSync(join(cwd, "SCRIPTED.md"), "utf8")).toContain("Edited by hand");
+});
+
 test("a landed task passes on no change, and a workflow that would ignore the follow-up is refused", async () => {
   writeFiles(cwd, { "do.js": "cotal.output(cotal.input.task);" });
   expect((await cotal("do", "--continue", "More")).err).toContain("cannot continue a task");
   writeFiles(cwd, { "do.js": "cotal.output([cotal.input.earlier, cotal.input.coderName]);" });
   expect((await cotal("do", "--continue", "More", "--json")).items().at(-1)?.["output"]).toEqual([
-    { run: expect.any(String), task: "Add a greeting", conversation: expect.stringMatching(/The change landed\.$/) },
+    {
+      run: expect.any(String),
+      task: "choose tabs or spaces",
+      conversation: expect.stringMatching(/The change landed\.$/),
+    },
     "scripted",
   ]);
 });

@@ -18,6 +18,7 @@ import { editedEntries } from "../setup/installed.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
 import { type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
+import { saveEdits } from "../worktrees/saved-edits.ts";
 import { compareFailures, doubtLostTests, failsAsBefore } from "./compare-runs.ts";
 import { listUnlanded, moveFiles } from "../worktrees/extra-files.ts";
 import { isTestFile } from "./test-files.ts";
@@ -204,6 +205,8 @@ function testFiles(
     });
     const created = (await git.ignored(path)).filter((entry) => !ignored.has(entry));
     if (created.length > 0) records.save(current(), { prepared: [...(current().prepared ?? []), ...created] });
+    // The first run, on the base commit, is what shows which files the tests write.
+    if (commit !== base) await saveEdits(worktrees, current(), only === undefined ? [commit] : "any-commit");
     return { ...result, outputs: await restoreCheckout(git, current(), start) };
   });
 }

@@ -16,6 +16,7 @@ import { wrapHooks } from "./hooks.ts";
 import { type Git, GitError, type GitOptions, gitCommand } from "../processes/git.ts";
 import { endOf } from "../processes/output.ts";
 import type { WorktreeRecord } from "./records.ts";
+import { saveEdits } from "./saved-edits.ts";
 import { cannotCommit, stageWork } from "./stage.ts";
 import type { Worktrees } from "./worktrees.ts";
 
@@ -93,11 +94,12 @@ async function tryHooks(git: Git, record: WorktreeRecord, options: CommitOptions
   }
 }
 
-/** Replaces the work in a worktree with a change. */
+/** Replaces the work in a worktree with a change. What it discards is saved first. */
 export async function resetTo(worktrees: Worktrees, record: WorktreeRecord, change: ChangeRef): Promise<void> {
   const { git } = worktrees.tools;
   if (!(await git.isAncestor(record.repository, change.base, change.commit)))
     throw cannotCommit(record, "the base of reset is not an ancestor of its commit", "pass the result of diff");
+  await saveEdits(worktrees, record, [change.commit, record.start]);
   const saved = worktrees.records.save(record, { start: change.base, restoreTo: change.commit });
   await restoreCheckout(git, saved, change.commit);
   worktrees.records.save(record, { restoreTo: undefined });

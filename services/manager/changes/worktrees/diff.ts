@@ -18,6 +18,7 @@ import type { WorktreeRecord } from "./records.ts";
 import type { Worktrees } from "./worktrees.ts";
 import { packObjects } from "./checkouts.ts";
 import { commitAsOne, commitStaged, moveOnto, resetTo } from "./commit.ts";
+import { takeSaved } from "./saved-edits.ts";
 import { stageWork } from "./stage.ts";
 import { preparedFinder } from "./extra-files.ts";
 import { findInChange } from "../evidence/findings.ts";
@@ -79,7 +80,7 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
     const tests = command && (await testWork(worktrees, record(), described, command, request));
     const evidence = await evidenceOf(git, record(), committed, described.paths, tests);
     recordEvidence(worktrees, record(), committed.base, evidence, request.check);
-    return { ...described.change, evidence };
+    return { ...described.change, ...takeSaved(worktrees, record()), evidence };
   });
 }
 

@@ -97,6 +97,8 @@ const WorktreeRecord = Worktree.extend({
   restoreTo: z.string().optional(),
   /** The ignored files that were moved to its scratch directory meanwhile. */
   aside: z.array(z.string()).optional(),
+  /** The commits of `saved-edits.ts` that no result of `diff` has reported yet. */
+  saved: z.array(z.string()).optional(),
   shell: Shell.optional(),
   /** Set once a sandboxed agent has had the worktree. Git and commands there are then confined too. */
   sandbox: SandboxRecord.optional(),

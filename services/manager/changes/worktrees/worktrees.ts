@@ -24,6 +24,7 @@ import { newestOf } from "../forge/fetch.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./records.ts";
+import { saveEdits } from "./saved-edits.ts";
 import { setUpWorktree } from "./resources/set-up.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox/settings.ts";
@@ -173,19 +174,27 @@ export class Worktrees {
    * the task clears `restoreTo`, the worktree returns to that commit. Call it within `exclusively`.
    */
   async temporarily<T>(record: WorktreeRecord, commit: string, task: () => Promise<T>): Promise<T> {
+    await saveEdits(this, record, [commit]);
     this.records.save(record, { restoreTo: commit });
+    let isInterrupted = true;
     try {
-      return await task();
+      const result = await task();
+      isInterrupted = false;
+      return result;
     } finally {
-      await this.#restore(record.path);
+      await this.#restore(record.path, isInterrupted);
     }
   }
 
-  async #restore(path: string): Promise<void> {
+  /** After an interruption, a person may have edited the files before they are restored. */
+  async #restore(path: string, isInterrupted = true): Promise<void> {
     const record = this.records.get(path);
     if (record?.restoreTo === undefined) return;
     const { git } = this.tools;
     if (isCheckedOut(record)) {
+      // A worktree that cannot be restored could never be used again.
+      const warn = (err: unknown): void => this.#log.warn("Could not save the edits in a worktree", { path, err });
+      if (isInterrupted) await saveEdits(this, record, "any-commit").catch(warn);
       await restoreCheckout(git, record, record.restoreTo);
       await moveFiles(git, path, record.aside ?? [], "back");
     } else await git.run(record.repository, ["update-ref", `refs/heads/${record.branch}`, record.restoreTo]);

@@ -9,6 +9,7 @@ import type { Persona, PresetName } from "../../../../shared/agents/files/person
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
 import type { ProcessIdentity } from "../../../../shared/daemon/process/process-identity.ts";
 import type { TurnYieldAnswer, TurnYieldArgs } from "../../../../shared/agents/contract/manager-shapes.ts";
+import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { Usage } from "../../../../shared/agents/contract/usage.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { ErrorCode } from "../../../../shared/core/contract/errors.ts";
@@ -169,7 +170,12 @@ export type WorkflowTurn = {
 
 /** `to` names the agent that a `handoff` is for. `answered` and `unanswered` apply to a turn with a `schema`. */
 export type TurnOutcome =
-  | { readonly status: "done" | "blocked" | "handoff"; readonly to?: string; readonly note?: string }
+  | {
+      readonly status: "done" | "blocked" | "handoff";
+      readonly to?: string;
+      readonly note?: string;
+      readonly questions?: AgentQuestion[];
+    }
   | { readonly status: "answered"; readonly value: { readonly [field: string]: Json } }
   | { readonly status: "unanswered" | "failed" | "cancelled"; readonly note: string };
 export type TurnResult = TurnOutcome & { readonly at: number; readonly usage?: Usage; readonly steered?: string[] };

@@ -46,7 +46,10 @@ export async function initialize(
   const { launch, command, preset, transcript, status } = context;
   const { agentCapabilities, _meta: meta } = await agent.request("initialize", {
     protocolVersion: PROTOCOL_VERSION,
-    clientCapabilities: preset.clientMeta === undefined ? {} : { _meta: preset.clientMeta },
+    clientCapabilities: {
+      ...(preset.clientMeta !== undefined && { _meta: preset.clientMeta }),
+      ...(launch.persona.questionTool === true && { elicitation: { form: {} } }),
+    },
   });
   const { resume, close } = agentCapabilities?.sessionCapabilities ?? {};
   const prepare = async (sessionId: string, opened: Opened): Promise<string> => {
@@ -112,16 +115,38 @@ async function selectModel(
   { launch: { persona }, preset, status }: RunnerContext,
   agent: ClientContext,
   sessionId: string,
-  options: readonly SessionConfigOption[],
+  initial: readonly SessionConfigOption[],
 ): Promise<void> {
+  let options = initial;
   const model = preset.passes?.includes("model") === true ? undefined : persona.model;
   for (const [field, category, value] of [
     ["model", "model", model],
     ["variant", "thought_level", persona.variant],
   ] as const) {
     if (value === undefined) continue;
-    const configId = options.find((option) => option.category === category)?.id;
-    if (configId === undefined) status.warn(field, `the persona's ${field} is ignored: this agent has no such option`);
-    else await agent.request("session/set_config_option", { sessionId, configId, value });
+    const option = options.find((each) => each.category === category);
+    const name = field === "model" ? "model" : "effort";
+    if (option === undefined) {
+      status.warn(
+        field,
+        `the persona's ${field} is ignored: this agent has no such option, so it uses its own ${name}`,
+      );
+      continue;
+    }
+    const set = await agent
+      .request("session/set_config_option", { sessionId, configId: option.id, value })
+      .catch((error: unknown) => {
+        throw new Error(`it refuses the ${name} ${value}${offeredBy(option)}: ${explainError(error).message}`);
+      });
+    // The efforts depend on the model.
+    options = set?.configOptions ?? options;
   }
+}
+
+function offeredBy(option: SessionConfigOption): string {
+  if (option.type !== "select") return "";
+  const values = option.options
+    .flatMap((each) => ("options" in each ? each.options : [each]))
+    .map(({ value }) => value);
+  return ` (it offers ${values.join(", ")})`;
 }

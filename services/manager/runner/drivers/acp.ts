@@ -12,6 +12,7 @@ import {
   client,
   ndJsonStream,
 } from "@agentclientprotocol/sdk";
+import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
@@ -23,6 +24,7 @@ import { baseInstructions, withoutMentions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type Conversations, initialize, storedConversation } from "./acp-conversation.ts";
 import { relayDenials } from "./acp-denials.ts";
+import { questionsInForm } from "./acp-elicitation.ts";
 import { messagesOnly } from "./acp-output.ts";
 import { type Attempt, type Send, recovering } from "./acp-recovery.ts";
 import { type Prompted, steerPrompt } from "./acp-steering.ts";
@@ -62,6 +64,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   /** The files of the running turn, and the conversation that has seen them. */
   let attached: { files: readonly AttachedFile[]; sentTo?: string } = { files: [] };
   let listener: BackgroundListener | undefined;
+  let takeQuestions: (questions: readonly AgentQuestion[]) => boolean = () => false;
   let quietTimer: NodeJS.Timeout | undefined;
   /** Set once the model has refused an image, although its program accepts them. */
   let isTextOnly = false;
@@ -112,6 +115,15 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     .onRequest("session/request_permission", async ({ params }) =>
       selectOption(params, await denials.decide(() => decide(params.toolCall))),
     )
+    .onRequest("elicitation/create", ({ params }) => {
+      const questions = questionsInForm(params);
+      if (questions.length === 0 || current?.isPrompted !== true || !takeQuestions(questions))
+        return { action: "decline" };
+      // Otherwise the model would continue without the answer.
+      isCancelled = true;
+      cancelPrompt();
+      return { action: "cancel" };
+    })
     .connect(ndJsonStream(Writable.toWeb(child.stdin), Readable.toWeb(messages) as ReadableStream<Uint8Array>));
   const { agent } = connection;
   const closed = connection.closed.then(async () => {
@@ -227,6 +239,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       isCancelled = true;
       cancelPrompt();
     },
+    onQuestions: (given) => void (takeQuestions = given),
     onBackground: (given) => void (listener = given),
   };
 }

@@ -1,5 +1,6 @@
 /** What the turn scheduler needs from an ACP or terminal agent. */
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
+import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 
@@ -62,5 +63,7 @@ export type Driver = {
   readonly hasWorked?: () => boolean;
   /** Adds text to the running turn. Absent if the program does not support that. Never rejects. */
   readonly steer?: ((text: string) => Promise<Steered>) | undefined;
+  /** The listener gets what the model asks with its program's own tool, and returns whether that ends the turn. */
+  readonly onQuestions?: (listener: (questions: readonly AgentQuestion[]) => boolean) => void;
   readonly onBackground?: (listener: BackgroundListener) => void;
 };

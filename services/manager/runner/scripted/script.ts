@@ -25,6 +25,8 @@ const SAMPLE_PLAN = [
   { id: "first", text: "Note the first half of the goal", check: `${EDITED_FILE} mentions it`, after: [] },
   { id: "second", text: "Note the second half of the goal", check: `${EDITED_FILE} mentions it`, after: ["first"] },
 ];
+/** A line such as "Always use tabs." */
+const RULE_IN_NOTE = /^(?:Always|Never) .+/m;
 const MAX_WORK_SECONDS = 3600;
 
 const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[]) => Promise<string>])[] = [
@@ -61,6 +63,10 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
         : `That was denied, so I will not run ${command}.`,
   ],
   [
+    /^choose (.+) or (.+)/,
+    async ({ callTool }, ...choices) => (await callTool("cotal_ask_user", { question: "Which one?", choices })).text,
+  ],
+  [
     /^yield (blocked|handoff) ?(\w*)$/,
     async ({ callTool }, status, to) => (await callTool("cotal_yield", { status, to })).text,
   ],
@@ -74,11 +80,7 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
   if (line.schema !== undefined) {
     const fields = Object.entries(line.schema).map(([field, type]) => [
       field,
-      field === "commitMessage"
-        ? commitMessage(text)
-        : field === "tasks" && text.startsWith("Plan this goal: ")
-          ? SAMPLE_PLAN
-          : sampleValue(agent.name, type),
+      answerForTask(field, text) ?? sampleValue(agent.name, type),
     ]);
     const value = JSON.stringify(Object.fromEntries(fields));
     await agent.callTool("cotal_answer", { value });
@@ -106,6 +108,13 @@ async function recordTask(agent: Abilities, prompt: string): Promise<string> {
   const isWritten = await agent.appendLine?.(EDITED_FILE, `The scripted agent noted this, but did not do it: ${task}`);
   const reply = (await followCommand(agent, task)) ?? "I have no model.";
   return `${reply} ${isWritten === true ? "I only noted the task in" : "I was not allowed to write"} ${EDITED_FILE}.`;
+}
+
+/** Fills the fields that `cotal do` asks for. */
+function answerForTask(field: string, prompt: string): unknown {
+  if (field === "commitMessage") return commitMessage(prompt);
+  if (field === "lastingRule") return RULE_IN_NOTE.exec(prompt)?.[0] ?? "";
+  return field === "tasks" && prompt.startsWith("Plan this goal: ") ? SAMPLE_PLAN : undefined;
 }
 
 /** Repeats the message that `cotal do` offers at the end of its request, after the subjects of earlier commits. */

@@ -1,21 +1,23 @@
 /** The MCP tools with which a model settles a workflow's `turn` or `ask`. */
 import { z } from "zod";
 import { type Tool, defineTool } from "../../../../shared/mcp/tool.ts";
+import { QUESTION_LIMITS } from "../../../../shared/agents/contract/questions.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
 import { parseAnswer } from "../turns/answers.ts";
+import { questionsIn, withQuestions } from "../turns/questions.ts";
 import type { ToolHost } from "./tool-agent.ts";
 
 export function turnTools(started: Promise<ToolHost>): Tool[] {
-  const settle = async (outcomeOf: (workflow: WorkflowTurn) => TurnOutcome): Promise<string> => {
+  const settle = async (outcomeOf: (workflow: WorkflowTurn, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
     const host = await started;
     const turn = host.turn();
     const workflow = turn && host.workflows.get(turn.key);
     if (turn === undefined || workflow === undefined) {
       throw notExecuted(ErrorCode.FailedPrecondition, "no workflow is waiting for this turn", "answer in plain text");
     }
-    turn.outcome = outcomeOf(workflow);
+    turn.outcome = outcomeOf(workflow, turn.outcome);
     return "Recorded. End your turn now.";
   };
   return [
@@ -28,8 +30,10 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
         note: z.string().optional(),
       }),
       run: ({ status, to = "", note = "" }) =>
-        settle(({ schema }) => {
+        settle(({ schema }, earlier) => {
           if (schema !== undefined) throw badRequest("this turn is a question", "call cotal_answer");
+          // A model that has asked may also report that it is blocked, which must not withdraw its questions.
+          if (earlier !== undefined && questionsIn(earlier).length > 0) return earlier;
           if (status === "handoff" && to === "") throw badRequest("a handoff needs the field to");
           return {
             status,
@@ -37,6 +41,18 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
             ...(note === "" ? {} : { note: fitAnswer(note) }),
           };
         }),
+    }),
+    defineTool({
+      name: "cotal_ask_user",
+      description: "End a workflow turn with a question for the user. The answer starts your next turn.",
+      input: z.object({
+        question: z.string().min(1).max(QUESTION_LIMITS.text),
+        choices: z.array(z.string().min(1).max(QUESTION_LIMITS.label)).max(QUESTION_LIMITS.choices).optional(),
+      }),
+      run: ({ question, choices = [] }) =>
+        settle((workflow, earlier) =>
+          withQuestions(workflow, earlier, [{ text: question, choices: choices.map((label) => ({ label })) }]),
+        ),
     }),
     defineTool({
       name: "cotal_answer",

@@ -7,6 +7,7 @@
  * 2. A request is acknowledged only after the broker has stored its answer or the notice that there will be none, or
  *    after sending that has failed permanently.
  */
+import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
@@ -21,6 +22,7 @@ import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
 import type { Permissions } from "./permissions.ts";
 import { Heading, readable } from "./prompts.ts";
+import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
 import { DEFAULT_STALL_MS, formatDuration, watchForStall } from "./stall.ts";
@@ -64,7 +66,7 @@ export class Turn {
   hasAskedPeer = false;
   /** Whether the model has sent any message with a tool. */
   hasSent = false;
-  /** Set by `cotal_yield` and `cotal_answer`. */
+  /** Set by `cotal_yield`, `cotal_answer` and a question for a person. */
   outcome: TurnOutcome | undefined;
 
   readonly #context: TurnContext;
@@ -112,7 +114,9 @@ export class Turn {
     const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? this.#stallError() : result;
     const isFinished = result.ended === "normally" && (this.outcome !== undefined || result.stoppedEarly === undefined);
     const isCutShort = phase === "interrupted" || (phase === "suspended" && !isFinished);
-    this.#count(isCutShort ? `was ${phase}` : describe(ending), result, costBefore);
+    const hasAsked = ending.ended === "normally" && questionsIn(this.outcome).length > 0;
+    const how = hasAsked ? "ended with a question" : describe(ending);
+    this.#count(isCutShort ? `was ${phase}` : how, result, costBefore);
     const steered = await this.#steering.finish();
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
@@ -140,6 +144,19 @@ export class Turn {
     this.#context.permissions.withdrawAll();
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#abandon(), this.#context.timings.cancelMs);
+  }
+
+  /** Makes questions for a person the turn's outcome. Returns false unless a workflow can take them. */
+  ask(questions: readonly AgentQuestion[]): boolean {
+    const workflow = this.#context.workflows.get(this.key);
+    if (workflow === undefined || this.#phase !== "prompting") return false;
+    try {
+      this.outcome = withQuestions(workflow, this.outcome, questions);
+      return true;
+    } catch (thrown) {
+      this.#context.transcript.add("runner", `Declined its question: ${toCotalError(thrown).message}`);
+      return false;
+    }
   }
 
   /** Call when a message has been queued. */

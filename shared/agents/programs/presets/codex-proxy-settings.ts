@@ -6,4 +6,6 @@ export type ProxySettings = {
   readonly untrusted: readonly string[];
   /** Whether it runs in Cotal's sandbox. */
   readonly isSandboxed?: boolean;
+  /** Whether the model gets its tool for questions, which it otherwise has only while it plans. */
+  readonly hasQuestionTool?: boolean;
 };

@@ -87,6 +87,7 @@ function proxyEnvironment(context: PresetContext): Environment {
     command: usesKey ? [...command, ...KEY_IN_MEMORY] : command,
     untrusted: settings === undefined ? [] : directories,
     isSandboxed: sandboxOf(persona) !== undefined,
+    hasQuestionTool: persona.questionTool === true,
   };
   const launcher = write("codex", readScript("shared/agents/programs/presets/scripts/codex.sh"));
   // Whoever may read it may run it.

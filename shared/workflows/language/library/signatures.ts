@@ -221,8 +221,9 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       change: { schema: z.object(Change.shape, CHANGE_HINT) },
       review: { schema: Verdict },
       choices: { schema: z.array(z.string().min(1).max(40)).min(1).max(5) },
+      editable: { schema: z.boolean() },
     },
-    ["prompt", "schema", "timeout", "onExpiry", "to", "change", "review", "choices"],
+    ["prompt", "schema", "timeout", "onExpiry", "to", "change", "review", "choices", "editable"],
   ),
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
   wait: signature(

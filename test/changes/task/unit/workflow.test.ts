@@ -99,7 +99,7 @@ test("the options that init's do.js shows all work once they are uncommented", a
     expect.stringMatching(/own step objects:\n\nThe linter fails:\na.js: unused$/),
   ]);
   expect(prompts("review")[0]).toMatch(/^Review a change[^]*Refuse any change to the public API\.$/);
-  expect(names).toMatch(/review restore lint restore code .* review restore lint restore accept land$/);
+  expect(names).toMatch(/review restore lint restore code .* review restore lint restore accept edits land$/);
 });
 
 test("the option rounds sets when the user is asked, and each prompt can be edited", async () => {

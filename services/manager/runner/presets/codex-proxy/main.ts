@@ -10,7 +10,9 @@ type Request = {
   params?: { ephemeral?: boolean; approvalPolicy?: unknown; config?: { projects?: object; features?: object } };
 };
 
-const { command, untrusted, isSandboxed } = JSON.parse(process.env["COTAL_CODEX_SETTINGS"] ?? "") as ProxySettings;
+const { command, untrusted, isSandboxed, hasQuestionTool } = JSON.parse(
+  process.env["COTAL_CODEX_SETTINGS"] ?? "",
+) as ProxySettings;
 const [file = "", ...args] = command;
 const projects = Object.fromEntries(
   untrusted.flatMap((path) => [path, realpathSync(path)]).map((path) => [path, { trust_level: "untrusted" }]),
@@ -36,6 +38,7 @@ function changed(line: string): string {
   if (config?.projects === undefined) return asksAgain ? JSON.stringify(request) : line;
   // Otherwise Codex waits for an unreachable provider for ever, and appears to be working.
   const features = { ...config.features, unbounded_connection_retries: false };
+  if (hasQuestionTool === true) Object.assign(features, { default_mode_request_user_input: true });
   Object.assign(config, { features, projects: { ...config.projects, ...projects } }, projectInstructions());
   return JSON.stringify(request);
 }
