@@ -12,7 +12,7 @@ const Text = lenient(z.string());
 const Texts = lenient(z.array(z.string()));
 
 const Pyproject = z.looseObject({
-  project: table({ name: Text }),
+  project: table({ name: Text, dynamic: Texts }),
   tool: table({
     poetry: table({ name: Text, packages: lenient(z.array(z.object({ from: Text }))) }),
     setuptools: table({ "package-dir": table({ "": Text }), packages: table({ find: table({ where: Texts }) }) }),
@@ -31,6 +31,8 @@ const SOURCE_DIRECTORY = /(?:\bwhere|\bfrom|""|''|^ {1,8})\s{0,4}[=:] {0,4}\[?["
 const PROJECT_NAME = /\bname ?= ?["']?([\w.-]+)/;
 /** A setting or build backend that compiles code, as in `ext_modules=[...]` or `requires = ["maturin"]`. */
 const COMPILES = /ext[_-]modules|rust_extensions|maturin|mesonpy|scikit[_-]build/;
+/** A setting with which a build writes a module, as in `version-file = "src/app/_version.py"`. */
+const WRITES_VERSION = /^(?:version[_-]file|write_to)$/;
 const MAX_SOURCE_DIRECTORIES = 20;
 
 /** In each function, `project` is a directory relative to `root`. */
@@ -62,6 +64,16 @@ export function projectName(root: string, project: string): string | undefined {
 export function hasExtensionModules(root: string, project: string): boolean {
   const settings = [readText(root, join(project, "setup.py")), ...keysAndStrings(readPyproject(root, project))];
   return settings.some((text) => COMPILES.test(text));
+}
+
+/** Whether only an installer can tell what the project requires, or write all of its modules. */
+export function needsInstallation(root: string, project: string): boolean {
+  const pyproject = readPyproject(root, project);
+  return (
+    readText(root, join(project, "setup.py")).includes("install_requires") ||
+    pyproject.project?.dynamic?.includes("dependencies") === true ||
+    keysAndStrings(pyproject).some((text) => WRITES_VERSION.test(text))
+  );
 }
 
 /** Lists the packages of a lockfile of uv, Poetry, PDM or Pipenv. One name may have a version for each platform. */

@@ -4,12 +4,12 @@ import { z } from "zod";
 import {
   digestFiles,
   enclosing,
-  findProgram,
   isInCheckout,
   nearestOf,
   trackedFiles,
   tryRealPath,
 } from "../../../../../shared/changes/setup/files.ts";
+import { needsInstallation } from "../../../../../shared/changes/setup/python-manifests.ts";
 import {
   type Module,
   PYTHON_FILES,
@@ -27,22 +27,23 @@ import { tryListFolder } from "../../../../../shared/core/files.ts";
 import { DECLARE_SETUP, copyIgnored, ignoreDirectories, once, requireSuccess } from "../run.ts";
 import { FIX_ENVIRONMENT, createOverlay, mirrorEnvironment, shellInterpreter } from "./environments.ts";
 import { USE_ACTIVE_ENVIRONMENT, hasLockfile, installLocked, managedEnvironment, managedProject } from "./managers.ts";
-import { resultOf, runPython } from "./run.ts";
+import { installCommand, resultOf, runPython } from "./run.ts";
 
-/** A failure is only reported, because the tests may not need what is missing. */
+/** Returns the step. A failure is only reported, because the tests may not need what is missing. */
+async function pipInstall(site: Site, python: string, project: string, args: string[], what: string): Promise<string> {
+  const installer = await installCommand(site, python);
+  const { ok } = await site.run([...installer, ...args], { cwd: join(site.path, project) });
+  return `${ok ? "Installed" : "Could not install"} ${what}`;
+}
+
 async function installMissing(site: Site, python: string, project: string): Promise<string[]> {
-  const options = { cwd: join(site.path, project) };
-  const missing = z
-    .array(z.string())
-    .catch([])
-    .parse(resultOf(await runPython(site, python, "list-missing", {}, options)));
-  if (missing.length === 0) return [];
-  const installer =
-    findProgram(site.shell, "uv") === undefined || (await site.run([python, "-m", "pip", "--version"])).ok
-      ? [python, "-m", "pip", "install", "--quiet", "--no-input", "--retries=1"]
-      : ["uv", "pip", "install", "--python", python];
-  const { ok } = await site.run([...installer, "--", ...missing], options);
-  return [`${ok ? "Installed" : "Could not install"} ${keepStart(missing.join(", "), 200)}`];
+  const steps = needsInstallation(site.path, project)
+    ? [await pipInstall(site, python, project, ["--editable", "."], "the project")]
+    : [];
+  const listed = await runPython(site, python, "list-missing", {}, { cwd: join(site.path, project) });
+  const missing = z.array(z.string()).catch([]).parse(resultOf(listed));
+  if (missing.length === 0) return steps;
+  return [...steps, await pipInstall(site, python, project, ["--", ...missing], keepStart(missing.join(", "), 200))];
 }
 
 /** Lists what installing a project writes beside its source. */

@@ -1,5 +1,6 @@
 /** Runs the programs in `scripts` that inspect and extend a Python environment. */
 import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
+import { findProgram } from "../../../../../shared/changes/setup/files.ts";
 import type { RunOptions, Site } from "../../../../../shared/changes/setup/site.ts";
 import { parseJson } from "../../../../../shared/core/contract/json.ts";
 import { readScript } from "../../../../../shared/core/scripts.ts";
@@ -16,6 +17,13 @@ export function runPython(
 ): Promise<ExecResult> {
   const program = readScript(`services/manager/changes/setup/python/scripts/${script}.py`);
   return site.run([python, "-B", "-c", program, JSON.stringify(settings)], options);
+}
+
+/** Returns the command that installs packages into the environment of `python`. One that uv has made lacks pip. */
+export async function installCommand(site: Site, python: string): Promise<string[]> {
+  return findProgram(site.shell, "uv") === undefined || (await site.run([python, "-m", "pip", "--version"])).ok
+    ? [python, "-m", "pip", "install", "--quiet", "--no-input", "--retries=1"]
+    : ["uv", "pip", "install", "--python", python];
 }
 
 /** Parses a script's last line, and so ignores what a `sitecustomize` module printed first. */
