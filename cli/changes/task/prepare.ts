@@ -154,6 +154,8 @@ export async function prepareTask(
     ["reviewer", reviewer.label],
     ...(found.setup === undefined ? [] : [["setup", found.setup]]),
     ...quickChecks.map(({ label }) => ["quick check", label]),
+    // The CLI cannot read the commands of such a manager.
+    ...(local === undefined ? [["quick checks", "skipped if there are any, because the manager is not local"]] : []),
     ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
     ...(coder.isSandboxed
       ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]

@@ -114,6 +114,7 @@ test("cotal do takes a failing test to a commit on main, with a real agent", asy
   );
   onTestFinished(terminal.kill);
   expect(await terminal.answer("y")).toMatch(/waiting for your approval[^]*echo fixed/);
+  expect(terminal.screen()).toMatch(/quick checks:? +skipped if there are any/);
   expect(await terminal.answer("y")).toMatch(/\+fixed[^]*Tests: passed[^]*Review: approved/);
   expect(await terminal.exitCode()).toBe(0);
   expect(await inWorkspace("git log --format=%s main; cat status.txt; git status --porcelain")).toBe(
