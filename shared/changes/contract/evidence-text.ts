@@ -71,7 +71,7 @@ function readFacts({ status, reads }: CheckRun): Fact[] {
   );
   if (warnings.length > 0 || status === "unconfirmed") return warnings;
   const text = reads.observedBy.includes("broken-files")
-    ? "The check fails in a scratch copy when the changed code or its tests are broken."
+    ? "The check fails in a scratch copy when the changed code or its tests are broken. It may not have run every changed line."
     : "The check read the changed code and tests (by access times). It may not have run every changed line.";
   return [{ tone: "good", text }];
 }

@@ -4,7 +4,7 @@ import { z } from "zod";
 /**
  * - `passed`: the command exited with 0, and nothing suggests that it tested other code or nothing at all.
  * - `flaky`: it failed, and then passed on the same files.
- * - `unconfirmed`: it exited with 0, but ran no tests, skipped some that ran before, did not use the changed code or its
+ * - `unconfirmed`: it exited with 0, but ran no tests, skipped or filtered some, did not use the changed code or its
  *   tests, or may have used the code in your checkout.
  * - `cannot-run`: a program that it needs is missing.
  */

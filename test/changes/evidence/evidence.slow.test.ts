@@ -57,6 +57,7 @@ describe("the tests of a change", () => {
     ["nosuchprogram test", "cannot-run"],
     ["make -f /dev/null --eval 'test: ; nosuchprogram' test", "cannot-run"],
     ["./written-by-the-task.sh", "failed"],
+    ["vendor/bin/phpunit", "cannot-run"],
     ["echo 'GET /a: not found'; false", "failed"],
     [`${process.execPath} --test 'nothing/*.js'`, "unconfirmed"],
   ])("on the base, %s is %s", async (script, status) => {

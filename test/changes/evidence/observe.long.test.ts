@@ -118,6 +118,7 @@ describe("Go", () => {
     ["takes a result from its cache", "./...", add("b + a"), PASSED_BY_READS],
     ["only imports the changed package", ".", add("a - b"), unconfirmed("changed package sum")],
     ["leaves out a test with a build tag", "./...", tagged("integration", "true"), unconfirmed("sum/more_test.go")],
+    ["filters out the test of the change", "-run One ./...", add("a - b"), { status: "unconfirmed" }],
     ["runs a test with a build tag", "./...", tagged("!integration", "false"), { status: "passed" }],
   ])("%s", async (_, packages, changed, after) => {
     expect((await testsOf(`go test ${packages}`, files, changed))?.after).toMatchObject(after);
@@ -147,6 +148,17 @@ describe("pytest", () => {
     ],
   ])("%s", async (_, changed, tests) => {
     expect(await testsOf("pytest", files, changed)).toMatchObject(tests);
+  });
+
+  const withTest = (name: string) => ({
+    "tests/test_add.py": files["tests/test_add.py"] + lines(`def test_${name}():`, "    pass"),
+  });
+  test.each<[string, Files, Files, string]>([
+    ["the test of a breaking change", withTest("other"), add("(a - b)"), "filters its tests (1 deselected)"],
+    ["a new test", { "tests/test_b.py": "def test_other(): pass\n" }, withTest("new"), "skips the change's new tests"],
+  ])("deselects %s", async (_, more, changed, reason) => {
+    const tests = await testsOf("pytest -k other", { ...files, ...more }, changed);
+    expect(tests?.after).toMatchObject(unconfirmed(reason));
   });
 });
 

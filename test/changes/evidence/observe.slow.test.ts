@@ -34,7 +34,9 @@ describe("a check that succeeds", () => {
     ["some unused code", { ...FIX, "unused.sh": ":\n" }, { ...PASSED, reads: { unreadSource: only("unused.sh") } }],
     ["only unused code", { "unused.sh": "false\n" }, unconfirmed("read none of the changed code")],
     ["only unused data", { "prices.json": "{" }, unconfirmed("read none of the changed code")],
+    ["only an unused text file", { "data/words.txt": "a\n" }, unconfirmed("read none of the changed code")],
     ["a package whose tests it skips", { ...FIX, "lib/sum.sh": "false\n" }, unconfirmed("changed package lib")],
+    ["a hidden file of that package", { "lib/.env.test": "A=1\n" }, unconfirmed("changed package lib")],
     ["a deleted file of that package", { "lib/sum.sh": null }, unconfirmed("changed package lib")],
   ])("on a change to %s", async (_, changed, after) => {
     const { change, folder } = checkedProject(RUN, FILES);
@@ -74,6 +76,39 @@ describe("a check that succeeds", () => {
     expect(tested.evidence?.tests?.after).toMatchObject(PASSED);
   });
 
+  test("is not confirmed by a linter that rejects the broken file, also on the base commit", async () => {
+    const files = { "add.js": "exports.sum = 3;\n", "add.test.js": 'require("./add.js");\n' };
+    // It quotes the lines that are not assignments or imports, and requires that the files agree like a type checker.
+    const lint = "! grep -vE '^(exports|require|$)' *.js && { ! grep total add.test.js || grep total add.js; }";
+    const changed = { "add.js": "exports.total = 4;\n", "add.test.js": 'require("./add.js").total;\n' };
+    expect((await checkedProject(lint, files).change(changed)).evidence?.tests).toMatchObject({
+      after: unconfirmed("the check read the changed code, but a scratch copy did not show"),
+      changedTests: "unknown",
+    });
+  });
+
+  test("is not confirmed by a read if the scratch copy gives no answer", async () => {
+    const { change } = checkedProject(`test "\${PWD##*/}" = fix && cat docs/* unused.sh && { ${RUN}; }`, FILES);
+    const { evidence } = await change({ "unused.sh": "false\n" });
+    expect(evidence?.tests?.after).toMatchObject(unconfirmed("a scratch copy did not show"));
+  });
+
+  test("is not confirmed if a filter leaves out tests, unless one that runs fails without the change", async () => {
+    const testOf = (name: string, value: string, expected: number): string =>
+      `require("node:test")("${name}", () => require("assert").equal(require("./add.js").${value}, ${expected}));\n`;
+    const tests = testOf("fast", "one", 1) + testOf("slow", "two", 2);
+    const files = { "add.js": "module.exports = { one: 1, two: 2 };\n", "add.test.js": tests };
+    const { change } = checkedProject("node --test --test-name-pattern=fast", files);
+    const broken = await change({ "add.js": "module.exports = { one: 1, two: 0 };\n" });
+    expect(broken.evidence?.tests?.after).toMatchObject(unconfirmed("filters its tests (--test-name-pattern)"));
+
+    const fix = await change({
+      "add.js": "module.exports = { one: 1, two: 2, three: 3 };\n",
+      "add.test.js": tests + testOf("fast too", "three", 3),
+    });
+    expect(fix.evidence?.tests).toMatchObject({ after: PASSED, changedTests: "fail" });
+  });
+
   test("is confirmed if it runs what the setup built from the change", async () => {
     const setup = shell("mkdir -p out/tests; cp add.sh out; cp tests/add.sh out/tests");
     const { change } = checkedProject("cd out; sh tests/add.sh", FILES, { setup });
@@ -84,7 +119,7 @@ describe("a check that succeeds", () => {
   });
 
   test("is not confirmed by a scratch copy in which it always fails", async () => {
-    const { change } = checkedProject(`test "\${PWD##*/}" = fix && ${RUN}`, FILES);
+    const { change } = checkedProject(`test "\${PWD##*/}" = fix && { ${RUN}; }`, FILES);
     const { evidence } = await change({ "unused.sh": "false\n" });
     expect(evidence?.tests?.after).toMatchObject(unconfirmed("read none of the changed code"));
   });

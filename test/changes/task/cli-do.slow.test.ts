@@ -34,7 +34,7 @@ function inTerminal(...args: string[]): Terminal {
 
 beforeAll(async () => {
   mkdirSync(bin);
-  for (const name of ["git", "sh", "rm", "mkdir", "mv", "chmod", "grep", "xargs"]) {
+  for (const name of ["git", "sh", "rm", "mkdir", "mv", "chmod", "grep", "xargs", "awk"]) {
     symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
   }
   createRepository(cwd);

@@ -1,6 +1,7 @@
 /** Reads what an exit code does not tell from the output of test runners and shells. */
 import type { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
 import { stripVTControlCharacters } from "node:util";
+import { findFilter } from "./filters.ts";
 
 /** A shell, `make`, `env`, Python or a package manager could not start a program. */
 const MISSING = [
@@ -29,6 +30,12 @@ const C_TESTS =
 const GO_PACKAGE = /^ok +\t(\S+)(?!.*no tests to run)/gm;
 /** Such as `Running unittests src/lib.rs (target/debug/deps/app-1f2e3d4c5b6a7988)`. */
 const RUST_CRATE = /^ *Running unittests .*\/(\w+)-[\da-f]{16}\)$/gm;
+/** Such as `Running tests/parse.rs (target/debug/deps/parse-1f2e3d4c5b6a7988)`. */
+const RUST_TEST_PROGRAM = /^ *Running (\S+\.rs) \(/gm;
+/** Such as `1/2 Test #1: parse ....   Passed`. */
+const CTEST_TEST = /^ *\d+\/\d+ Test +#\d+: (\S+) \.* +Passed/gm;
+/** Such as `1/2 app:unit / parse   OK   0.01s`. */
+const MESON_TEST = /^ *\d+\/\d+ (?:.*[ :])?([^\s:]+) +OK +[\d.]+s$/gm;
 /** Such as `[INFO] Running com.example.AppTest`. */
 const MAVEN_CLASS = /^(?:\[INFO\] )?Running (?:\w+\.)*([A-Z]\w*)(?:\$\w+)*$/gm;
 const RUST_SUMMARY = /^test result: ok\. [1-9]/m;
@@ -54,22 +61,27 @@ export function ranNoTests(output: string): boolean {
 
 /** What known test runners say that they ran. */
 export type Report = {
-  readonly ranTests: boolean;
   readonly ranRustTests: boolean;
   /** The import paths of Go packages, and the names of Rust crates. */
   readonly testedPackages: ReadonlySet<string>;
   /** The names of Java classes, without their packages. */
   readonly testedClasses: ReadonlySet<string>;
+  /** The paths of Cargo's integration tests in their packages, and the names of the tests of CTest and Meson. */
+  readonly testedPrograms: ReadonlySet<string>;
+  /** What shows that a filter chose among the tests, such as `--grep` or `2 deselected`. */
+  readonly filter: string | undefined;
 };
 
-export function readReport(output: string): Report {
+export function readReport(command: string, output: string): Report {
   const text = startsOfLines(output);
-  const packages = [...text.matchAll(GO_PACKAGE), ...text.matchAll(RUST_CRATE)].flatMap(([, name]) => name ?? []);
+  const names = (...patterns: RegExp[]): Set<string> =>
+    new Set(patterns.flatMap((pattern) => [...text.matchAll(pattern)].flatMap(([, name]) => name ?? [])));
   return {
-    ranTests: SOME_TESTS.test(text) || C_TESTS.test(text),
     ranRustTests: RUST_SUMMARY.test(text),
-    testedPackages: new Set(packages),
-    testedClasses: new Set([...text.matchAll(MAVEN_CLASS)].flatMap(([, name]) => name ?? [])),
+    testedPackages: names(GO_PACKAGE, RUST_CRATE),
+    testedClasses: names(MAVEN_CLASS),
+    testedPrograms: names(RUST_TEST_PROGRAM, CTEST_TEST, MESON_TEST),
+    filter: findFilter(`${command}\n${text}`),
   };
 }
 
@@ -84,6 +96,8 @@ const COUNTS = {
   skip: "skipped",
   pend: "skipped",
   igno: "skipped",
+  dese: "skipped",
+  filt: "skipped",
 } as const;
 /** How Go, pytest, unittest, Cargo, Node, Jest, Vitest and Mocha name a test that failed. */
 const FAILURES = [
@@ -107,7 +121,7 @@ export function readResults(output: string): Pick<CheckRun, "counts" | "failures
     const [, word, number] = TALLY.exec(line) ?? [];
     if (word !== undefined) return [[word, number]];
     return SUMMARY.test(line)
-      ? [...line.matchAll(/(\d+) (pass|fail|erro|skip|pend|igno)/g)].map((match) => [match[2], match[1]])
+      ? [...line.matchAll(/(\d+) (pass|fail|erro|skip|pend|igno|dese|filt)/g)].map((match) => [match[2], match[1]])
       : [];
   });
   const counts = { passed: 0, failed: 0, skipped: 0 };

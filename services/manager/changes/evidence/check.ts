@@ -29,6 +29,8 @@ const STREAM_CHARACTERS = 4000;
 /** How much of each output stream is searched for results. */
 const SEARCHED_BYTES = 4 * 1024 * 1024;
 const NOT_STARTED = [126, 127];
+/** Such as `.venv/bin/pytest` or `vendor/bin/phpunit`. */
+const INSTALLED_PROGRAM = /node_modules|venv|(?:^|\/)vendor\//;
 
 const inTurn = createCheckQueue();
 
@@ -95,9 +97,9 @@ export async function runCheck(tools: Tools, given: Copy, request: CheckRequest)
   const { result, reads } = await runTests(tools, checkout, request, variables);
   onSetup({ installed: await digestInstalled(checkout) });
   const run = await describeRun(tools, checkout, request, result, error);
-  return result.ok
-    ? { run, observation: { reads, report: readReport(`${result.stdout}\n${result.stderr}`) } }
-    : { run };
+  if (!result.ok) return { run };
+  const report = readReport(commandLine(request.command), `${result.stdout}\n${result.stderr}`);
+  return { run, observation: { reads, report } };
 }
 
 /** `error` is that of a setup that has never succeeded in this checkout. */
@@ -148,7 +150,7 @@ async function describeRun(
 
 /** The task may be to write the script that the check runs. */
 function isToBeWritten({ workspace }: Tools, { repository }: Copy, program = ""): boolean {
-  const isScript = program.includes("/") && !isAbsolute(program) && !/node_modules|venv/.test(program);
+  const isScript = program.includes("/") && !isAbsolute(program) && !INSTALLED_PROGRAM.test(program);
   return isScript && ![workspace, repository].some((directory) => existsSync(join(directory, program)));
 }
 

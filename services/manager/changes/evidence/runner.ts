@@ -32,7 +32,7 @@ const asCargoTargets: Select = (tests) =>
 const RUNNERS: readonly KnownRunner[] = [
   { start: /^(?:pytest|vitest|mocha|ava|rspec)(?: |$)/, loadsWhatItReads: true, select: asPaths },
   { start: /^node(?: \S+)* --test(?: |$)/, loadsWhatItReads: true, select: asPaths },
-  { start: /^(?:unittest|phpunit|tape)(?: |$)/, loadsWhatItReads: true },
+  { start: /^(?:unittest|phpunit|tape|prove)(?: |$)/, loadsWhatItReads: true },
   // Such as `node test.js` or `node app.test.js`.
   { start: /^node (?:\S*\.)?test\.[cm]?js$/, loadsWhatItReads: true },
   { start: /^jest(?: |$)/, loadsWhatItReads: false, select: asPaths },

@@ -37,6 +37,8 @@ export type TestRequest = {
   readonly signal: AbortSignal;
 };
 type Context = TestRequest & { readonly worktrees: Worktrees; readonly record: WorktreeRecord };
+/** With `command-fails`, no runner reported a failed test, so a compiler or a linter may be what failed. */
+type ResultOnBase = TestEvidence["changedTests"] | "command-fails";
 
 export async function testChange(
   worktrees: Worktrees,
@@ -82,13 +84,18 @@ async function testCommit(context: Context): Promise<TestEvidence> {
     return { command, ...runs, failsAsBefore: failsAsBefore(before, result.run) };
   }
 
-  let changedTests = await testChangedTests(context, before, plan, result);
-  const known = changedTests === "fail" ? "tests-fail-without-change" : undefined;
+  const onBase = await testChangedTests(context, before, plan, result);
+  const known = onBase === "fail" ? "tests-fail-without-change" : undefined;
   const run = doubtLostTests(before.counts, result.run);
-  const after = await confirmChange({ ...confirmRequest(context, plan), known }, { ...result, run });
-  // A test that the check leaves out has not passed.
-  if (changedTests === "pass" && after.status === "unconfirmed") changedTests = "unknown";
-  return { command, before: shortened(before), after: shortened(after), changedTests };
+  const request: ConfirmRequest = { ...confirmRequest(context, plan), known, countsBefore: before.counts };
+  const after = await confirmChange(request, { ...result, run });
+  return { command, before: shortened(before), after: shortened(after), changedTests: changedTestsOf(onBase, after) };
+}
+
+/** A test that the check leaves out has neither passed nor failed. */
+function changedTestsOf(onBase: ResultOnBase, after: FullRun): TestEvidence["changedTests"] {
+  if (after.status === "unconfirmed" && (onBase === "pass" || onBase === "command-fails")) return "unknown";
+  return onBase === "command-fails" ? "fail" : onBase;
 }
 
 function confirmRequest({ worktrees, record, command, signal }: Context, plan: Plan): ConfirmRequest {
@@ -137,7 +144,7 @@ async function testChangedTests(
   before: FullRun,
   plan: Plan,
   after: CheckResult,
-): Promise<TestEvidence["changedTests"]> {
+): Promise<ResultOnBase> {
   const { worktrees, record, base, commit, paths } = context;
   const isForTests = (path: string): boolean => isTestFile(path) || plan.tests.includes(path);
   const changed = await worktrees.tools.git.changedFiles(record.repository, base, commit);
@@ -155,9 +162,8 @@ async function testChangedTests(
   }
   const { run } = await testFiles(context, { only });
   if (run.status === "passed") return "pass";
-  return run.status === "failed" && run.exitCode !== undefined && compareFailures(before, run) === "new"
-    ? "fail"
-    : "unknown";
+  if (run.status !== "failed" || run.exitCode === undefined || compareFailures(before, run) !== "new") return "unknown";
+  return run.failures !== undefined || (run.counts?.failed ?? 0) > 0 ? "fail" : "command-fails";
 }
 
 /** Any test may use a changed fixture. And a runner that is given a file may run it although the check does not. */

@@ -9,7 +9,16 @@ const HAS_TEST_PREFIX = /(?:^|\/)test[_-][^/]*$/;
 /** Such as `AppTest.java` or `AppSpec.scala`. */
 const IS_TEST_CLASS = /(?:Tests?|Spec)\.\w+$/;
 
+/** Maven and Gradle keep no tests here, even in a class such as `KeySpec`. */
+const IN_MAIN_SOURCES = /(?:^|\/)src\/main\//;
+/** What a Ruby or Perl package ships, such as `lib/rack/test/cookie.rb`, but not `lib/app_test.rb`. */
+const IN_LIBRARY = /^lib\/.*(?<!_test|_spec)\.(?:rb|pm)$/;
+
 const TEST_PATHS = [IN_TEST_DIRECTORY, HAS_TEST_SUFFIX, HAS_TEST_PREFIX, IS_TEST_CLASS];
 
+/** Whether a file is part of the product, even if its subject is testing. */
+export const isShipped = (path: string): boolean => IN_MAIN_SOURCES.test(path) || IN_LIBRARY.test(path);
+
 /** `path` is relative to the repository's root. */
-export const isTestFile = (path: string): boolean => TEST_PATHS.some((pattern) => pattern.test(path));
+export const isTestFile = (path: string): boolean =>
+  !isShipped(path) && TEST_PATHS.some((pattern) => pattern.test(path));

@@ -4,13 +4,15 @@ import { hasOnlyTypes, isManifest, kindOf } from "../../../../services/manager/c
 const KINDS = {
   test: "a.test.ts test/parse.js tests/test_a.py a_test.go tests/parse.rs src/tests.rs src/test/java/ATest.java spec/a_spec.rb t/a.t",
   "test-support":
-    "scripts/test.sh tests/conftest.py test/helpers/a.js test/fixtures/a.test.js __snapshots__/a.snap testdata/a_test.go tests/a.h tests/common/mod.rs",
+    "scripts/test.sh tests/conftest.py test/helpers/a.js test/fixtures/a.test.js __snapshots__/a.snap testdata/a_test.go tests/a.h tests/common/mod.rs tests/.env tests/words.txt",
   source:
-    "src/a.ts bin/tool a.zig src/latest.js src/main/java/KeySpec.java test/server.go src/history.js docs/build.py",
+    "src/a.ts bin/tool a.zig src/latest.js src/main/java/KeySpec.java test/server.go src/history.js docs/build.py lib/rack/test/cookie.rb .github/scripts/release.js",
   types: "index.d.ts a.pyi",
-  data: "templates/a.html schema.sql locales/en.json",
-  settings: "package.json Cargo.lock CMakeLists.txt requirements-dev.txt Makefile vite.config.ts",
-  document: "README.md LICENSE-MIT docs/logo.svg .github/workflows/test.yml changelog.d/12.bugfix tests/README.md",
+  data: "templates/a.html schema.sql locales/en.json data/words.txt",
+  settings:
+    "package.json Cargo.lock CMakeLists.txt requirements-dev.txt Makefile vite.config.ts requirements/dev.txt constraints.txt .babelrc .mocharc.js .cargo/config.toml src/prompt.md",
+  document:
+    "README.md LICENSE-MIT docs/logo.svg .github/workflows/test.yml changelog.d/12.bugfix tests/README.md LICENSE.txt docs/usage.txt .gitignore",
 };
 
 test.each(Object.entries(KINDS))("files of the kind %s", (kind, paths) => {

@@ -5,12 +5,14 @@
  * 1. A requirement is met by a read only if nothing suggests that the file was merely linted, copied or left out.
  * 2. A file that was not read may have come from a cache or an earlier build. So before a requirement counts as missed,
  *    its files are broken in a scratch copy.
- * 3. A reason states only what was observed.
+ * 3. If the scratch copy gives no answer, the requirement is missed.
+ * 4. A reason states only what was observed.
  */
-import { parse } from "node:path";
+import { parse, relative } from "node:path";
 import type { CheckReads } from "../../../../../shared/changes/contract/evidence.ts";
 import { printable } from "../../../../../shared/changes/contract/evidence-text.ts";
 import type { CheckResult, FullRun, Observation } from "../check.ts";
+import { skipsNewTests } from "../filters.ts";
 import { findRunner } from "../runner.ts";
 import { commandDirectory } from "../../worktrees/checkouts.ts";
 import { isGoOrRust, languageOf } from "./file-kinds.ts";
@@ -22,10 +24,12 @@ import { type Reaction, type ScratchRequest, tryBreaking } from "./scratch-copy.
 export type ConfirmRequest = Omit<ScratchRequest, "revision"> & {
   readonly plan: Plan;
   /**
-   * What other runs have shown. `tests-fail-without-change`: the changed tests fail on the base commit.
+   * What other runs have shown. `tests-fail-without-change`: a runner reports that changed tests fail on the base commit.
    * `confirmed-before`: this check was confirmed for the change before it was rebased.
    */
   readonly known?: "tests-fail-without-change" | "confirmed-before" | undefined;
+  /** The runner's counts on the base commit. */
+  readonly countsBefore?: FullRun["counts"];
 };
 type Context = ConfirmRequest & Observation & { readonly loadsWhatItReads: boolean };
 
@@ -38,6 +42,8 @@ type Finding = {
 
 const MAX_LISTED_FILES = 20;
 const MAX_PATH_CHARACTERS = 200;
+/** The start of `test_parse` and the end of `parse-tests`. */
+const TEST_AFFIX = /^tests?[_-]?|[_-]?tests?$/g;
 
 /** Adds what the check read to its result, which becomes `unconfirmed` if it missed a requirement. */
 export async function confirmChange(request: ConfirmRequest, { run, observation }: CheckResult): Promise<FullRun> {
@@ -55,11 +61,22 @@ export async function confirmChange(request: ConfirmRequest, { run, observation 
     open.toSorted((a, b) => Number(a.wasRead) - Number(b.wasRead)),
   );
 
-  const missed = findings.find(({ reaction }) => reaction === "unnoticed") ?? findings.find(isUnsettled);
+  const missed =
+    findings.find(({ reaction }) => reaction === "unnoticed") ??
+    findings.find(({ reaction }) => reaction === undefined);
+  const reason = missed === undefined ? doubtLeftOutTests(context, run) : reasonFor(context, missed);
   const reads = describeReads(context, findings);
-  if (missed === undefined) return { ...run, reads };
+  if (reason === undefined) return { ...run, reads };
   const flaky = run.status === "flaky" ? "; it also failed once" : "";
-  return { ...run, reads, status: "unconfirmed", reason: `${reasonFor(context, missed)}${flaky}` };
+  return { ...run, reads, status: "unconfirmed", reason: `${reason}${flaky}` };
+}
+
+/** A file that the check loaded may have tests that it left out. That is no doubt if others are known to test the change. */
+function doubtLeftOutTests({ report, known, countsBefore }: Context, run: FullRun): string | undefined {
+  if (known !== undefined || run.status === "unconfirmed") return undefined;
+  if (skipsNewTests(countsBefore, run.counts)) return "the check skips the change's new tests";
+  if (report.filter === undefined) return undefined;
+  return `the check filters its tests (${report.filter}), and none that ran is known to test the change`;
 }
 
 /** Marks a run on a base commit that used none of the repository's tests. */
@@ -105,15 +122,22 @@ async function isMet(context: Context, requirement: Requirement): Promise<boolea
 /** Go and Cargo report packages, so one of a package's files stands for the others of its kind. */
 function onePerPackage(project: Project, paths: readonly string[]): string[] {
   const keyOf = (path: string): string =>
-    isGoOrRust(path)
+    isGoOrRust(path) && !isCargoProgram(project, path)
       ? JSON.stringify([languageOf(path), packageOf(project, path), project.inlineTests.has(path)])
       : path;
   return [...new Map(paths.map((path) => [keyOf(path), path])).values()];
 }
 
-/** If the scratch copy gave no answer, a read still counts, unless the runner's report or a build condition denies it. */
-function isUnsettled({ requirement, wasRead: isRead, reaction }: Finding): boolean {
-  return reaction === undefined && (!isRead || requirement.files.every(isGoOrRust));
+const inPackage = (project: Project, path: string): string => relative(packageOf(project, path), path);
+
+/** Whether a file is among a crate's integration tests, which are programs of their own. */
+const isCargoProgram = (project: Project, path: string): boolean =>
+  languageOf(path) === "rust" && inPackage(project, path).startsWith("tests/");
+
+/** A test of CTest or Meson is usually named after its file. */
+function isAmongPrograms(names: ReadonlySet<string>, path: string): boolean {
+  const subjectOf = (name: string): string => name.replaceAll(TEST_AFFIX, "");
+  return [...names].some((name) => subjectOf(name) === subjectOf(parse(path).name));
 }
 
 /** Whether the read of a file shows that the check compiled or loaded it, and for a test also ran its program. */
@@ -125,6 +149,7 @@ async function showsUse(context: Context, path: string, isTest: boolean): Promis
     case "javascript":
     case "python":
     case "ruby":
+    case "perl":
     case "php":
       // Linters, type checkers and Jest's index read files that no test loads.
       return loadsWhatItReads || known === "confirmed-before";
@@ -132,11 +157,16 @@ async function showsUse(context: Context, path: string, isTest: boolean): Promis
       // Go also reads the tests of a package that it only imports.
       return !isTest || isReported();
     case "rust":
-      return !isTest || !plan.project.inlineTests.has(path) || isReported();
+      if (!isTest) return true;
+      if (!isCargoProgram(plan.project, path)) return isReported();
+      return known === "confirmed-before" || report.testedPrograms.has(inPackage(plan.project, path));
     case "c":
-      return !isTest || report.ranTests || known === "confirmed-before";
+      // A build often compiles tests that the command does not run.
+      return !isTest || known === "confirmed-before" || isAmongPrograms(report.testedPrograms, path);
     case "jvm":
-      return !isTest || report.testedClasses.size === 0 || report.testedClasses.has(parse(path).name);
+      // No breakage shows more about a test in another language than Java.
+      if (report.testedClasses.size === 0 && (!path.endsWith(".java") || known === "confirmed-before")) return true;
+      return !isTest || report.testedClasses.has(parse(path).name);
     default:
       return true;
   }
@@ -146,6 +176,7 @@ function reasonFor({ reads }: Observation, { requirement, wasRead: isRead, react
   const { all, none } = namesOf(requirement);
   if (reads !== undefined && !isRead) return `the check ${none}`;
   if (reaction === "unnoticed") return `the check also passes with ${all} broken`;
+  if (isRead) return `the check read ${all}, but a scratch copy did not show that it does more than that`;
   return `Cotal could not observe whether the check uses ${all}, even in a scratch copy`;
 }
 

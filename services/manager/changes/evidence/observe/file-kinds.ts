@@ -1,6 +1,6 @@
 /** Tells from a file's path what it is to a project's tests. */
 import { basename, extname } from "node:path";
-import { isTestFile } from "../test-files.ts";
+import { isShipped, isTestFile } from "../test-files.ts";
 
 /**
  * - `test`: code that a test runner runs.
@@ -8,28 +8,36 @@ import { isTestFile } from "../test-files.ts";
  * - `source`: other code. A file of an unknown type counts as source.
  * - `types`: declarations that no program loads when it runs.
  * - `data`: what code may load, such as a template.
- * - `settings`: a manifest, lockfile or build file.
+ * - `settings`: a manifest, lockfile, build file or hidden file, or text that a program may or may not load. A check
+ *   need not read it, but must run the tests of its package.
  * - `document`: what is written for people, or for tools other than the build.
  */
 export type FileKind = "test" | "test-support" | "source" | "types" | "data" | "settings" | "document";
 
 const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
-const DOCUMENT_EXTENSIONS = words("md mdx markdown rst txt adoc asciidoc rdoc org pod tex pdf man 1 3 5 7 8");
+const DOCUMENT_EXTENSIONS = words("md mdx markdown rst adoc asciidoc rdoc org pod tex pdf man 1 3 5 7 8");
 const DATA_EXTENSIONS = words(`
   json json5 jsonc jsonl yaml yml toml ini cfg conf properties xml xsd csv tsv sql html htm css scss sass less po pot mo
   svg png jpg jpeg gif webp ico woff woff2 ttf zip gz tar bin dat pem crt key snap golden out expected stderr stdout log
-  map patch diff in tmpl tpl j2 jinja`);
+  map patch diff txt in tmpl tpl j2 jinja`);
 const SETTINGS_EXTENSIONS = words("lock lockb sum mod work cmake mk am ac gradle gemspec csproj sln bazel bzl nix");
 
-/** Such as `LICENSE`, `LICENSE-MIT` or `Changes`. */
+/** Such as `LICENSE.txt`, `MIT-LICENSE` or `Changes`. */
 const DOCUMENT_NAME =
-  /^(?:readme|licen[cs]e|unlicense|copying|copyright|notice|authors|contributors|maintainers|codeowners|changes|changelog|history|news|thanks|todo|install)(?:-\w+)?$/i;
+  /^(?:readme|(?:\w+-)?licen[cs]e|unlicense|copying|copyright|notice|authors|contributors|maintainers|codeowners|changes|changelog|history|news|thanks|todo|install)(?:-\w+)?(?:\.txt|\.md)?$/i;
 /** Such as `docs/logo.svg` or `changelog.d/12.bugfix`. */
 const IN_DOCUMENT_DIRECTORY = /(?:^|\/)(?:docs?|man)\//;
 const IN_CHANGELOG_DIRECTORY = /(?:^|\/)(?:changelog(?:\.d)?|newsfragments)\/[\w+-]*\d[^/]*$/;
-/** Such as `.gitignore` or `.github/workflows/ci.yml`. */
+/** Such as `src/prompts/review.md` or `fixtures/page.md`, which a program may load. */
+const IN_RESOURCE_DIRECTORY = /(?:^|\/)(?:src|lib|resources|templates|prompts|_*fixtures?_*|test[_-]?data)\//;
+/** Such as `.babelrc` or `.cargo/config.toml`. */
 const IS_HIDDEN = /(?:^|\/)\./;
+/** What only Git, a forge or an editor reads, such as `.gitignore` or `.github/workflows/ci.yml`. */
+const IS_FOR_OTHER_TOOLS =
+  /(?:^|\/)\.(?:(?:github|gitea|forgejo|gitlab|circleci|vscode|idea|changeset)\/|(?:gitignore|editorconfig|mailmap|gitlab-ci\.yml|travis\.yml)$)/;
+/** Such as `constraints.txt` or `requirements/dev.txt`. A text file at the root may also be for people. */
+const IS_SETTINGS_TEXT = /^[^/]+\.txt$|(?:^|\/)[\w.]*requirements\/[^/]+\.(?:txt|in)$/;
 /** Such as `package.json` or `app.gemspec`. Each makes its directory a package. */
 const MANIFEST =
   /^(?:package\.json|deno\.jsonc?|Cargo\.toml|go\.mod|pyproject\.toml|setup\.py|pom\.xml|build\.gradle(?:\.kts)?|composer\.json|mix\.exs|Package\.swift|pubspec\.yaml|.+\.(?:gemspec|csproj|cabal))$/;
@@ -55,8 +63,6 @@ const IN_FIXTURE_DIRECTORY =
 /** Such as `test/helpers/server.js`. */
 const IN_HELPER_DIRECTORY =
   /(?:^|\/)(?:helpers?|support|utils?|common|mocks?|stubs?|data|resources|samples|inputs?|expected|ui|compile-fail|bench\w*|fuzz\w*)\//;
-/** Maven and Gradle keep no tests here, even in a class such as `KeySpec`. */
-const IN_MAIN_SOURCES = /(?:^|\/)src\/main\//;
 /** Such as `t/basic.t`, `unittests/add.cc` or `Tests/AppTests/App.swift`. */
 const IN_OTHER_TEST_DIRECTORY = /^t\/|(?:^|\/)(?:unit[_-]?tests?|Tests)\//;
 /** In these languages, a runner finds tests only by their names. */
@@ -73,7 +79,7 @@ export const hasTestName = (path: string): boolean => TEST_NAME.test(basename(pa
 export const isManifest = (path: string): boolean => MANIFEST.test(basename(path)) && !isAmongTests(path);
 
 function isAmongTests(path: string): boolean {
-  if (IN_MAIN_SOURCES.test(path)) return false;
+  if (isShipped(path)) return false;
   // Go compiles every other file into its package, in whichever directory.
   if (extensionOf(path) === "go" && !path.includes("testdata/")) return path.endsWith("_test.go");
   return isTestFile(path) || hasTestName(path) || IN_OTHER_TEST_DIRECTORY.test(path) || isTypeTest(path);
@@ -81,24 +87,31 @@ function isAmongTests(path: string): boolean {
 
 export function kindOf(path: string): FileKind {
   const kind = kindOutsideTests(path);
-  if (IS_HIDDEN.test(path) || basename(path).startsWith("README")) return kind;
+  if (isForOtherTools(path) || basename(path).startsWith("README")) return kind;
   if (!isAmongTests(path)) return kind;
   return kind === "source" && isRunnable(path) ? "test" : "test-support";
 }
 
 function isRunnable(path: string): boolean {
+  // Runners do not search hidden directories.
+  if (IS_HIDDEN.test(path)) return false;
   if (IN_FIXTURE_DIRECTORY.test(path) || TEST_STARTER.test(path) || HELPER_NAME.test(basename(path))) return false;
   if (hasTestName(path) || isTypeTest(path)) return true;
   const extension = extensionOf(path);
   return extension !== "" && !NAMED_TESTS_ONLY.has(extension) && !IN_HELPER_DIRECTORY.test(path);
 }
 
+const isForOtherTools = (path: string): boolean => IS_FOR_OTHER_TOOLS.test(path) && languageOf(path) === "other";
+
 function kindOutsideTests(path: string): FileKind {
   const [name, extension] = [basename(path), extensionOf(path)];
-  if (IS_HIDDEN.test(path)) return "document";
+  if (isForOtherTools(path)) return "document";
   if (MANIFEST.test(name) || SETTINGS_NAME.test(name) || SETTINGS_EXTENSIONS.has(extension)) return "settings";
-  if (DOCUMENT_EXTENSIONS.has(extension) || DOCUMENT_NAME.test(name) || IN_CHANGELOG_DIRECTORY.test(path))
-    return "document";
+  if (DOCUMENT_NAME.test(name) || IN_CHANGELOG_DIRECTORY.test(path)) return "document";
+  if (DOCUMENT_EXTENSIONS.has(extension))
+    return IN_RESOURCE_DIRECTORY.test(path) && !IN_DOCUMENT_DIRECTORY.test(path) ? "settings" : "document";
+  const isCode = !name.startsWith(".") && languageOf(path) !== "other";
+  if ((IS_HIDDEN.test(path) && !isCode) || IS_SETTINGS_TEXT.test(path)) return "settings";
   if (DATA_EXTENSIONS.has(extension)) return IN_DOCUMENT_DIRECTORY.test(path) ? "document" : "data";
   return DECLARATIONS.test(name) ? "types" : "source";
 }
@@ -107,6 +120,7 @@ const LANGUAGES = {
   javascript: words("js jsx cjs mjs ts tsx cts mts"),
   python: words("py"),
   ruby: words("rb"),
+  perl: words("pm pl t"),
   php: words("php"),
   shell: words("sh bash zsh"),
   c: words("c cc cpp cxx h hh hpp hxx"),

@@ -2,7 +2,8 @@
  * Breaks files in a temporary checkout, and reports whether the check notices.
  *
  * Invariants
- * 1. A failure counts only if it quotes the breakage, or if the same checkout passes without it.
+ * 1. A failure counts only if it has the breakage's number, or if the same checkout passes with the harmless form of the
+ *    breakage. So a linter that objects to the edit gives no answer.
  * 2. A manager uses one such checkout of a repository at a time.
  */
 import { join } from "node:path";
@@ -16,7 +17,7 @@ import { type Tools, discardChanges } from "../../worktrees/checkouts.ts";
 import type { Preparation } from "../../worktrees/records.ts";
 import { prepareTemporary, withTemporaryCheckout } from "../../worktrees/temporary.ts";
 import { type FullRun, runCheck } from "../check.ts";
-import { breakageOf } from "./breakage.ts";
+import { type Breakage, breakageOf, markerOf } from "./breakage.ts";
 import { languageOf } from "./file-kinds.ts";
 import { type Revision, readFile } from "./project.ts";
 import type { Requirement } from "./requirements.ts";
@@ -33,10 +34,8 @@ export type ScratchRequest = {
 };
 type Scratch = ScratchRequest & { readonly copy: Copy };
 
-/** Besides the run that breaks all tests at once, and the one that breaks nothing. */
+/** Besides the run that breaks all tests at once. Each may need a second run, with the harmless form. */
 const MAX_SINGLE_RUNS = 6;
-/** An arbitrary number that other output is unlikely to have. */
-const FIRST_MARKER = 7_391_640_000;
 const SEARCHED_CHARACTERS = 1_000_000;
 const ENDS_WITH_SEMICOLON = /;\r?$/m;
 const BREAK_FILES = "services/manager/changes/evidence/observe/scripts/break-files.sh";
@@ -44,8 +43,8 @@ const BREAK_FILES = "services/manager/changes/evidence/observe/scripts/break-fil
 const oneAtATime = createKeyedTaskQueue();
 
 /**
- * A requirement gets no reaction if the check does not work in the copy, if there are too many, or if the check has
- * already failed to notice an earlier one.
+ * A requirement gets no reaction if the check does not work in the copy or rejects the edit itself, if there are too
+ * many, or if an earlier one was not noticed.
  */
 export function tryBreaking(
   request: ScratchRequest,
@@ -84,14 +83,10 @@ async function collectReactions(
     if (isClean(run)) return;
   }
 
-  let passesUnbroken: boolean | undefined;
   for (const requirement of requirements.filter((each) => !reactions.has(each)).slice(0, MAX_SINGLE_RUNS)) {
     const run = await runBroken(scratch, [requirement]);
     if (isClean(run)) return void reactions.set(requirement, "unnoticed");
-    if (!quotesMarker(run, 0)) {
-      passesUnbroken ??= isClean(await runBroken(scratch, []));
-      if (!passesUnbroken) return;
-    }
+    if (!quotesMarker(run, 0) && !isClean(await runBroken(scratch, [requirement], "harmless"))) return;
     reactions.set(requirement, "noticed");
   }
 }
@@ -99,15 +94,18 @@ async function collectReactions(
 /** A run can also notice by becoming `unconfirmed`, as when an optional extension module no longer compiles. */
 const isClean = ({ status }: FullRun): boolean => status === "passed";
 
-const quotesMarker = ({ output }: FullRun, index: number): boolean => output.includes(String(FIRST_MARKER + index));
+const quotesMarker = ({ output }: FullRun, index: number): boolean => output.includes(markerOf(index));
 
 /** Runs the check on the commit with the files of these requirements broken. */
-async function runBroken(scratch: Scratch, requirements: readonly Requirement[]): Promise<FullRun> {
+async function runBroken(
+  scratch: Scratch,
+  requirements: readonly Requirement[],
+  form: keyof Breakage = "broken",
+): Promise<FullRun> {
   const { tools, copy, revision, command, signal } = scratch;
   const { git } = tools;
   await discardChanges(git, copy.path, revision.commit);
-  for (const [index, requirement] of requirements.entries())
-    await breakFiles(scratch, requirement, FIRST_MARKER + index);
+  for (const [index, requirement] of requirements.entries()) await breakFiles(scratch, requirement, index, form);
   // A setup that runs again would undo uncommitted edits.
   const commit = ["commit", "--quiet", "--all", "--allow-empty", "--message=Break files to see if the check notices"];
   await git.run(copy.path, commit, { settings: await git.identity(copy.path) });
@@ -116,14 +114,21 @@ async function runBroken(scratch: Scratch, requirements: readonly Requirement[])
   return run;
 }
 
-async function breakFiles({ tools, copy, revision }: Scratch, requirement: Requirement, marker: number): Promise<void> {
+async function breakFiles(
+  { tools, copy, revision }: Scratch,
+  requirement: Requirement,
+  index: number,
+  form: keyof Breakage,
+): Promise<void> {
   const { kind, files } = requirement;
-  const script = files.find((path) => languageOf(path) === "javascript");
-  const usesSemicolons = script !== undefined && ENDS_WITH_SEMICOLON.test(await readFile(revision, script));
-  const options = { marker, isTest: kind !== "code", usesSemicolons };
-  const broken = files.map((path) => ({ path, ...breakageOf(path, options) }));
-  for (const [text, how] of new Map(broken.map((each) => [each.text, each.how]))) {
-    const input = broken.flatMap((each) => (each.text === text ? join(copy.path, each.path) : [])).join("\0");
-    await tools.git.program(copy.path, ["xargs", "-0", ...shellScript(BREAK_FILES, how, text)], { input }, "sh");
+  const sample = files.find((path) => languageOf(path) === "javascript");
+  const usesSemicolons = sample !== undefined && ENDS_WITH_SEMICOLON.test(await readFile(revision, sample));
+  const options = { index, isTest: kind !== "code", usesSemicolons };
+  const edits = files.map((path) => ({ path, edit: breakageOf(path, options)[form] }));
+  for (const edit of new Map(edits.map((each) => [each.edit?.text, each.edit])).values()) {
+    if (edit === undefined) continue;
+    const input = edits.flatMap((each) => (each.edit?.text === edit.text ? join(copy.path, each.path) : [])).join("\0");
+    const script = shellScript(BREAK_FILES, edit.how, edit.text, edit.before);
+    await tools.git.program(copy.path, ["xargs", "-0", ...script], { input }, "sh");
   }
 }
