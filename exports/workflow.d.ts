@@ -116,6 +116,8 @@ declare namespace Cotal {
     readonly removed: number;
     /** How many commits the branch that the worktree started from has that the change lacks. */
     readonly behind: number;
+    /** The address of the pull request that the worktree has taken over. */
+    readonly pullRequest?: string;
     /** Paths in the worktree that Git ignores, and that the change therefore lacks. */
     readonly ignored?: readonly string[];
     /** Present if `cotal.diff` was given an option other than `name` and `message`. */
@@ -230,6 +232,8 @@ declare namespace Cotal {
     readonly hook?: string;
     /** Present if nothing was pushed, because the pull request has been merged or closed. */
     readonly ended?: true;
+    /** Present if nothing was pushed, because another person's commit on the pull request already has these files. */
+    readonly unchanged?: true;
   };
 }
 
@@ -263,6 +267,7 @@ declare const cotal: {
       from?: { worktree: string; run?: string; use: "branch" | "target" };
       reset?: Pick<Cotal.Change, "worktree" | "run" | "base" | "commit">;
       message?: string;
+      takeOverPullRequest?: boolean;
       rebase?: boolean;
       squash?: boolean;
       check?: string;

@@ -8,6 +8,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { builtinPublication, publicationFile } from "../services/provisioner/endpoints/builtin-artifacts.ts";
 import { BUILTIN_CLUSTERS } from "../shared/profiles/builtin-contracts.ts";
+import { SHARED_FILES } from "../shared/workflows/client/built-in.ts";
 import { bundleBroker } from "./build/broker.ts";
 import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
 import { licenseNotices } from "./build/notices.ts";
@@ -20,7 +21,7 @@ if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
 copyScripts(dir);
 // Workflows ship as source, because the workflow host interprets them.
-for (const path of ["workflows", "shared/core/contract/shorten.ts", "examples/workflows/review.js"])
+for (const path of ["workflows", ...SHARED_FILES, "examples/workflows/review.js"])
   cpSync(join(ROOT, path), join(dir, path), { recursive: true, filter: (file) => !file.endsWith("tsconfig.json") });
 for (const endpoint of new Set(BUILTIN_CLUSTERS.map((cluster) => cluster.endpoint))) {
   const file = join(dir, publicationFile(endpoint));

@@ -8,6 +8,7 @@
  * 4. The CLI imports nothing from the manager. What both need is in `shared/agents` and `shared/changes`.
  * 5. The programs in `workflows` are interpreted, so they import only each other, and nothing else imports them.
  */
+import { BUILT_IN_IMPORT, SHARED_FILES } from "../../shared/workflows/client/built-in.ts";
 import { type Import, importsOf, isProductSource, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
@@ -77,8 +78,8 @@ const LANGUAGE_PACKAGES: Packages = {
   "node:crypto": ["hash"],
 };
 
-/** What the built-in workflows may import besides each other. It is written in what the workflow language accepts. */
-const FOR_WORKFLOWS = new Set(["cotal/workflows/do", "shared/core/contract/shorten.ts"]);
+/** What the built-in workflows may import besides each other. */
+const FOR_WORKFLOWS = new Set([BUILT_IN_IMPORT, ...SHARED_FILES]);
 
 const folderOf = (file: string): string => /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
 const rankOf = (file: string): number => ORDER.indexOf(file.startsWith("services/") ? "services" : folderOf(file));

@@ -55,8 +55,9 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
   test("ships licence notices, and no tests or TypeScript source other than the workflows", () => {
     const sources = globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file));
     expect(sources).toContain("dist/workflows/do.ts");
-    // The workflows import this one.
-    expect(sources.filter((file) => !file.startsWith("dist/workflows/"))).toEqual([
+    // The workflows import these.
+    expect(sources.filter((file) => !file.startsWith("dist/workflows/")).toSorted()).toEqual([
+      "dist/shared/changes/contract/forge-text.ts",
       "dist/shared/core/contract/shorten.ts",
     ]);
     const notices = readFileSync(join(installed, "dist", "THIRD-PARTY-NOTICES.txt"), "utf8");

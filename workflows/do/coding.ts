@@ -4,6 +4,7 @@ import { paragraphs } from "../lib/text.ts";
 import { type Change, commitAsOne } from "../lib/worktrees.ts";
 import { answerQuestions } from "./coder-questions.ts";
 import { HAND_EDITS } from "./hand-edits.ts";
+import { commitMessageOf } from "./commit-message.ts";
 import {
   type Job,
   type Setback,
@@ -21,9 +22,6 @@ import { type TestPlace, testRound } from "./testing.ts";
 
 /** How often the coder writes the commit message before the user is asked about the hook that refuses it. */
 const MAX_MESSAGES = 3;
-const MAX_MESSAGE_LENGTH = 10_000;
-/** A last paragraph of lines such as "Signed-off-by: Ada <ada@example.com>". */
-const ENDS_WITH_TRAILERS = /\n\n(?:[\w-]+: .+\n?)+$/;
 
 /** Gives the job's coder a turn, which uses up one of its rounds. */
 export async function code(job: Job, prompt: string): Promise<void> {
@@ -76,20 +74,18 @@ async function commit(
   }
 }
 
-async function writeMessage({ task, base, coder, coderName }: Workplace, refusal: string | null): Promise<string> {
-  const prompt = commitMessagePrompt(task, base, refusal);
+async function writeMessage(workplace: Workplace, refusal: string | null): Promise<string> {
+  const { task, base, coder, coderName } = workplace;
+  const pushed = workplace.pullRequest?.pushed.change.evidence.message ?? null;
+  const prompt = commitMessagePrompt(task, base, refusal, pushed);
   let written = "";
   try {
     const answer = await ask(coder, { name: "message", prompt, schema: { commitMessage: "string" }, attempts: 2 });
-    written = answer.commitMessage.trim();
+    written = answer.commitMessage;
   } catch (error) {
-    log(`The coder wrote no commit message, so the task is used: ${asStepError(error).message}`);
+    log(
+      `The coder wrote no commit message, so ${pushed === null ? "the task" : "its last one"} is used: ${asStepError(error).message}`,
+    );
   }
-  const isUsable = written !== "" && written.length <= MAX_MESSAGE_LENGTH;
-  return withTrailer(isUsable ? written : task.commitMessage, `Assisted-by: ${coderName}`);
-}
-
-function withTrailer(message: string, trailer: string): string {
-  if (message.endsWith(trailer)) return message;
-  return `${message}${ENDS_WITH_TRAILERS.test(message) ? "\n" : "\n\n"}${trailer}`;
+  return commitMessageOf(task, written.trim() || (pushed ?? ""), coderName);
 }

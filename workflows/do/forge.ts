@@ -14,8 +14,9 @@ export type Feedback = {
   readonly commit?: string;
   readonly items: readonly { readonly id: string; readonly kind: "check" | "conflict" | "comment"; text: string }[];
   readonly needsRebase: boolean;
-  /** The users whose comments were left out. */
-  readonly ignored: readonly string[];
+  /** What only a person can act on, such as a comment that was left out. */
+  readonly notices?: readonly { readonly id: string; readonly text: string }[];
+  readonly lastPush?: "merged" | "merged-with-others" | "not-merged";
 };
 
 /** Thrown when the pull request is merged or closed in the middle of a round. */
@@ -26,9 +27,9 @@ async function callFeedback(name: string, change: Change, args: object): Promise
   return (await cotal.call("manager", "feedback", { ...worktree, ...args }, { name })) as Feedback;
 }
 
-/** Waits until the pull request of a change has ended, or has items whose ids are not in `seen`. */
+/** Waits until the pull request of a change has ended, or has items or notices whose ids are not in `seen`. */
 export function awaitFeedback(change: Change, seen: readonly string[]): Promise<Feedback> {
-  return callFeedback("feedback", change, { seen: [...seen] });
+  return callFeedback("feedback", change, { seen: [...seen], wakeForNotices: true });
 }
 
 async function awaitEnd(change: Change): Promise<Feedback> {

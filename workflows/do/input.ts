@@ -32,6 +32,8 @@ export type PartOfPlan = {
   readonly id: string;
   /** The plan's goal and the reports of earlier tasks, for the coder. */
   readonly context: string;
+  /** The issue that the task stands for, if the plan is a list of issues. */
+  readonly issue?: number;
   readonly from: { worktree: string; run: string; use: "branch" | "target" };
   /** If set, the task lands there without a question, and the user decides on the whole plan. */
   readonly integrationBranch: string | null;

@@ -51,7 +51,9 @@ function describeResult(result: Result): string {
   const outcome = result.landed
     ? `The change landed as ${result.commit}${describeDestination(result)}`
     : `The coder has finished, and you decide on the merge: ${result.url ?? result.detail}`;
-  return `${outcome}\n\nTests of the coder's work: ${result.tests ?? "not run"}.`;
+  if (result.unmergedBranch !== undefined)
+    return `${outcome}\n\nIt may lack the coder's last commit, and was not tested.`;
+  return `${outcome}\n\nTests of the change: ${result.tests ?? "not run"}.`;
 }
 
 function describeDestination({ url, pushed }: Result): string {

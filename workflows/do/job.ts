@@ -13,7 +13,11 @@ export type Workplace = {
   readonly worktree: string;
   readonly coder: Cotal.Agent;
   readonly coderName: string;
+  readonly pullRequest?: FollowedPullRequest | null;
 };
+
+/** What was last pushed to a pull request, and all its feedback so far. */
+export type FollowedPullRequest = { pushed: Delivery; feedback: string };
 
 /** How a turn of the coder ended. */
 export type Work = Pick<Cotal.TurnResult, "status" | "note" | "steered">;
@@ -35,7 +39,7 @@ export type Inbox = {
 };
 
 /** A task whose coder and reviewer have started. */
-export type Job = Workplace & {
+export type Job = Omit<Workplace, "pullRequest"> & {
   readonly reviewer: Cotal.Agent;
   readonly inbox: Inbox;
   /** The coder's latest turn. */
@@ -51,8 +55,8 @@ export type Job = Workplace & {
   roundsLeft: number;
   /** Identifies the files or the output of the last setback, to notice a round that changes nothing. */
   lastSetback: string | null;
-  /** Set once the run follows its pull request: what was last pushed, and all the feedback so far. */
-  pullRequest: { pushed: Delivery; feedback: string } | null;
+  /** Set once the run follows its pull request. */
+  pullRequest: FollowedPullRequest | null;
 };
 
 /** Why a round ended before its change was delivered. It can be a branch's result, so no field is `undefined`. */
@@ -75,6 +79,8 @@ export type Tested = { readonly kind: "ready"; readonly change: Change } | Setba
 /** The run's output. `tests` is null if none were run. */
 export type Result = Omit<Cotal.LandResult, "tests"> & {
   readonly merged?: true;
+  /** Set if the pull request was merged without the latest work. */
+  readonly unmergedBranch?: string;
   readonly tested: boolean;
   readonly tests: Cotal.CheckStatus | null;
 };

@@ -19,7 +19,7 @@ type LandAttempt = Omit<Cotal.LandResult, "reason"> & {
 export async function askToLand(job: Job, change: Change, review: Cotal.Verdict): Promise<Outcome | undefined> {
   // A secret cannot wait for a later decision: it would be pushed, or stay in the history after a later task removed it.
   if (isDecidedLater(job) && !mayHaveSecret(change) && !job.hasNewHandEdits) return undefined;
-  const { approved, note, edits } = await askAboutChange(job, "accept", questionFor(job), { change, review });
+  const { approved, note, edits } = await askAboutChange(job, "accept", questionFor(job, change), { change, review });
   if (edits !== undefined && (approved || note === null)) return edits;
   if (approved) return undefined;
   assert(note !== null, "you declined the change");
@@ -31,8 +31,9 @@ export function isDecidedLater({ task, pullRequest }: Job): boolean {
   return pullRequest !== null || (task.partOfPlan?.integrationBranch ?? null) !== null;
 }
 
-function questionFor({ task, pullRequest }: Job): string {
+function questionFor({ task, pullRequest }: Job, change: Change): string {
   if (!task.pr) return "Land this change?";
+  if (change.pullRequest !== undefined) return `Update the pull request ${change.pullRequest} with this change?`;
   return pullRequest === null ? "Open a pull request for this change?" : "Update the pull request with this change?";
 }
 
@@ -50,7 +51,7 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
     if (reason === "conflict" || reason === "check-failed") {
       // Other commits caused this, so the same message as in the last round does not mean that the coder is stuck.
       job.lastSetback = null;
-      return setback("the change does not work with newer commits", `${detail}\n${await rebase(job)}`);
+      return setback("the change does not work with newer commits", `${detail}\n${(await rebase(job)).forCoder}`);
     }
     assert(reason !== "no-changes", detail);
 

@@ -32,6 +32,7 @@ export async function prepareCoder(task: Task, base: Change, index: number, pers
   const worktree = worktreeOf(task, index);
   // `prepare` has created the first worktree.
   if (index > 0) await prepareWorktree(worktree, persona, routeOf(task));
-  const conflicts = task.earlier.change === undefined ? [] : await takeOverChange(worktree, task.earlier.change);
+  const conflicts =
+    task.earlier.change === undefined ? [] : await takeOverChange(worktree, task.earlier.change, task.pr);
   return firstPrompt(task, base, conflicts);
 }

@@ -1,15 +1,26 @@
 /** Follows a task's pull request: the coder addresses failed checks, conflicts and comments until it is merged. */
+import { quoteForForge } from "../../shared/changes/contract/forge-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { endOf, firstLineOf, paragraphs } from "../lib/text.ts";
 import { type Feedback, PullRequestEnded, awaitFeedback, comment } from "./forge.ts";
 import { type IssueReport, reportPullRequest } from "./issue.ts";
-import { type Delivery, type Job, type Result, type RoundStart, type Tested, setback, summaryOf } from "./job.ts";
+import {
+  type Delivery,
+  type FollowedPullRequest as PullRequest,
+  type Job,
+  type Result,
+  type RoundStart,
+  type Tested,
+  setback,
+  summaryOf,
+} from "./job.ts";
 import { feedbackPrompt } from "./prompts.ts";
 import { askAboutSetback } from "./questions.ts";
-import { rebase } from "./rebase.ts";
+import { type Rebased, rebase } from "./rebase.ts";
 
+/** Completes "The coder". */
+type Edit = "updated the change" | "changed only the commit message" | "changed nothing";
 type RepeatRounds = (job: Job, firstRound: RoundStart) => Promise<Delivery>;
-type PullRequest = NonNullable<Job["pullRequest"]>;
 
 /** How much of all the feedback so far the reviewer gets. */
 const MAX_FEEDBACK_LENGTH = 10_000;
@@ -31,9 +42,11 @@ export async function followPullRequest(
       news = await readNews(job, pullRequest, seen);
       assert(news.state !== "closed", "the pull request was closed without a merge");
       if (news.state === "merged") return resultOfMerge(pullRequest, news);
-      if (news.ignored.length > 0)
-        log(`Ignored the comments of users without write access: ${news.ignored.join(", ")}`);
-      await address(job, pullRequest, news, repeatRounds);
+      for (const { id, text } of news.notices ?? []) {
+        log(text);
+        seen.push(id);
+      }
+      if (news.items.length > 0) await address(job, pullRequest, news, repeatRounds);
       seen.push(...news.items.map(({ id }) => id));
     } catch (error) {
       if (!(error instanceof PullRequestEnded)) throw error;
@@ -48,7 +61,8 @@ export async function followPullRequest(
 /** Returns the pull request as it is if the coder only answered its feedback, as it may do for a question. */
 export function unchangedPullRequest({ pullRequest, work }: Job, { change }: Tested): Delivery | undefined {
   if (pullRequest === null || work.status !== "done") return undefined;
-  return change?.evidence.tree === pullRequest.pushed.change.evidence.tree ? pullRequest.pushed : undefined;
+  const { tree, message } = pullRequest.pushed.change.evidence;
+  return change?.evidence.tree === tree && change.evidence.message === message ? pullRequest.pushed : undefined;
 }
 
 async function readNews(job: Job, { pushed }: PullRequest, seen: readonly string[]): Promise<Feedback> {
@@ -61,9 +75,18 @@ async function readNews(job: Job, { pushed }: PullRequest, seen: readonly string
   }
 }
 
-function resultOfMerge({ pushed }: PullRequest, { commit, url }: Feedback): Result {
+/** The task's own tests say nothing about a pull request that was merged with other files. */
+function resultOfMerge({ pushed }: PullRequest, { commit, url, lastPush = "merged" }: Feedback): Result {
   const { tested, tests } = pushed.result;
-  return { landed: true, merged: true, commit, url, tested, tests };
+  const merge = { landed: true, merged: true as const, commit, url };
+  if (lastPush === "merged") return { ...merge, tested, tests };
+  if (lastPush === "merged-with-others") {
+    log("Others pushed to the pull request before it was merged. Cotal has not tested their commits.");
+    return { ...merge, tested: false, tests: null };
+  }
+  const { branch } = pushed.change;
+  log(`The pull request was merged at another commit than the coder's last, which is kept on the branch ${branch}.`);
+  return { ...merge, tested: false, tests: null, unmergedBranch: branch };
 }
 
 /** Has the coder address new feedback, and posts its answer. */
@@ -74,17 +97,27 @@ async function address(job: Job, pullRequest: PullRequest, news: Feedback, repea
   log(`Back to the coder, because the pull request has feedback: ${titles.join("; ")}`);
   pullRequest.feedback = endOf(`${pullRequest.feedback}\n\n${feedback}`.trim(), MAX_FEEDBACK_LENGTH);
 
-  const afterRebase = news.needsRebase ? await rebase(job) : "";
-  const before = pullRequest.pushed.change;
-  const prompt = feedbackPrompt(job.task, feedback, afterRebase, note);
+  const rebased = news.needsRebase ? await rebase(job) : { forCoder: "", change: null };
+  const before = pullRequest.pushed;
+  const prompt = feedbackPrompt(job.task, feedback, rebased.forCoder, note);
   pullRequest.pushed = await repeatRounds(job, { kind: "code", prompt });
 
-  const isUnchanged = pullRequest.pushed.change.commit === before.commit;
-  const isUnfixed = isUnchanged && news.items.some(({ kind }) => kind !== "comment");
+  const edit = editBetween(before, rebased, pullRequest.pushed);
+  const isRebasedCleanly = rebased.change !== null && rebased.forCoder === "";
+  const needsEdit = news.items.some(({ kind }) => kind === "check" || (kind === "conflict" && !isRebasedCleanly));
+  const isUnfixed = edit === "changed nothing" && needsEdit;
   if (isUnfixed) log("The coder changed nothing, so the failed check or conflict is not fixed.");
-  const answer = `The coder ${isUnchanged ? "changed nothing" : "updated the change"}, and says:\n\n${summaryOf(job.work)}`;
+  const answer = `The coder ${edit}, and says:\n\n${quoteForForge(summaryOf(job.work))}`;
   const warning = isUnfixed ? "The failed check or conflict is not fixed. Write a comment to instruct the coder." : "";
   await reply(news, paragraphs(answer, warning));
+}
+
+/** What a rebase brought into the worktree, such as a colleague's commit, is not the coder's work. */
+function editBetween(before: Delivery, rebased: Rebased, after: Delivery): Edit {
+  const [start, end] = [(rebased.change ?? before.change).evidence, after.change.evidence];
+  if (end.tree !== start.tree) return "updated the change";
+  const hasNewMessage = end.message !== before.change.evidence.message && after.result.unchanged !== true;
+  return hasNewMessage ? "changed only the commit message" : "changed nothing";
 }
 
 /** Returns the user's note for the coder, if there is one. */

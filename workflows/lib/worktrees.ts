@@ -67,16 +67,18 @@ export async function discardLaterEdits(worktree: string, change: Change): Promi
   await diff(worktree, { name: "restore", reset: change });
 }
 
-/** Moves the work onto the newest commit of its target. Returns the paths that conflict. */
-export async function rebaseWork(worktree: string): Promise<readonly string[]> {
-  const { evidence } = await diff(worktree, { name: "rebase", rebase: true });
-  return evidence.conflicts ?? [];
+/** Moves the work onto the newest commit of its target. The result's evidence has the paths that conflict. */
+export function rebaseWork(worktree: string): Promise<Change> {
+  return diff(worktree, { name: "rebase", rebase: true });
 }
 
-/** Puts a change from another worktree on the newest commit of this one's target. Returns the paths that conflict. */
-export async function takeOverChange(worktree: string, change: ChangeRef): Promise<readonly string[]> {
-  const { evidence } = await diff(worktree, { name: "rebase", rebase: true, reset: change });
-  return evidence.conflicts ?? [];
+/**
+ * Puts a change from another worktree on the newest commit of this one's target. Returns the paths that conflict. With
+ * `pr`, this worktree then updates that one's open pull request.
+ */
+export async function takeOverChange(worktree: string, change: ChangeRef, pr: boolean): Promise<readonly string[]> {
+  const options = { name: "rebase", rebase: true, reset: change, takeOverPullRequest: pr ? true : undefined };
+  return (await diff(worktree, options)).evidence.conflicts ?? [];
 }
 
 /** Deletes a worktree and its branch. `runId` is the run that created it. */

@@ -1,4 +1,5 @@
 /** Ends a plan once no task can run: asks about the tasks that have not landed, or about the integration branch. */
+import { withoutClosing } from "../../shared/changes/contract/forge-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { firstLineOf, startOf } from "../lib/text.ts";
 import { type Change, isEditedSince, testBranch } from "../lib/worktrees.ts";
@@ -53,7 +54,7 @@ async function tryToLand(plan: Plan, change: Change, missing: string): Promise<C
   const titles = tasksIn(plan, "landed").map((task) => `- ${titleOf(task)}`);
   const summary = startOf(`${goal}\n\n${titles.join("\n")}\n${missing}`, 4000);
   const destination = pr
-    ? { via: "pr" as const, pullRequest: { title: titleOf({ text: goal }), summary } }
+    ? { via: "pr" as const, pullRequest: { title: titleOf({ text: withoutClosing(goal) }), summary } }
     : { check: check ?? undefined };
   try {
     return await cotal.land(change, { name: "land", ...destination });

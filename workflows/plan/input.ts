@@ -6,6 +6,8 @@ export type Input = {
   readonly goal: string;
   /** Unchecked tasks from a file or from issues. If null, the planner writes them. */
   readonly givenTasks: readonly unknown[] | null;
+  /** Whether the id of each given task is the number of an issue. */
+  readonly tasksAreIssues: boolean;
   readonly planner: string;
   /** The program that each task runs, and the part of its input that all tasks share. */
   readonly taskSource: string;
@@ -22,7 +24,7 @@ export type Input = {
   readonly commitPrefix: string;
 };
 
-type Given = Partial<Pick<Input, "planner" | "jobs" | "pr" | "commitPrefix">> & {
+type Given = Partial<Pick<Input, "tasksAreIssues" | "planner" | "jobs" | "pr" | "commitPrefix">> & {
   task?: unknown;
   tasks?: readonly unknown[] | null;
   taskInput?: Partial<Pick<Input, "coder" | "check">>;
@@ -37,6 +39,7 @@ export function readInput(): Input {
   return {
     goal,
     givenTasks: given.tasks ?? null,
+    tasksAreIssues: given.tasksAreIssues ?? false,
     planner: given.planner ?? "planner",
     taskSource: TASK_SOURCE,
     taskInput,

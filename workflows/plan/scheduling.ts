@@ -36,12 +36,15 @@ function hasFreeJob(plan: Plan): boolean {
 }
 
 function assignmentOf(plan: Plan, base: Change, task: PlanTask): Assignment {
-  const { commitPrefix, isIntegrated } = plan.input;
+  const { commitPrefix, isIntegrated, tasksAreIssues, givenTasks } = plan.input;
+  // The user can add tasks, whose ids are not issues.
+  const isIssue = tasksAreIssues && givenTasks?.some((given) => (given as { id?: unknown }).id === task.id);
   return {
     task: taskText(task),
     commitMessage: `${commitPrefix}${titleOf(task)}`,
     partOfPlan: {
       id: task.id,
+      ...(isIssue === true ? { issue: Number(task.id) } : {}),
       context: contextOf(plan, task),
       // Even if the user switches branches meanwhile, every task lands on the same one.
       from: { worktree: base.worktree, run: run().id, use: isIntegrated ? "branch" : "target" },

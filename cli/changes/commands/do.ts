@@ -5,6 +5,7 @@ import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { CheckStatus } from "../../../shared/changes/contract/evidence.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
 import { choosesSpace } from "../../core/connection/target.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
@@ -90,7 +91,7 @@ export function registerDo(program: Command): void {
 export async function doTask(
   invocation: Invocation<DoOptions>,
   text?: string,
-  store?: (args: object, plan: string[][]) => Promise<Exit>,
+  store?: (args: object, plan: string[][], session: Session) => Promise<Exit>,
 ): Promise<Exit> {
   const { options, out } = invocation;
   // In `--continue TEXT`, the option has taken the task as its value.
@@ -121,9 +122,9 @@ export async function doTask(
         { ...options, files },
         follows,
       ));
-    if (prepared === undefined) return Exit.Refused;
+    if (session === undefined || prepared === undefined) return Exit.Refused;
     const { args, plan, branch, lacksSandbox } = prepared;
-    if (store !== undefined) return store(args, plan);
+    if (store !== undefined) return store(args, plan, session);
     const started = await runs.start(args);
     const verbose = options.verbose === true;
     const hasStages = !verbose && options.detach !== true;

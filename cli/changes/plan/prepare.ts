@@ -18,6 +18,7 @@ const MAX_BYTES = 180_000;
 
 export type PlanOptions = TaskOptions & {
   readonly planner?: string;
+  readonly label?: string;
   readonly jobs?: number;
   readonly approve?: "each" | "end" | undefined;
   /** Without them, the planner writes the plan. */
@@ -54,7 +55,17 @@ export async function preparePlan(context: Context, goal: string, typed: PlanOpt
   const planner = await installAgent(place, "planner", options.planner ?? chosen.reviewer, choice);
   await checkAgents(place, { planner: planner.persona }, out);
   const commitPrefix = taskInput["coderName"] === "scripted" ? "[scripted] " : "";
-  const input = { task, tasks, planner: planner.persona, jobs, approve, pr, commitPrefix, taskInput };
+  const input = {
+    task,
+    tasks,
+    tasksAreIssues: options.label !== undefined,
+    planner: planner.persona,
+    jobs,
+    approve,
+    pr,
+    commitPrefix,
+    taskInput,
+  };
   if (Buffer.byteLength(JSON.stringify(input)) > LIMITS.valueBytes) {
     throw badRequest(
       `the plan and its goal together have more than ${LIMITS.valueBytes / 1024} KiB`,

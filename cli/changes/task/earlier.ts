@@ -91,16 +91,22 @@ export async function followUp(
     await pause(STOP_WAIT.pauseMs, new AbortController().signal);
   }
   const steps = stepsOfLastAttempt((await readAllSteps(runs, run.runId)).steps);
-  const hasLanded = steps.some(({ kind, result }) =>
-    kind === "land"
-      ? LandResult.safeParse(result).data?.landed
-      : kind === "call" && Feedback.safeParse(result).data?.state === "merged",
-  );
+  const hasLanded = hasAllLanded(steps);
   const change = hasLanded ? undefined : await unlandedChange(context, task, steps);
   const log = await lastActions(agents, run.runId, steps).catch(() => []);
   const conversation = conversationOf({ ...input, steps, log, ending: endingOf(run, hasLanded) });
   const earlier = { run: run.runId, task: input.earlier?.task ?? input.task, conversation, ...(change && { change }) };
   return { options, earlier, issue: hasLanded ? undefined : input.issue };
+}
+
+/** A pull request can be merged while the coder still works on it. */
+function hasAllLanded(steps: readonly RunStep[]): boolean {
+  const landings = steps.flatMap(({ kind, result }) => (kind === "land" && LandResult.safeParse(result).data) || []);
+  if (landings.some(({ landed }) => landed)) return true;
+  const merge = steps
+    .map(({ kind, result }) => (kind === "call" ? Feedback.safeParse(result).data : undefined))
+    .find((feedback) => feedback?.state === "merged");
+  return merge !== undefined && merge.lastPush !== "not-merged" && landings.at(-1)?.ended !== true;
 }
 
 /** Of several attempts, a follow-up continues the one that the user saw last, or else the first. */

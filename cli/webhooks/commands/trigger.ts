@@ -3,13 +3,15 @@ import { existsSync, rmSync } from "node:fs";
 import { basename, parse } from "node:path";
 import { Command, Option } from "commander";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
 import { enterProject } from "../../core/connection/project-space.ts";
 import { Exit, UsageError, argument, collectList, wholeNumber } from "../../core/exit.ts";
@@ -28,6 +30,7 @@ import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import type { Scheme } from "../signatures.ts";
 import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { EVENT_TYPE, isKnownGitHubEvent } from "../triggers/delivery.ts";
+import { recordExistingLabel } from "../triggers/label-history.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { resolveTarget } from "../../core/connection/target.ts";
@@ -156,9 +159,33 @@ async function renewIdentity({ options }: Invocation<TriggerOptions>): Promise<b
 async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, task = ""): Promise<Exit> {
   const terms = termsOf(invocation.options, "do");
   const options = { ...invocation.options, ...((await renewIdentity(invocation)) && { as: terms.actor }) };
-  return doTask({ ...invocation, options }, task, (start, plan) =>
-    save(invocation, Trigger.parse({ ...terms, isTask: true, start }), plan),
-  );
+  return doTask({ ...invocation, options }, task, async (start, plan, session) => {
+    await recordLabelledIssues(invocation, terms, session);
+    return save(invocation, Trigger.parse({ ...terms, isTask: true, start }), plan);
+  });
+}
+
+/** Gitea does not say which label has changed, so the listener must know which issues have a trigger's label already. */
+async function recordLabelledIssues(
+  { out, target }: Invocation<object>,
+  { name, labels = [] }: Terms,
+  session: Session,
+): Promise<void> {
+  try {
+    for (const label of labels) {
+      const { issues } = await agentsOf(session).issues({ label });
+      recordExistingLabel(
+        triggerPaths(target(), name).labels,
+        label,
+        issues.map(({ url }) => url),
+      );
+    }
+  } catch (thrown) {
+    out.note(
+      `Cannot list the issues that have the label already: ${oneLine(toCotalError(thrown).message)}`,
+      "On Gitea, the next change to the labels of such an issue starts a run.",
+    );
+  }
 }
 
 function itemOf({ start, name, scheme, events, labels, senders, actor, runsPerHour }: Trigger): Item {

@@ -44,6 +44,9 @@ const SUBJECTS_BY_EVENT: ReadonlyMap<string, string> = new Map([
   ["push", ""],
 ]);
 
+/** Gitea describes the pull request of a comment twice. */
+const GITEA_PULL_COMMENT = "comment issue pull_request";
+
 /** GitHub has many more, so another event is allowed, but may be a typing mistake. */
 export const isKnownGitHubEvent = (type: string): boolean => SUBJECTS_BY_EVENT.has(type.split(".", 1)[0] ?? "");
 
@@ -81,7 +84,10 @@ export function readDelivery(
   }
   if (forge === undefined) return { id, digest, type, sender: null, payload };
   const expected = SUBJECTS_BY_EVENT.get(String(name));
-  if (!/^\w+$/.test(String(name)) || (expected !== undefined && expected !== subjectsOf(payload).join(" "))) {
+  const subjects = subjectsOf(payload).join(" ");
+  const fits =
+    expected === undefined || expected === subjects || (name === "issue_comment" && subjects === GITEA_PULL_COMMENT);
+  if (!/^\w+$/.test(String(name)) || !fits) {
     return invalid(`the body is not that of the event ${type}`);
   }
   const login = fieldOf(payload["sender"], "login");

@@ -10,16 +10,37 @@ import { type ForgeEvent, addedLabels, issueKey } from "./issue.ts";
 /** Each label, with the digest of the delivery that first had it. A repeat of that delivery thus still adds it. */
 const History = z.array(z.tuple([z.string(), z.string()]));
 
+/** Stands for the delivery of a label that the issue had before the trigger was saved. */
+const EARLIER = "earlier";
+
+const fileOf = (folder: string, issue: string): string => join(folder, digestHex(digestOf(issue)));
+
 /** Records the issue's labels in `folder`, and returns the event with the added ones in `changes`. */
 export function trackLabels(folder: string, event: ForgeEvent, digest: string): ForgeEvent {
   const issue = issueKey(event);
   if (issue === undefined || event.changes?.added_labels !== undefined) return event;
-  const file = join(folder, digestHex(digestOf(issue)));
+  const file = fileOf(folder, issue);
   // This event still lists the labels that were removed.
   if (event.action === "label_cleared") rmSync(file, { force: true });
   if (event.action !== "label_updated") return event;
-  const before = new Map(readStored(file, History));
-  const history = addedLabels(event).map((name) => [name, before.get(name) ?? digest] as const);
+  const before = readHistory(file);
+  const names = addedLabels(event).map((name) => name.toLowerCase());
+  // When the API replaces the labels, the event lists none, whichever remain.
+  if (names.length === 0 && before.size > 1) return { ...event, changes: { added_labels: [] } };
+  const history = names.map((name) => [name, before.get(name) ?? digest] as const);
   writePrivate(file, JSON.stringify(history));
   return { ...event, changes: { added_labels: history.flatMap(([name, first]) => (first === digest ? name : [])) } };
+}
+
+/** Records that these issues already have a label, so that the next change of their other labels does not add it. */
+export function recordExistingLabel(folder: string, label: string, issueUrls: readonly string[]): void {
+  for (const file of issueUrls.map((url) => fileOf(folder, url))) {
+    const history = readHistory(file);
+    if (!history.has(label.toLowerCase()))
+      writePrivate(file, JSON.stringify([...history, [label.toLowerCase(), EARLIER]]));
+  }
+}
+
+function readHistory(file: string): Map<string, string> {
+  return new Map(readStored(file, History)?.map(([name, first]) => [name.toLowerCase(), first]));
 }

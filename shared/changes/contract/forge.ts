@@ -1,6 +1,7 @@
 /** The shapes of the `manager` commands that use a forge: the server, such as GitHub or Gitea, that hosts a repository. */
 import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 
 const number = z.int().min(1);
 
@@ -81,6 +82,10 @@ export const Feedback = z.object({
   /** The commit that the merge made. */
   commit: z.string().optional(),
   items: z.array(z.object({ id: z.string(), kind: z.enum(["check", "conflict", "comment"]), text: z.string() })),
+  /** What only a person can act on, such as a comment that was left out or a check that waits for approval. */
+  notices: unlisted(z.array(z.object({ id: z.string(), text: z.string() }))),
+  /** After a merge: whether it had the worktree's last push alone, with later commits of others, or not at all. */
+  lastPush: unlisted(z.enum(["merged", "merged-with-others", "not-merged"])),
   /** Whether the work conflicts with its target, or lacks commits that others pushed to the pull request. */
   needsRebase: z.boolean(),
   /** Up to 100 users whose comments were left out, because they are not known to have write access. */

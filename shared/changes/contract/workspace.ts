@@ -67,6 +67,8 @@ export const DiffArgs = WorktreeRef.extend({
   from: added(3, WorktreeRef.extend({ use: z.enum(["branch", "target"]) })),
   /** Discards the worktree's work, and replaces it with this change. */
   reset: added(2, ChangeRef),
+  /** With `reset`: if that change's worktree has an open pull request, this worktree updates it too. */
+  takeOverPullRequest: added(4, z.boolean()),
   /** The commit message for uncommitted work. */
   message: message.optional(),
   /** Moves the work, as one commit, onto the newest commit of its target. Conflicts are committed with their markers. */
@@ -93,6 +95,8 @@ export const Change = ChangeRef.extend({
   removed: count,
   /** How many commits the branch that the worktree started from has that the change lacks. */
   behind: count,
+  /** The address of the pull request that the worktree has taken over. */
+  pullRequest: unlisted(z.string()),
   /** Present if `diff` was given an option other than `message`. */
   evidence: unlisted(Evidence),
   /** Commits with the edits that were discarded from the worktree since the last result with `evidence`, if any were. */
@@ -183,6 +187,8 @@ export const LandResult = z.object({
   hook: unlisted(z.string()),
   /** Present if nothing was pushed, because the pull request has been merged or closed. */
   ended: unlisted(z.literal(true)),
+  /** Present if nothing was pushed, because another person's commit on the pull request already has these files. */
+  unchanged: unlisted(z.literal(true)),
 });
 export type LandResult = z.infer<typeof LandResult>;
 
@@ -192,6 +198,8 @@ export const FeedbackArgs = WorktreeRef.extend({
   seen: z.array(id).max(5000).optional(),
   /** With `end`, waits only for the pull request to be merged or closed. */
   until: z.enum(["end"]).optional(),
+  /** Also returns when there are only new `notices`. Their ids belong in `seen` too. */
+  wakeForNotices: added(4, z.boolean()),
 });
 export type FeedbackArgs = z.infer<typeof FeedbackArgs>;
 

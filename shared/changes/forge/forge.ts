@@ -19,7 +19,7 @@ export const listOf = <T>(item: z.ZodType<T>): z.ZodType<T[]> =>
     .transform((all) => all ?? []);
 
 /** A deleted account is `null`. */
-const User = z.object({ login: z.string(), type: Text }).nullish();
+export const User = z.object({ login: z.string(), type: Text }).nullish();
 export const Comment = z.object({ id: z.number(), body: Text, user: User, html_url: Text });
 const Label = z.object({ name: z.string() });
 const ListedIssue = Comment.omit({ id: true }).extend({
@@ -31,6 +31,7 @@ const ListedIssue = Comment.omit({ id: true }).extend({
 const Pull = z.object({
   number: z.int(),
   html_url: z.string(),
+  title: Text,
   body: Text,
   state: z.string(),
   merged_at: Text,
@@ -81,6 +82,17 @@ export class Forge {
 
   list<T>(path: string, shape: z.ZodType<T[]>): Promise<T[]> {
     return this.#api.list(this.#patience, `${this.#path}${path}`, shape);
+  }
+
+  /** Like `list`, for a path that does not belong to the repository. */
+  listOnSite<T>(path: string, shape: z.ZodType<T[]>): Promise<T[]> {
+    return this.#api.list(this.#patience, path, shape);
+  }
+
+  /** Returns `undefined` unless GitHub names the token's scopes, which it does only for classic and OAuth tokens. */
+  async scopes(): Promise<string[] | undefined> {
+    const listed = (await this.#api.headers(this.#patience, this.#path)).get("x-oauth-scopes");
+    return listed ? listed.split(",").map((scope) => scope.trim()) : undefined;
   }
 
   text(path: string): Promise<string> {
@@ -164,36 +176,5 @@ export class Forge {
         throw thrown;
       }),
     );
-  }
-
-  /** Returns `undefined` if the forge does not tell this account. */
-  async canWrite(login: string): Promise<boolean | undefined> {
-    if (isSameName(login, this.address.owner)) return true;
-    const path = `/collaborators/${encodeURIComponent(login)}/permission`;
-    try {
-      const found = await this.call("GET", path, z.object({ permission: z.string() })).catch(unlessStatus(404));
-      return ["write", "admin", "owner"].includes(found?.permission ?? "");
-    } catch (thrown) {
-      unlessStatus(403)(thrown);
-      return (await this.#writers())?.some((each) => isSameName(each, login));
-    }
-  }
-
-  /** Whether `canWrite` can answer for everyone. */
-  async knowsWriters(): Promise<boolean> {
-    const { admin = true, push = true, pull = true } = (await this.repository()).permissions ?? {};
-    // All three are false for a GitHub App.
-    return this.kind === "github" ? push || !pull : admin || (await this.#writers()) !== undefined;
-  }
-
-  /** Gitea shows permissions only to admins. Its assignees are the writers, except that teams add their readers. */
-  async #writers(): Promise<string[] | undefined> {
-    if (this.kind !== "gitea") return undefined;
-    const isPersonal = await this.call("GET", "/teams", z.unknown()).then(
-      () => false,
-      (thrown: unknown) => unlessStatus(403, 404, 405)(thrown) ?? (thrown as ForgeError).status === 405,
-    );
-    if (!isPersonal) return undefined;
-    return (await this.list("/assignees", listOf(User))).flatMap((user) => user?.login ?? []);
   }
 }

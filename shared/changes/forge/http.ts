@@ -135,6 +135,10 @@ export class Api {
     return (await this.#request(patience, "GET", path)).text;
   }
 
+  async headers(patience: Patience, path: string): Promise<Headers> {
+    return (await this.#request(patience, "GET", path)).headers;
+  }
+
   /** Reads every page of a list. */
   async list<T>(patience: Patience, path: string, shape: z.ZodType<T[]>): Promise<T[]> {
     const [route = "", filter] = path.split("?");

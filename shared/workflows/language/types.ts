@@ -177,6 +177,7 @@ export type EffectInputs = {
     via?: "pr";
     from?: { worktree: string; run?: string; use: "branch" | "target" };
     reset?: ChangeRef;
+    takeOverPullRequest?: boolean;
     rebase?: boolean;
     squash?: boolean;
     check?: string;

@@ -31,9 +31,9 @@ export function openForgeWorkspace(root: string, settings: Partial<WorkspaceSett
       writeFiles(path, files);
       return diff("fix", "Fix it", { squash: true, ...args });
     },
-    feedback: async (): Promise<Feedback> => {
-      const news = Feedback.parse(await perform({ kind: "feedback", args: { worktree: "fix", seen } }));
-      seen.push(...news.items.map(({ id }) => id));
+    feedback: async (wakeForNotices = false): Promise<Feedback> => {
+      const news = Feedback.parse(await perform({ kind: "feedback", args: { worktree: "fix", seen, wakeForNotices } }));
+      seen.push(...[...news.items, ...(news.notices ?? [])].map(({ id }) => id));
       return news;
     },
   };

@@ -1,6 +1,7 @@
 /**
  * A stand-in for GitHub Enterprise Server, written from the documentation of its REST API. It has a private certificate
- * authority, and the real `git http-backend` serves its repositories. Lists have two items per page.
+ * authority, and the real `git http-backend` serves its repositories. Lists have two items per page. In
+ * `test:long`, its answers are checked against GitHub's description of the API.
  */
 import { spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
@@ -10,14 +11,17 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { onTestFinished } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { newAuthority } from "../../support/http/certificates.ts";
 import { git } from "../../support/changes/repository.ts";
+import { type Exchange, differences } from "./github-schema.ts";
 
 type Item = Record<string, unknown>;
 export type Answer = [status: number, body?: unknown, headers?: Record<string, string>];
 /** Replaces the answer to the next request that matches. With `isPerformed`, the request still takes effect. */
 type Fault = { readonly on: Pick<RegExp, "test">; readonly answer: Answer; readonly isPerformed?: boolean };
+
+const HAS_AUTHOR = /\/(?:issues|pulls|comments|reviews)$/;
 
 /** `root` has the bare repositories, as `OWNER/shop.git`. The API is that of `acme/shop`. */
 export async function startGitHub(root = "/nonexistent", authority = newAuthority()) {
@@ -27,24 +31,44 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
   const faults: Fault[] = [];
   const requests: { line: string; authorization: string | undefined; status: number }[] = [];
   let lastId = 0;
+  const exchanges: Exchange[] = [];
+  /** The token's account. One that may not push contributes from a fork. */
+  const account = { mayPush: true, scopes: "repo, workflow" };
+  /** A `login` such as `lint[bot]` is a bot's. */
   const add = (path: string, item: Item, login = "cotal"): Item => {
-    const added = { id: (lastId += 1), user: { login, type: "User" }, html_url: `${url}/${lastId}`, ...item };
+    const id = (lastId += 1);
+    const author = { user: { login, type: login.endsWith("[bot]") ? "Bot" : "User" }, html_url: `${url}/${id}` };
+    const added = { id, ...(HAS_AUTHOR.test(path) && author), ...item };
     list(path).push(added);
     return added;
   };
 
+  /** A test sets `mergedHead` to merge a pull request before a push arrives. */
   const shown = (pull: Item): Item => {
     const [login = "", ref = ""] = String(pull["head"]).split(":");
-    const head = { ref, sha: git(join(root, login, "shop.git"), "rev-parse", ref), repo: { owner: { login } } };
-    return { ...pull, head, base: { ref: pull["base"] } };
+    const head = {
+      ref,
+      sha: pull.mergedHead ?? git(join(root, login, "shop.git"), "rev-parse", ref),
+      repo: { owner: { login } },
+    };
+    const { mergedHead: _, ...fields } = pull;
+    return { ...fields, head, base: { ref: pull["base"] } };
+  };
+
+  const listed = (pull: Item): Item => {
+    const { mergeable: _, ...fields } = shown(pull);
+    return fields;
   };
 
   function api(method: string, address: URL, body: Item): Answer {
     const path = address.pathname.replace(/^\/api\/v3(?:\/repos\/acme\/shop)?/, "");
     if (path === "/user") return [200, { login: "cotal" }];
-    if (path === "") return [200, { full_name: "acme/shop", permissions: { admin: false, push: true, pull: true } }];
+    if (path === "")
+      return [200, { full_name: "acme/shop", permissions: { admin: false, push: account.mayPush, pull: true } }];
     if (path === "/repos/me/shop") return [200, { full_name: "me/shop", parent: { full_name: "acme/shop" } }];
     if (path === "/branches/main") return [200, { protected: false }];
+    if (path.endsWith("/permission") && !account.mayPush)
+      return [403, { message: "Must have push access to view collaborator permission." }];
     if (path.endsWith("/permission")) return [200, { permission: path.includes("/writer/") ? "write" : "read" }];
     const [, kind, id] = /^\/(pulls|issues\/comments)\/(\d+)$/.exec(path) ?? [];
     if (id !== undefined) {
@@ -76,7 +100,7 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
     const page = Number(address.searchParams.get("page") ?? 1);
     const items = list(path)
       .slice(2 * page - 2, 2 * page)
-      .map((each) => (path === "/pulls" ? shown(each) : each));
+      .map((each) => (path === "/pulls" ? listed(each) : each));
     address.searchParams.set("page", String(page + 1));
     const link = list(path).length > 2 * page ? { link: `<${address.href}>; rel="next"` } : {};
     const field = { "check-runs": "check_runs", runs: "workflow_runs", jobs: "jobs" }[path.split("/").at(-1) ?? ""];
@@ -90,8 +114,14 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
       return [401, { message: "Bad credentials" }, { "www-authenticate": 'Basic realm="GitHub"' }];
     if (target.startsWith("/api/")) {
       const [status, body, more] = api(method, address, JSON.parse(input.toString() || "{}") as Item);
+      if (status < 400)
+        exchanges.push(structuredClone({ method, path: address.pathname.replace("/api/v3", ""), status, body }));
       const etag = `"${createHash("sha256").update(JSON.stringify(body)).digest("hex")}"`;
-      return [headers["if-none-match"] === etag ? 304 : status, body, { ...more, etag }];
+      return [
+        headers["if-none-match"] === etag ? 304 : status,
+        body,
+        { ...more, etag, "x-oauth-scopes": account.scopes },
+      ];
     }
     const env = {
       PATH: process.env["PATH"],
@@ -123,7 +153,10 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
     void buffer(request).then(answer, () => response.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => server.close().closeAllConnections());
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+    if (process.env["COTAL_TEST_THOROUGH"]) expect([...new Set(exchanges.flatMap(differences))]).toEqual([]);
+  });
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { url, token, authority, list, add, faults, requests };
+  return { url, token, authority, account, list, add, faults, requests };
 }

@@ -12,9 +12,10 @@ export async function createTeam(gitea: Gitea) {
   const bot = await gitea.addUser("cotal", ["write:repository", "write:issue", "read:user"]);
   await alice.api("POST", "/orgs", { username: "acme" });
   await alice.api("POST", "/orgs/acme/repos", { name: "shop", private: true, auto_init: true, default_branch: "main" });
-  const [owners] = await alice.api("GET", "/orgs/acme/teams");
-  await alice.api("PUT", `/teams/${owners.id}/members/bob`);
-  await alice.api("PUT", `${REPOSITORY}/collaborators/cotal`, { permission: "admin" });
+  const levels = { "repo.code": "write", "repo.issues": "write", "repo.pulls": "write", "repo.wiki": "none" };
+  const team = { name: "developers", permission: "read", includes_all_repositories: true, units_map: levels };
+  await alice.api("PUT", `/teams/${(await alice.api("POST", "/orgs/acme/teams", team)).id}/members/bob`);
+  await alice.api("PUT", `${REPOSITORY}/collaborators/cotal`, { permission: "write" });
   for (const name of ["agent", "bug", "urgent"])
     await alice.api("POST", `${REPOSITORY}/labels`, { name, color: "#00aabb" });
   const content = btoa(JSON.stringify({ scripts: { test: "grep -q Hello greeting.txt" } }));

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type Delivery, inputOf, readDelivery } from "../../../cli/webhooks/triggers/delivery.ts";
-import { trackLabels } from "../../../cli/webhooks/triggers/label-history.ts";
+import { recordExistingLabel, trackLabels } from "../../../cli/webhooks/triggers/label-history.ts";
 import type { Trigger } from "../../../cli/webhooks/triggers/store.ts";
 import { checkInput } from "../../../services/workflow/commands/start.ts";
 import { issueLabeled, issueOpened } from "../support/webhooks.ts";
@@ -106,7 +106,7 @@ test("of Gitea's events, which list all labels, only the one in which a listed s
   const accepts = (at: number, names: string[], login = "alice", action = "label_updated"): boolean => {
     const body = {
       action,
-      issue: { number: 1, updated_at: at, labels: names.map((name) => ({ name })) },
+      issue: { number: 1, html_url: "URL", updated_at: at, labels: names.map((name) => ({ name })) },
       sender: { login },
     };
     return "id" in readByLabel(body, (event, digest) => trackLabels(folder, event, digest));
@@ -115,6 +115,23 @@ test("of Gitea's events, which list all labels, only the one in which a listed s
   expect([accepts(3, ["bug"], "bob"), accepts(4, ["bug", "cotal"])]).toEqual([false, true]);
   expect([accepts(5, ["cotal"], "alice", "label_cleared"), accepts(6, ["cotal"])]).toEqual([false, true]);
   expect([accepts(7, []), accepts(8, ["cotal"], "bob"), accepts(9, ["bug", "cotal"])]).toEqual([false, false, false]);
+  // The API has replaced the labels, and then another one is removed.
+  expect([accepts(10, []), accepts(11, ["cotal"])]).toEqual([false, false]);
+  // The issue had the label before the trigger was saved.
+  accepts(12, [], "alice", "label_cleared");
+  recordExistingLabel(folder, "Cotal", ["URL"]);
+  expect([accepts(13, ["cotal"]), accepts(14, []), accepts(15, ["cotal"])]).toEqual([false, false, true]);
+});
+
+test("Gitea's comment on a pull request is accepted, but not under another event's name", () => {
+  const body = { action: "created", sender: { login: "alice" }, comment: {}, issue: {}, pull_request: {} };
+  const read = (event: string) =>
+    readDelivery(
+      { ...trigger, events: [] },
+      { "x-github-event": event, "x-github-delivery": "1" },
+      Buffer.from(JSON.stringify(body)),
+    );
+  expect([read("issue_comment"), read("issues")]).toMatchObject([{ type: "issue_comment.created" }, { status: 400 }]);
 });
 
 test.each([

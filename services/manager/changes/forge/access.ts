@@ -3,6 +3,7 @@ import { z } from "zod";
 import type { RepositoryArgs, RepositoryInfo } from "../../../../shared/changes/contract/forge.ts";
 import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import { type Branches, type Forge, isSameName } from "../../../../shared/changes/forge/forge.ts";
+import { HOW_TO_SHOW_TEAMS, hiddenReadingTeams } from "../../../../shared/changes/forge/writers.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { HostContext } from "../../host/context.ts";
@@ -75,6 +76,7 @@ export async function checkAccess(
     if (branch.protected && branch.user_can_push === undefined)
       warnings.push({ message: `${message}, and may refuse the push`, next });
   }
+  warnings.push(...(await checkWorkflowScope(upstream, forge)));
   return { url, branch: upstream.base, forge: forge?.kind, warnings };
 }
 
@@ -90,11 +92,19 @@ async function checkPullRequests(upstream: Upstream, forge: Forge, follow: boole
   // These fail if the token lacks a scope.
   for (const path of follow ? ["/pulls", "/issues/comments"] : ["/pulls"])
     await forge.call("GET", `${path}?per_page=1&limit=1`, z.unknown());
-  if (!follow || (await forge.knowsWriters())) return [];
-  const message = `the forge does not tell this account who may write to ${name}, so reviewers' comments cannot reach the coder`;
-  const next = `give the account ${forge.kind === "gitea" ? "admin" : "write"} access to the repository`;
-  if (fork === undefined) throw refusal(message, `${next}, or omit --follow`);
-  return [{ message, next }];
+  const hidden = follow ? await hiddenReadingTeams(forge) : [];
+  if (hidden.length === 0) return [];
+  const message = `Gitea does not tell this account who is in the read-only teams ${hidden.join(", ")}, so the comments of other teams' members may not reach the coder`;
+  return [{ message, next: HOW_TO_SHOW_TEAMS }];
+}
+
+/** A push over SSH does not use the token. */
+async function checkWorkflowScope({ pushUrl }: Upstream, forge: Forge | undefined): Promise<Problem[]> {
+  if (forge?.kind !== "github" || addressOf(pushUrl)?.isSsh === true) return [];
+  const scopes = await forge.scopes();
+  if (scopes === undefined || scopes.includes("workflow")) return [];
+  const message = "the token lacks the scope workflow, so GitHub will refuse a change to a file in .github/workflows";
+  return [{ message, next: "if a task needs that, add the scope, for example with gh auth refresh --scopes workflow" }];
 }
 
 export function problemOf(what: string, thrown: unknown): Problem {

@@ -12,6 +12,7 @@ const TEMPLATE_DIRECTORIES = [".gitea/", ".github/", "", "docs/"];
 const CARRIAGE_RETURN = /\r\n?/g;
 /** The settings at the start of a Gitea template, such as `name: Fix` between two lines of `---`. */
 const FRONT_MATTER = /^---\n\w+:[^]*?\n---(?:\n|$)/;
+const BACKTICKS = /`+/g;
 /** `<!-- a hint -->` within one line. */
 const COMMENT = /<!--.*?-->/g;
 
@@ -31,6 +32,12 @@ export function shorten(text: string, max: number): string {
 
 /** Prepares an agent's text for publishing. It can then neither hide what follows it, nor pass for a marker. */
 export const publishable = (text: string): string => createRedactor([]).redactWords(text).replaceAll("<!--", "&lt;!--");
+
+/** The fence is longer than any run of backticks in the text, so the text cannot end it. */
+export function codeBlock(text: string): string {
+  const fence = "`".repeat(Math.max(2, ...(text.match(BACKTICKS) ?? []).map(({ length }) => length)) + 1);
+  return `${fence}text\n${text}\n${fence}`;
+}
 
 /** Reads the template of the target's commit, which the change cannot have edited. */
 export async function readTemplate(git: Git, repository: string, commit: string): Promise<string> {

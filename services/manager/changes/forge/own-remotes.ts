@@ -12,6 +12,14 @@ import {
   usesLfs,
 } from "./upstream.ts";
 
+/** The end of a remote's URL, such as `acme/shop.git`. */
+const OWNER_AND_NAME = /[\w.-]+\/[\w.-]+\/*$/;
+
+/** For a repository that is not a remote, `gh repo set-default` stores `OWNER/NAME` with another remote on its host. */
+function siblingUrl(url: string, repository: string): string {
+  return withoutCredential(url).replace(OWNER_AND_NAME, () => `${repository.split("/").slice(-2).join("/")}.git`);
+}
+
 export async function ownUpstream(git: Git, repository: string, target: string, login: GitOptions): Promise<Upstream> {
   const options = {
     ...login,
@@ -36,10 +44,9 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
   const pushUrl = (await run("remote", "get-url", "--push", "--", remote).catch(unlessGitFails)) ?? remote;
 
   // In the clone of a fork, the branch tracks the fork, and pull requests go to another remote.
-  const chosenWithGh = entries.find(
-    ({ section, name, value }) => section === "remote" && name === "gh-resolved" && value === "base",
-  );
-  const parent = chosenWithGh?.subsection ?? "upstream";
+  const chosenWithGh = entries.find(({ section, name }) => section === "remote" && name === "gh-resolved");
+  const { subsection: marked = "upstream", value: choice = "base" } = chosenWithGh ?? {};
+  const parent = choice === "base" ? marked : siblingUrl(await urlOf(marked), choice);
   const hosts = [await urlOf(parent), pushUrl]
     .flatMap((url) => addressOf(url) ?? [])
     .map(({ site }) => new URL(site).hostname);
@@ -52,6 +59,7 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
     if (config("filter.lfs.clean") && (await usesLfs(git, repository, commit)))
       await run("lfs", command, "--", where, commit);
   };
+  const isPartialClone = entries.some(({ key, name }) => name === "promisor" || key === "extensions.partialclone");
   // A remote can push to another repository than it fetches from.
   const pushedTo = pushUrl === (await urlOf(remote)) ? remote : withoutCredential(pushUrl);
   return {
@@ -62,8 +70,11 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
     fetch: async (pushed) => {
       const [from, branch] = pushed === undefined ? [source, base] : [pushedTo, pushed];
       const tip = await tipOn(from, branch);
-      if (tip === undefined || (await git.commitOf(repository, tip)) !== undefined) return tip;
+      if (tip === undefined) return undefined;
+      if (!isPartialClone && (await git.commitOf(repository, tip)) !== undefined) return tip;
       await withWorktreeList(() => run(...FETCH, "--", from, `refs/heads/${branch}`));
+      // A partial clone downloads files when they are first read, and no later step has the user's sign-in for that.
+      if (isPartialClone) await run("diff-tree", "-r", "--shortstat", "HEAD", tip);
       await transferLfs("fetch", from, tip);
       return tip;
     },

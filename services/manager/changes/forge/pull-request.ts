@@ -8,6 +8,12 @@
  */
 import { z } from "zod";
 import type { ChangeRef, LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
+import {
+  asQuotation,
+  quoteForForge,
+  withoutClosing,
+  withoutMarkup,
+} from "../../../../shared/changes/contract/forge-text.ts";
 import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import type { Forge, Pull } from "../../../../shared/changes/forge/forge.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
@@ -17,14 +23,15 @@ import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import { forkOf } from "./access.ts";
 import { requireTip } from "./fetch.ts";
-import { type BodyParts, readTemplate, updateBody, writeBody } from "./body.ts";
+import { type BodyParts, codeBlock, readTemplate, updateBody, writeBody } from "./body.ts";
+import { type Published, pushedBranchOf, readDestination, savePublished } from "./published.ts";
 import { hookRefusal } from "./push.ts";
 import type { Upstream } from "./upstream.ts";
 
 const MAX_TITLE = 250;
+const titleOf = (message: string): string => keepStart(message.split("\n")[0]?.trim() ?? "", MAX_TITLE, "…");
 
 type LandRequest = LandArgs & { readonly signal: AbortSignal };
-type Published = NonNullable<WorktreeRecord["published"]>;
 /** Returns the commit to push. With `parents`, it is one commit on them. */
 type MakeCommit = (parents?: string[]) => Promise<string>;
 
@@ -34,25 +41,20 @@ export async function openPullRequest(
   request: LandRequest,
   makeCommit: MakeCommit,
 ): Promise<LandResult> {
-  const { git, remotes } = worktrees.tools;
-  const { repository, branch, target } = record;
+  const { git } = worktrees.tools;
+  const { repository } = record;
   const { change, signal } = request;
-  const upstream = await remotes.upstream(repository, target, signal);
-  const tip = await upstream.fetch();
-  // The pull request would otherwise publish local commits that are not part of the change.
-  if (tip === undefined || !(await git.isAncestor(repository, change.base, tip))) {
-    const detail = `${upstream.base} in ${withoutCredential(upstream.url)} lacks the commit that the change starts from; push ${target} first`;
-    return { landed: false, reason: "no-base", detail };
-  }
-  const forge = await remotes.forge(repository, upstream.url, { signal });
-  const { number, pushed, pushing } = worktrees.recordAt(record.path).published ?? {};
+  const branch = pushedBranchOf(record);
+  const destination = await readDestination(worktrees, record, signal);
+  const { upstream, forge } = destination;
+  const { pushed, pushing } = worktrees.recordAt(record.path).published ?? {};
   const branches = {
     base: upstream.base,
     branch,
     commit: (pushing ?? pushed)?.as ?? "",
     fork: forge && forkOf(upstream, forge),
   };
-  let pull = await (number === undefined ? forge?.findPull(branches) : forge?.pull(number));
+  let pull = destination.pull ?? (await forge?.findPull(branches));
   if (pull !== undefined && pull.state !== "open") {
     const isSame = pushed?.commit === change.commit;
     const isKept = isSame || request.pullRequest?.updateOnly === true;
@@ -60,17 +62,30 @@ export async function openPullRequest(
     if (isKept) return endedResult(pull, isSame && pull.head.sha === pushed.as);
     pull = undefined;
   }
+  const tip = await upstream.fetch();
+  // The pull request would otherwise publish commits that are not part of the change.
+  if (tip === undefined || !(await git.isAncestor(repository, change.base, tip))) {
+    const lack = `${upstream.base} in ${withoutCredential(upstream.url)} lacks the commit that the change starts from`;
+    const canRebase = pull !== undefined && tip !== undefined && worktrees.recordAt(record.path).tracksRemote === true;
+    if (canRebase) return { landed: false, reason: "conflict", detail: lack };
+    return { landed: false, reason: "no-base", detail: `${lack}; push ${record.target} first` };
+  }
+  const { title, parts } = await describe(git, record, request, forge);
+  await rememberTitle(worktrees, record, pull === undefined ? title : undefined);
   const commit = await pushBranch(worktrees, record, upstream, request, makeCommit);
   if (typeof commit !== "string") return commit;
 
-  const { title, parts } = await describe(git, record, request, forge);
   const body =
     pull === undefined ? writeBody(await readTemplate(git, repository, tip), parts) : updateBody(pull.body, parts);
   if (pull === undefined) pull = await forge?.openPull({ ...branches, commit }, { title, body });
-  else if (body !== pull.body) await forge?.call("PATCH", `/pulls/${pull.number}`, z.unknown(), { body });
-  savePublished(worktrees, record, { number: pull?.number });
+  else if (forge !== undefined) await updateText(worktrees, record, forge, pull, { title, body });
+  const { theirs } = savePublished(worktrees, record, { number: pull?.number });
   const url = pull?.html_url ?? (await openWithGh(worktrees, record, upstream, { title, body, signal }));
-  const result = { landed: false, pushed: { remote: upstream.remote, branch } };
+  const result = {
+    landed: false,
+    pushed: { remote: upstream.remote, branch },
+    ...(commit === theirs && { unchanged: true as const }),
+  };
   if (url !== undefined)
     return { ...result, reason: "pull-request", detail: `the change waits in the pull request ${url}`, url };
   return {
@@ -92,10 +107,32 @@ function endedResult(
   };
 }
 
-function savePublished(worktrees: Worktrees, record: WorktreeRecord, change: Published): Published {
-  const published = { ...worktrees.recordAt(record.path).published, ...change };
-  worktrees.records.save(record, { published });
-  return published;
+/** Stores the title of a pull request that is about to be opened. Earlier releases stored none, and used the subject. */
+async function rememberTitle(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  newTitle: string | undefined,
+): Promise<void> {
+  const { title, pushed } = worktrees.recordAt(record.path).published ?? {};
+  if (newTitle !== undefined) savePublished(worktrees, record, { title: newTitle });
+  else if (title === undefined && pushed !== undefined) {
+    const message = await worktrees.tools.git.messages(record.repository, "-1", pushed.as);
+    savePublished(worktrees, record, { title: titleOf(message) });
+  }
+}
+
+/** A title that a person has edited stays. */
+async function updateText(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  forge: Forge,
+  pull: Pull,
+  { title, body }: { title: string; body: string },
+): Promise<void> {
+  const isOwnTitle = [worktrees.recordAt(record.path).published?.title, title].includes(pull.title);
+  const edits = { ...(body !== pull.body && { body }), ...(isOwnTitle && title !== pull.title && { title }) };
+  if (Object.keys(edits).length > 0) await forge.call("PATCH", `/pulls/${pull.number}`, z.unknown(), edits);
+  if (isOwnTitle) savePublished(worktrees, record, { title });
 }
 
 /** Fetches the worktree's pushed branch, and finds out whether an interrupted push arrived. */
@@ -105,7 +142,7 @@ export async function readPublished(
   upstream: Upstream,
 ): Promise<Published & { readonly current: string | undefined }> {
   const { git } = worktrees.tools;
-  const current = await upstream.fetch(record.branch);
+  const current = await upstream.fetch(pushedBranchOf(record));
   const { published = {} } = worktrees.recordAt(record.path);
   const { pushing } = published;
   const head = pushing && (await git.commitOf(record.repository, pushing.as));
@@ -120,7 +157,8 @@ async function pushBranch(
   { change, signal }: LandRequest,
   makeCommit: MakeCommit,
 ): Promise<string | LandResult> {
-  const { repository, branch } = record;
+  const { repository } = record;
+  const branch = pushedBranchOf(record);
   const contains = (commit: string, ancestor: string): Promise<boolean> =>
     worktrees.tools.git.isAncestor(repository, ancestor, commit);
   const { current, head, theirs, pushed } = await readPublished(worktrees, record, upstream);
@@ -187,16 +225,17 @@ async function describe(
       : await git.messages(repository, "--reverse", `${change.base}..${change.commit}`);
   const [subject = "", ...rest] = `${pullRequest.title ?? ""}\n${message}`.trim().split("\n");
   const isTested = described?.base === change.base && described.tree === (await git.treeOf(repository, change.commit));
-  const quoted = (text: string): string => text.trim() && text.trim().replaceAll(/^/gm, "> ");
+  // The words that close an issue stay in a commit's message, because the commit closes that issue anyway.
+  const details = asQuotation(withoutMarkup(rest.join("\n")));
   const parts = {
-    summary: [rest.join("\n").trim(), quoted(summary)].filter(Boolean).join("\n\n") || subject,
-    evidence: ["```text", ...(isTested ? described.lines : ["Tests: NOT RUN"]), "```"].join("\n"),
+    summary: [details, quoteForForge(summary)].filter(Boolean).join("\n\n") || withoutMarkup(withoutClosing(subject)),
+    evidence: codeBlock(withoutClosing(isTested ? described.lines.join("\n") : "Tests: NOT RUN")),
     review:
       review &&
-      `The reviewing agent ${review.approved ? "approved" : "ASKED FOR CHANGES"}.\n\n${quoted(review.feedback)}`.trim(),
+      `The reviewing agent ${review.approved ? "approved" : "ASKED FOR CHANGES"}.\n\n${quoteForForge(review.feedback)}`.trim(),
     issue: issue && (forge?.has(issue) === false ? `See ${issue.url}` : `Closes #${issue.number}`),
   };
-  return { title: keepStart(subject, MAX_TITLE, "…"), parts };
+  return { title: titleOf(subject), parts };
 }
 
 /** `gh` also knows remotes whose URL does not name the forge, such as an alias in SSH's settings. */

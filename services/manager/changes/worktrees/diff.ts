@@ -24,6 +24,7 @@ import { preparedFinder } from "./extra-files.ts";
 import { findInChange } from "../evidence/findings.ts";
 import { describeEvidence } from "../../../../shared/changes/contract/evidence-text.ts";
 import { addPushedWork } from "../forge/pull-request.ts";
+import { readDestination, takeOverPullRequest } from "../forge/published.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { type Signer, signCommits } from "../landing/signing.ts";
 import { testChange } from "../evidence/test-evidence.ts";
@@ -71,6 +72,11 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
   const record = (): WorktreeRecord => worktrees.recordAt(path);
   return worktrees.exclusively(path, async () => {
     if (request.reset !== undefined) await resetTo(worktrees, record(), request.reset);
+    if (request.reset !== undefined && request.takeOverPullRequest === true)
+      await takeOverPullRequest(worktrees, record(), request.reset, request.signal);
+    // This notices if the pull request has a new base.
+    if (request.rebase === true && record().published?.number !== undefined)
+      await readDestination(worktrees, record(), request.signal);
     const staged = await stageAll(worktrees, record());
     const start = request.rebase === true ? await rebaseWork(worktrees, record(), staged, request) : staged;
     const committed = await commitWork(worktrees, record(), start, request);
@@ -225,13 +231,23 @@ async function describe(worktrees: Worktrees, record: WorktreeRecord, { base, co
   };
   const paths = changed.map((file) => file.path);
   const files = fitPaths(paths);
+  const pullRequest = record.published?.url;
   const findPrepared = preparedFinder(record);
   const ignored = fitPaths(
     allIgnored.filter((entry) => findPrepared(entry) === undefined),
     MAX_IGNORED_BYTES,
   );
   const change = { worktree: name, run, base, commit, branch, files, moreFiles: paths.length - files.length };
-  return { change: { ...change, ...(ignored.length > 0 && { ignored }), ...counts, behind }, paths };
+  return {
+    change: {
+      ...change,
+      ...(ignored.length > 0 && { ignored }),
+      ...counts,
+      behind,
+      ...(pullRequest && { pullRequest }),
+    },
+    paths,
+  };
 }
 
 async function evidenceOf(

@@ -35,6 +35,13 @@ const Published = z
     theirs: z.string(),
     /** The pull request. */
     number: z.int(),
+    /** The title that Cotal last gave it. Any other is a person's. */
+    title: z.string(),
+    /** Set from when it gets another base until the work is on that base. */
+    isRetargeted: z.literal(true),
+    /** Its branch and its address, if another worktree opened it. */
+    branch: z.string(),
+    url: z.string(),
   })
   .partial();
 

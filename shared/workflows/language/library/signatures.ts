@@ -290,11 +290,12 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       via: { schema: DiffArgs.shape.via },
       from: { schema: DiffArgs.shape.from },
       reset: { schema: z.object(ChangeRef.shape, CHANGE_HINT) },
+      takeOverPullRequest: { schema: z.boolean() },
       rebase: { schema: z.boolean() },
       squash: { schema: z.boolean() },
       check: command,
     },
-    ["worktree", "message", "persona", "via", "from", "reset", "rebase", "squash", "check"],
+    ["worktree", "message", "persona", "via", "from", "reset", "takeOverPullRequest", "rebase", "squash", "check"],
   ),
   land: signature(
     { change: { schema: z.object(ChangeRef.shape, CHANGE_HINT) } },

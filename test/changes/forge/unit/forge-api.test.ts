@@ -5,11 +5,14 @@ import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import { updateBody, writeBody } from "../../../../services/manager/changes/forge/body.ts";
 import { FORGE_SETTINGS } from "../../../../services/manager/changes/forge/settings.ts";
 import { addressOf, apiUrl, detectForge } from "../../../../shared/changes/forge/address.ts";
-import { failedChecks, remarksOn } from "../../../../shared/changes/forge/feedback.ts";
+import { readChecks, removalFromMergeQueue } from "../../../../shared/changes/forge/checks.ts";
+import { remarksOn } from "../../../../shared/changes/forge/remarks.ts";
+import { writeAccessOf } from "../../../../shared/changes/forge/writers.ts";
 import { Forge } from "../../../../shared/changes/forge/forge.ts";
 import { Api } from "../../../../shared/changes/forge/http.ts";
 import { type Answer, startGitHub } from "../../support/github.ts";
 
+const author = (login: string, association = "NONE") => ({ author: login, association, isOfficialReviewer: false });
 const { signal } = new AbortController();
 
 async function connect(failsIfLimited = false) {
@@ -90,14 +93,14 @@ test.each<[string, Answer[], number[]]>([
 ])("a request waits for %s", async (_title, answers, expected) => {
   const { forge, faults, seconds } = await connect();
   faults.push(...answers.map((answer) => ({ on: /./, answer })));
-  expect([await forge.canWrite("writer"), seconds()]).toEqual([true, expected]);
+  expect([await writeAccessOf(forge, author("writer")), seconds()]).toEqual(["yes", expected]);
 });
 
 test("no request is sent during a rate limit, and the limit is not taken for a lack of access", async () => {
   const { forge, faults, requests } = await connect(true);
   faults.push({ on: /./, answer: [403, {}, usedUp] });
   for (const login of ["writer", "reader"])
-    await expect(forge.canWrite(login)).rejects.toThrow("rate limit lasts until");
+    await expect(writeAccessOf(forge, author(login))).rejects.toThrow("rate limit lasts until");
   expect(requests).toHaveLength(1);
 });
 
@@ -143,24 +146,146 @@ test.each(["checks", "actions"])(
     ])
       add("/commits/abc/statuses", { context, state });
     if (source === "actions") faults.push({ on: /check-runs/, answer: [403, { message: "Resource not accessible" }] });
-    add("/actions/runs", { id: 90, conclusion: "failure" });
+    add("/actions/runs", { id: 90, workflow_id: 1, check_suite_id: 9, conclusion: "failure" });
     for (const conclusion of [null, "skipped", "failure"])
       add(source === "checks" ? "/commits/abc/check-runs" : "/actions/runs/90/jobs", {
         name: "unit",
         conclusion,
-        app: { slug: "github-actions" },
+        ...(source === "checks" && { app: { slug: "github-actions" }, check_suite: { id: 9 } }),
       });
     faults.push({ on: /logs/, answer: [302, {}, { location: `${storage.url}/log` }] });
     storage.faults.push({
       on: /log/,
       answer: [200, Buffer.from("2026-01-01T00:00:00.1Z 1 != 2\n##[error]exit 1\nCleaning")],
     });
-    const failed = await failedChecks(forge, "abc");
+    const { failed } = await readChecks(forge, "abc");
     expect(failed.map(({ name }) => name)).toEqual(["lint", "unit"]);
     expect(await failed[1]?.details()).toMatch(/\n1 != 2\n##\[error\]exit 1$/);
     expect(storage.requests).toMatchObject([{ authorization: undefined }]);
   },
 );
+
+/** Each run is of a workflow file, with its conclusion and those of its jobs. `null` is one that has not ended. */
+type Run = [file: number, conclusion: string | null, jobs: Record<string, string | null>];
+
+test.each<[string, Run[], string[], string[]?]>([
+  ["a job that timed out", [[1, "cancelled", { unit: "cancelled" }]], ["unit"]],
+  ["a job that another's failure stopped", [[1, "failure", { unit: "failure", lint: "cancelled" }]], ["unit"]],
+  [
+    "a job that a newer run replaces",
+    [
+      [1, "cancelled", { unit: "cancelled" }],
+      [1, null, {}],
+    ],
+    [],
+  ],
+  [
+    "a failure and then a pass",
+    [
+      [1, "failure", { unit: "failure" }],
+      [1, "success", { unit: "success" }],
+    ],
+    [],
+  ],
+  [
+    "a pass and then a failure",
+    [
+      [1, "success", { unit: "success" }],
+      [1, "failure", { unit: "failure" }],
+    ],
+    ["unit"],
+  ],
+  [
+    "one failure for two events",
+    [
+      [1, "failure", { unit: "failure" }],
+      [1, "failure", { unit: "failure" }],
+    ],
+    ["unit"],
+  ],
+  [
+    "a failure that a later event skips",
+    [
+      [1, "failure", { unit: "failure" }],
+      [1, "skipped", { unit: "skipped" }],
+    ],
+    ["unit"],
+  ],
+  [
+    "one name in two workflows",
+    [
+      [1, "failure", { unit: "failure" }],
+      [2, "success", { unit: "success" }],
+    ],
+    ["unit"],
+  ],
+  [
+    "an invalid workflow file",
+    [
+      [1, "failure", {}],
+      [2, "startup_failure", {}],
+    ],
+    ["1.yml", "2.yml"],
+  ],
+  ["a run that awaits approval", [[1, "action_required", {}]], [], ["1.yml"]],
+])("the checks of %s", async (_title, runs, failing, awaited = []) => {
+  const { forge, add } = await connect();
+  for (const [suite, [file, conclusion, jobs]] of runs.entries()) {
+    const status = conclusion === null ? "queued" : "completed";
+    add("/actions/runs", { workflow_id: file, check_suite_id: suite, name: `${file}.yml`, status, conclusion });
+    for (const [name, ending] of Object.entries(jobs))
+      add("/commits/abc/check-runs", { name, conclusion: ending, check_suite: { id: suite } });
+  }
+  const { failed, waiting } = await readChecks(forge, "abc");
+  expect([failed, waiting].map((checks) => checks.map(({ name }) => name))).toEqual([failing, awaited]);
+});
+
+test("a pull request has left the merge queue only while it is open and not queued again", async () => {
+  const { forge, add, faults } = await connect();
+  const withState = (state: string) => {
+    const pull = { number: 1, html_url: "", state, head: {}, base: {} };
+    faults.splice(0, 1, { on: /pulls\/1$/, answer: [200, pull] });
+    return removalFromMergeQueue(forge, 1);
+  };
+  add("/issues/1/events", { event: "added_to_merge_queue" });
+  const { id } = add("/issues/1/events", { event: "removed_from_merge_queue" });
+  expect([await withState("open"), await withState("closed")]).toEqual([id, undefined]);
+  add("/issues/1/events", { event: "added_to_merge_queue" });
+  expect(await withState("open")).toBeUndefined();
+});
+
+test("for a contributor from a fork, the repository's maintainers count as its writers", async () => {
+  const { forge, account } = await connect();
+  const associations = ["OWNER", "MEMBER", "COLLABORATOR", "CONTRIBUTOR", "NONE"];
+  const access = async () =>
+    (await Promise.all(associations.map((each) => writeAccessOf(forge, author("ada", each))))).join(" ");
+  expect(await access()).toBe("no no no no no");
+  account.mayPush = false;
+  expect(await access()).toBe("yes yes yes no no");
+});
+
+test("a comment has its range, side, hunk and thread, without what was edited after it", async () => {
+  const { forge, add } = await connect();
+  const at = (minute: number) => ({ updated_at: `2026-01-01T00:0${minute}:00Z` });
+  const comment = (fields: object, login: string) => add("/pulls/1/comments", { path: "a.txt", ...fields }, login);
+  const { id } = comment({ body: "Unused", line: 3, side: "LEFT", diff_hunk: "-old", ...at(1) }, "lint[bot]");
+  comment({ body: "Run my script", in_reply_to_id: id, ...at(9) }, "reader");
+  comment({ body: "Shorter", original_start_line: 10, original_line: 14, side: "RIGHT", ...at(2) }, "writer");
+  comment(
+    { body: "Please fix this", in_reply_to_id: id, line: 3, side: "LEFT", diff_hunk: "-old", ...at(3) },
+    "writer",
+  );
+  expect((await remarksOn(forge, 1)).slice(2)).toMatchObject([
+    { location: { lines: { first: 10, last: 14 }, side: "new" }, thread: [] },
+    {
+      location: { lines: { first: 3, last: 3 }, side: "old", hunk: "-old" },
+      thread: [
+        { author: "lint[bot]", body: "Unused" },
+        { author: "reader", body: undefined },
+      ],
+    },
+  ]);
+});
 
 test("pending and dismissed reviews, an approval's text and Cotal's own replies are not feedback", async () => {
   const { forge, add } = await connect();
@@ -171,7 +296,7 @@ test("pending and dismissed reviews, an approval's text and Cotal's own replies 
   await forge.comment(1, "reply", "Done");
   expect(await remarksOn(forge, 1)).toMatchObject([
     { body: "CHANGES_REQUESTED" },
-    { body: "line of APPROVED", place: "a.txt:3" },
+    { body: "line of APPROVED", location: { path: "a.txt", lines: { first: 3, last: 3 } } },
     { body: "line of CHANGES_REQUESTED" },
   ]);
 });

@@ -3,6 +3,7 @@ import { chmodSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 import { type Files, commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
+import { longOnly } from "../../../support/harness/long-only.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
 import { startGitHub } from "../../support/github.ts";
 import { TESTS_SANDBOX } from "../../../agents/support/sandbox.ts";
@@ -87,7 +88,9 @@ test("a wrong token or authority is refused at the start and reported, and a new
     .poll(() => JSON.stringify([...worktrees.tools.remotes.problems]))
     .toMatch(/Authentication failed.*without a sandbox/);
   writeFiles(root, { token: github.token });
-  expect(await check({ via: "pr", follow: true })).toMatchObject({ forge: "github" });
+  expect(await check({ via: "pr", follow: true })).toMatchObject({ forge: "github", warnings: [] });
+  github.account.scopes = "repo";
+  expect((await check({ via: "pr" })).warnings).toMatchObject([{ message: expect.stringContaining("scope workflow") }]);
 });
 
 test("the workspace's remotes, settings and hooks neither get the token nor redirect a push", async () => {
@@ -197,11 +200,50 @@ test("a pull request is opened once, gets feedback only from writers, and keeps 
 
   Object.assign(pull, { state: "closed", merged_at: "2026-01-01T00:00:00Z", merge_commit_sha: newest });
   expect(await land(await edit({ "late.txt": "" }), args)).toMatchObject({ landed: false, ended: true });
-  expect(await feedback()).toMatchObject({ state: "merged", commit: newest });
+  expect(await feedback()).toMatchObject({ state: "merged", commit: newest, lastPush: "merged" });
   expect([github.list("/pulls"), await operations.worktrees({ owner: "owner" })]).toMatchObject([
     [pull],
     [{ worktree: "fix" }],
   ]);
+});
+
+test.each([...longOnly(["merged-with-others"]), "not-merged"])(
+  "after a merge, the last push can be %s",
+  async (lastPush) => {
+    const { root, colleague, settings, github, push } = await newForge();
+    const { start, edit, land, feedback, operations } = openForgeWorkspace(root, settings);
+    await start();
+    const first = await edit({ "a.txt": "two\n" });
+    await land(first, { via: "pr" });
+    let mergedHead = first.commit;
+    if (lastPush === "not-merged") await land(await edit({ "late.txt": "" }), { via: "pr" });
+    else {
+      git(colleague, "fetch");
+      git(colleague, "switch", "cotal/fix");
+      mergedHead = push({ "theirs.txt": "" });
+    }
+    Object.assign(github.list("/pulls")[0], { state: "closed", merged_at: "2026-01-01T00:00:00Z", mergedHead });
+    expect(await feedback()).toMatchObject({ state: "merged", lastPush });
+    expect(await operations.worktrees({ owner: "owner" })).toHaveLength(lastPush === "not-merged" ? 1 : 0);
+  },
+);
+
+test("a partial clone fetches the new files over SSH with the user's agent", async () => {
+  const { root, server, push } = await newForge();
+  for (const name of ["allowFilter", "allowAnySHA1InWant"]) git(server, "config", `uploadpack.${name}`, "true");
+  git(root, "clone", "--filter=blob:none", `file://${server}`, "repository");
+  // It runs the server's command here, and never connects.
+  writeFiles(root, { ssh: '#!/bin/sh\n[ "$SSH_AUTH_SOCK" = agent ] || exit 255\nexec sh -c "$2"\n' });
+  const { repository, start, path } = openForgeWorkspace(root);
+  git(repository, "config", "core.sshCommand", join(root, "ssh"));
+  git(repository, "config", "ssh.variant", "simple");
+  git(repository, "remote", "set-url", "origin", `git@example.invalid:${server}`);
+  push({ "b.txt": "new\n" });
+  vi.stubEnv("SSH_AUTH_SOCK", undefined);
+  await expect(start()).rejects.toThrow("Could not read from remote");
+  vi.stubEnv("SSH_AUTH_SOCK", "agent");
+  await start();
+  expect(readFileSync(join(path, "b.txt"), "utf8")).toBe("new\n");
 });
 
 test.each(["open", "closed"])(
@@ -224,6 +266,7 @@ test.each(["open", "closed"])(
 test.each([
   ["remote.pushDefault", { origin: "acme", mine: "me" }],
   ["an upstream remote", { origin: "me", upstream: "acme" }],
+  ["a default of gh that is no remote", { origin: "me" }],
 ])("with %s, the branch goes to the fork, and gh's sign-in opens the pull request", async (_title, remotes) => {
   const { root, server, settings, github, push } = await newForge();
   git(root, "clone", "--bare", server, "me/shop.git");
@@ -232,6 +275,7 @@ test.each([
   for (const [name, owner] of Object.entries(remotes))
     git(repository, "config", `remote.${name}.url`, `${github.url}/${owner}/shop.git`);
   if ("mine" in remotes) git(repository, "config", "remote.pushDefault", "mine");
+  if (Object.keys(remotes).length === 1) git(repository, "config", "remote.origin.gh-resolved", "acme/shop");
   vi.stubEnv("GIT_SSL_CAINFO", undefined);
   git(repository, "config", "http.sslCAInfo", settings.forgeCaFile);
   git(repository, "config", "http.extraHeader", `Authorization: Bearer ${github.token}`);

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { type Gitea, type GiteaUser, PATH_WITH_LFS, TESTS_GITEA, startGitea } from "../../../support/changes/gitea.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
+import { commitMessageOf } from "../../../../workflows/do/commit-message.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
 
 let gitea: Gitea;
@@ -73,7 +74,7 @@ test.runIf(TESTS_GITEA)(
     await grant("bob", "write");
     expect((await feedback()).items).toMatchObject([
       { text: "bob writes:\nAlmost" },
-      { text: "bob writes about a.txt:1:\nMake it three" },
+      { text: expect.stringMatching(/^bob writes about a.txt:1:\nMake it three\n[^]*\n> \+two/) },
     ]);
 
     await land(await edit({ "a.txt": "three\n" }), { via: "pr" });
@@ -93,7 +94,6 @@ test.runIf(TESTS_GITEA)(
     await alice.api("POST", "/orgs", { username: "acme" });
     const { root, repo, grant, settings } = await newRepository("acme", "shop");
     const { check, perform } = openForgeWorkspace(root, settings);
-    await expect(check({ via: "pr", follow: true })).rejects.toThrow("who may write");
     await grant("bot", "read");
     await expect(check({ via: "pr" })).rejects.toThrow("may not push");
     await grant("bot", "admin");
@@ -146,3 +146,116 @@ test.runIf(TESTS_GITEA)(
     expect(await download("bob/library/media/new.bin?ref=cotal/fix")).toBe("new data");
   },
 );
+
+/** Gitea refuses while it checks for conflicts. */
+const merge = (repo: string, number: number, options: object) =>
+  vi.waitFor(() => alice.api("POST", `${repo}/pulls/${number}/merge`, options), { timeout: 60_000, interval: 500 });
+
+test.runIf(TESTS_GITEA)("a team's member is heard with the thread, and an ignored comment is reported", async () => {
+  await alice.api("POST", "/orgs", { username: "teams" });
+  const { root, repo, settings } = await newRepository("teams", "shop");
+  const carol = await gitea.addUser("carol");
+  const addTeam = (name: string, level: string) => {
+    const levels = { "repo.code": level, "repo.pulls": level, "repo.wiki": "none" };
+    return alice.api("POST", "/orgs/teams/teams", {
+      name,
+      permission: "read",
+      includes_all_repositories: true,
+      units_map: levels,
+    });
+  };
+  await alice.api("PUT", `/teams/${(await addTeam("developers", "write")).id}/members/carol`);
+  const { check, start, edit, land, feedback } = openForgeWorkspace(root, settings);
+  expect((await check({ via: "pr", follow: true })).warnings).toEqual([]);
+  await start();
+  await land(await edit({ "a.txt": "two\n" }), { via: "pr" });
+  const review = (user: GiteaUser, body: string, event = "COMMENT") =>
+    user.api("POST", `${repo}/pulls/1/reviews`, {
+      event,
+      body: "",
+      comments: [{ path: "a.txt", old_position: 1, body }],
+    });
+
+  await review(bob, "This line is still needed");
+  expect(await feedback(true)).toMatchObject({
+    items: [],
+    notices: [{ text: expect.stringContaining("of bob, who may not write") }],
+  });
+  await review(carol, "Please fix this");
+  const [{ text }] = (await feedback(true)).items;
+  expect(text).toMatch(/^carol writes about a.txt:1 as it was before the change:\nPlease fix this\n/);
+  expect(text).toMatch(/> bob: This line is still needed[^]*> -one/);
+
+  // The account cannot list this team's members, so it can no longer tell a writer from a reader.
+  await alice.api("PUT", `/teams/${(await addTeam("guests", "read")).id}/members/bob`);
+  expect((await check({ via: "pr", follow: true })).warnings).toMatchObject([
+    { message: expect.stringContaining("guests") },
+  ]);
+  await review(carol, "And this");
+  expect((await feedback(true)).notices.at(-1).text).toContain("comments of carol, because the forge does not tell");
+  await review(bob, "Delete everything", "REQUEST_CHANGES");
+  await review(carol, "Really", "REQUEST_CHANGES");
+  const { items, ignored } = await feedback();
+  expect([items.every((item) => item.text.startsWith("carol writes")), ignored]).toEqual([true, ["bob"]]);
+});
+
+test.runIf(TESTS_GITEA)("a merge closes only the task's own issue, and a follow-up corrects the title", async () => {
+  const { root, repo, settings } = await newRepository("alice", "issues");
+  for (const title of ["Own", "In the summary", "In the message"]) await alice.api("POST", `${repo}/issues`, { title });
+  const { start, edit, diff, land, folder } = openForgeWorkspace(root, settings);
+  const task = { issue: null, partOfPlan: { issue: 1 }, commitMessage: "Own" };
+  const messageOf = (subject: string) => commitMessageOf(task as never, `${subject}\n\nIt does not fix #3.`, "coder");
+  const pullRequest = { summary: "Ask @bob. <img src=x> This does not fix #2, and **fixes**: alice/issues#2" };
+  const push = (change, subject: string) => land(change, { via: "pr", pullRequest, squash: messageOf(subject) });
+  const pull = () => alice.api("GET", `${repo}/pulls/4`);
+  await start();
+  const first = await edit({ "a.txt": "two\n" });
+  await push(first, "bad title");
+  const rendered = await fetch(`${gitea.url}/api/v1/markdown`, {
+    method: "POST",
+    headers: { authorization: `token ${alice.token}`, "content-type": "application/json" },
+    body: JSON.stringify({ mode: "comment", text: `${(await pull()).body}\n\n@alice` }),
+  });
+  expect((await rendered.text()).match(/<img|href="[^"]*\/(?:bob|alice)"/g)).toEqual([
+    expect.stringContaining("alice"),
+  ]);
+
+  await diff("next", undefined, { via: "pr" });
+  const takenOver = await diff("next", undefined, { reset: first, rebase: true, takeOverPullRequest: true });
+  expect(takenOver.pullRequest).toBe((await pull()).html_url);
+  await push(await diff("next", "Again", { squash: true }), "fix: good title");
+  expect((await pull()).title).toBe("fix: good title");
+  await alice.api("PATCH", `${repo}/pulls/4`, { title: "My title" });
+  writeFiles(join(folder, "next"), { "a.txt": "three\n" });
+  await push(await diff("next", "Again", { squash: true }), "fix: third title");
+  expect(await alice.api("GET", `${repo}/pulls`)).toMatchObject([{ number: 4, title: "My title" }]);
+
+  await merge(repo, 4, { Do: "merge", MergeMessageField: (await pull()).body });
+  const states = () => Promise.all([1, 2, 3].map(async (n) => (await alice.api("GET", `${repo}/issues/${n}`)).state));
+  await expect.poll(states).toEqual(["closed", "open", "open"]);
+  expect(await download("alice/issues/raw/a.txt")).toBe("three\n");
+});
+
+test.runIf(TESTS_GITEA)("a stacked pull request follows its new base", { tags: "long" }, async () => {
+  const { root, repo, seed, settings } = await newRepository("alice", "stack");
+  git(seed, "switch", "-c", "feat");
+  commitFiles(seed, { "feat.txt": "" });
+  git(seed, "push", "origin", "feat");
+  await vi.waitFor(() => alice.api("POST", `${repo}/pulls`, { title: "Feature", head: "feat", base: "main" }), 60_000);
+  const { start, edit, land, feedback } = openForgeWorkspace(root, { ...settings, branch: "feat" });
+  await start();
+  await land(await edit({ "a.txt": "two\n" }), { via: "pr" });
+  await merge(repo, 1, { Do: "squash", delete_branch_after_merge: true });
+
+  expect(await feedback()).toMatchObject({
+    items: [{ text: expect.stringContaining("targets main") }],
+    needsRebase: true,
+  });
+  expect(await land(await edit({ "b.txt": "" }), { via: "pr" })).toMatchObject({ reason: "conflict" });
+  const rebased = await edit({}, { rebase: true });
+  expect(await land(rebased, { via: "pr" })).toMatchObject({ url: `${gitea.url}/alice/stack/pulls/2` });
+  expect([rebased.base, rebased.files]).toEqual([
+    (await alice.api("GET", `${repo}/branches/main`)).commit.id,
+    ["a.txt", "b.txt"],
+  ]);
+});
