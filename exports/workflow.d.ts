@@ -234,6 +234,8 @@ declare namespace Cotal {
     readonly ended?: true;
     /** Present if nothing was pushed, because another person's commit on the pull request already has these files. */
     readonly unchanged?: true;
+    /** Present if another worktree opened the pull request. */
+    readonly takenOver?: true;
   };
 }
 

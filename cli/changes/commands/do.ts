@@ -145,10 +145,10 @@ export async function doTask(
 /** Succeeds only if the run's output says that the change landed or was pushed. */
 export function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
   const { log: _log, ...fields } = run;
-  const { landed, commit = "", url, pushed, tested, tests } = Outcome.safeParse(run.output).data ?? {};
+  const { landed, commit = "", url, takenOver, pushed, tested, tests } = Outcome.safeParse(run.output).data ?? {};
   if (run.state === "completed" && (landed === true || (url ?? pushed) !== undefined)) {
     const on = pushed ? ` on ${pushed.branch}, and pushed it` : branch === undefined ? "" : ` on ${branch}`;
-    const withUrl = `${landed === true ? "Merged" : "Opened"} the pull request ${url}`;
+    const withUrl = `${landed === true ? "Merged" : takenOver ? "Updated" : "Opened"} the pull request ${url}`;
     const onlyPushed = `Pushed the branch ${pushed?.branch} to ${pushed?.remote}. Open its pull request yourself.`;
     const done = url === undefined ? (landed === true ? `Landed ${commit.slice(0, 12)}${on}.` : onlyPushed) : withUrl;
     const result = tests && tests !== "passed" ? checkFact({ status: tests, output: "" }).text : undefined;

@@ -108,6 +108,7 @@ function attemptOf({ state, result, error }: RunStep): Landing {
   const land = LandResult.safeParse(result).data;
   if (land === undefined) return { hasFailed: true, text: `Landing was not confirmed: ${error?.message ?? state}` };
   if (land.landed) return { hasFailed: false, text: `Landed ${land.commit?.slice(0, 12) ?? ""}`.trim() };
-  if (land.url !== undefined) return { hasFailed: false, text: `Opened the pull request ${land.url}` };
+  if (land.url !== undefined)
+    return { hasFailed: false, text: `${land.takenOver ? "Updated" : "Opened"} the pull request ${land.url}` };
   return { hasFailed: true, text: `Not landed: ${land.detail ?? land.reason}` };
 }

@@ -189,6 +189,8 @@ export const LandResult = z.object({
   ended: unlisted(z.literal(true)),
   /** Present if nothing was pushed, because another person's commit on the pull request already has these files. */
   unchanged: unlisted(z.literal(true)),
+  /** Present if another worktree opened the pull request. */
+  takenOver: unlisted(z.literal(true)),
 });
 export type LandResult = z.infer<typeof LandResult>;
 

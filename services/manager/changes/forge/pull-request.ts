@@ -79,12 +79,13 @@ export async function openPullRequest(
     pull === undefined ? writeBody(await readTemplate(git, repository, tip), parts) : updateBody(pull.body, parts);
   if (pull === undefined) pull = await forge?.openPull({ ...branches, commit }, { title, body });
   else if (forge !== undefined) await updateText(worktrees, record, forge, pull, { title, body });
-  const { theirs } = savePublished(worktrees, record, { number: pull?.number });
+  const { theirs, url: inherited } = savePublished(worktrees, record, { number: pull?.number });
   const url = pull?.html_url ?? (await openWithGh(worktrees, record, upstream, { title, body, signal }));
   const result = {
     landed: false,
     pushed: { remote: upstream.remote, branch },
     ...(commit === theirs && { unchanged: true as const }),
+    ...(url !== undefined && url === inherited && { takenOver: true as const }),
   };
   if (url !== undefined)
     return { ...result, reason: "pull-request", detail: `the change waits in the pull request ${url}`, url };

@@ -223,7 +223,9 @@ test.runIf(TESTS_GITEA)("a merge closes only the task's own issue, and a follow-
   await diff("next", undefined, { via: "pr" });
   const takenOver = await diff("next", undefined, { reset: first, rebase: true, takeOverPullRequest: true });
   expect(takenOver.pullRequest).toBe((await pull()).html_url);
-  await push(await diff("next", "Again", { squash: true }), "fix: good title");
+  expect(await push(await diff("next", "Again", { squash: true }), "fix: good title")).toMatchObject({
+    takenOver: true,
+  });
   expect((await pull()).title).toBe("fix: good title");
   await alice.api("PATCH", `${repo}/pulls/4`, { title: "My title" });
   writeFiles(join(folder, "next"), { "a.txt": "three\n" });
