@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { parseChecklist } from "../../cli/changes/plan/checklist/parse.ts";
+import { readTaskFile } from "../../cli/changes/plan/task-file/read.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { parseCommands } from "../../shared/agents/files/team-commands.ts";
 import { parseYamlFile } from "../../shared/agents/files/yaml-file.ts";
@@ -216,7 +216,7 @@ test.each(SPACES)("the examples in %s work", { timeout: 300_000 }, async (_title
     else if (language === "text") expectLines(output, text);
     else if (language === "json") JSON.parse(text);
     else if (language === "yaml") parseCommands(parseYamlFile(text, "cotal.yaml"));
-    else if (language === "markdown") (text.startsWith("---") ? parsePersona : parseChecklist)(text, "example.md");
+    else if (language === "markdown") (text.startsWith("---") ? parsePersona : readTaskFile)(text, "example.md");
     else throw new Error(`cannot run a block of language "${language}"`);
   }
   for (const program of background) {

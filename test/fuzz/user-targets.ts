@@ -24,6 +24,7 @@ import { fixedKey } from "../support/identity/fixed-keys.ts";
 import type { Targets } from "./target.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
 import { parseChecklist } from "../../cli/changes/plan/checklist/parse.ts";
+import { readTaskFile } from "../../cli/changes/plan/task-file/read.ts";
 
 const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
 
@@ -132,10 +133,13 @@ export const USER_TARGETS: Targets = {
     parse: ({ text }) => parsePersona(text, "coder.md"),
   },
   checklist: {
-    seeds: ["# Goal\n- [x] A\n- [ ] B (after: 1)\n  id: b\n  ```\n  c\n  ```\n<!-- d -->\n"],
+    seeds: [
+      "# Goal\n- [x] A\n- [ ] B (after: 1)\n  id: b\n  ```\n  c\n  ```\n<!-- d -->\n",
+      "---\na: b\n---\n## Phase 1\n- [ ] T001 [P] A\n- [-] T002 [P] B (depends on T001)\n### Task 3: C\n- [ ] Step 1\n## Order\nT001-T002 → Task 3\n",
+    ],
     // Nesting and unclosed inline markup take a Markdown parser quadratic time.
     regressions: [">", "- ", "[", "*a", "a<!--", "`a`` ", "a\n"].map((part) => part.repeat(15_000)),
-    parse: ({ text }) => parseChecklist(text, "tasks.md"),
+    parse: ({ text }) => [readTaskFile(text, "tasks.md"), parseChecklist(text, "tasks.md")],
   },
   team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },
   workflow: {

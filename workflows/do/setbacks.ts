@@ -3,6 +3,7 @@ import { endOf, paragraphs } from "../lib/text.ts";
 import type { Job, Next, RoundStart, Setback } from "./job.ts";
 import { isDecidedLater, land } from "./landing.ts";
 import { offerLastingRule } from "./lasting-rule.ts";
+import { acceptableChange, askAboutNoChange } from "./no-change.ts";
 import { noteText, retryPrompt, revisionPrompt } from "./prompts.ts";
 import { askAboutSetback } from "./questions.ts";
 import { rebase } from "./rebase.ts";
@@ -25,7 +26,11 @@ export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
 
   const shown = await withFullCheck(job, isForUser ? setback : whyCoderGaveUp(job, setback, isStuck));
   const hasWork = shown.change !== null && shown.change.files.length > 0;
-  const decision = await askAboutSetback(job, shown, hasWork);
+  const noChange = acceptableChange(job, shown);
+  const decision = await (noChange === null
+    ? askAboutSetback(job, shown, hasWork)
+    : askAboutNoChange(job, shown, noChange));
+  if (decision.kind === "delivered") return decision;
   if (decision.kind === "note") return reviseWithNote(job, setback, decision.note);
   if (decision.kind === "edited") return decision.round;
   if (decision.kind === "retry" || shown.change === null) return retry(job, setback);

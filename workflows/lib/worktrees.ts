@@ -86,3 +86,12 @@ export async function removeWorktree(worktree: string, runId: string | undefined
   const args = runId === undefined ? { worktree } : { worktree, run: runId };
   await cotal.call("manager", "worktree-remove", args, { name: "remove" });
 }
+
+/** For a worktree of this run that holds no work, and so does no harm if it stays. */
+export async function tryToRemoveWorktree(worktree: string): Promise<void> {
+  try {
+    await removeWorktree(worktree, run().id);
+  } catch (error) {
+    log(`The worktree ${worktree} was not removed: ${asStepError(error).message}`);
+  }
+}

@@ -12,7 +12,7 @@ const RETRY_FAILED = "retry the failed tasks";
 
 /** Returns null if the plan may have more to do. */
 export async function deliver(plan: Plan): Promise<Delivery | null> {
-  const hasLandedTasks = plan.summaries.size > 0;
+  const hasLandedTasks = tasksIn(plan, "landed").length > 0;
   if (plan.input.isIntegrated && hasLandedTasks) return deliverIntegrationBranch(plan);
   return (await mayFinish(plan)) ? { landed: hasLandedTasks } : null;
 }

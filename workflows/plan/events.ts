@@ -1,6 +1,7 @@
 /** Handles the signals of a plan's topic `events`: the user's edits, the results of tasks, and their states. */
 import { asStepError } from "../lib/errors.ts";
 import { startOf } from "../lib/text.ts";
+import { ACCEPTED_SUMMARY } from "./prompts.ts";
 import { type Plan, changed, findReadyTasks, haveDependenciesLanded, tasksIn, updateTasks } from "./state.ts";
 import { type Edit, type TaskChange, assertValidPlan, changesOf, isActive } from "./tasks.ts";
 import type { TaskResult } from "./workers.ts";
@@ -33,6 +34,7 @@ async function applyEdit(plan: Plan, edit: Edit, index: number): Promise<void> {
     error = startOf(asStepError(thrown).message, 1000);
   }
   await updateTasks(plan, changes, { reply: { index, error } });
+  for (const { id, state } of changes) if (state === "accepted") plan.summaries.set(id, ACCEPTED_SUMMARY);
   findReadyTasks(plan);
 }
 
@@ -47,8 +49,8 @@ function assertCanStart(plan: Plan, changes: readonly TaskChange[]): void {
 async function recordResult(plan: Plan, { summary = "", ...change }: TaskResult): Promise<void> {
   const worker = plan.workers.find(({ taskId }) => taskId === change.id);
   if (worker !== undefined) worker.taskId = null;
-  if (change.state === "landed") {
-    plan.summaries.set(change.id, summary);
+  if (change.state === "landed" || change.state === "accepted") {
+    plan.summaries.set(change.id, change.state === "landed" ? summary : `${ACCEPTED_SUMMARY}\n${summary}`);
     const dependents = tasksIn(plan, "waiting").filter(({ after }) => after.includes(change.id));
     plan.ready.push(...dependents.filter((task) => haveDependenciesLanded(plan, task)));
   }

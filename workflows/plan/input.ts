@@ -8,6 +8,10 @@ export type Input = {
   readonly givenTasks: readonly unknown[] | null;
   /** Whether the id of each given task is the number of an issue. */
   readonly tasksAreIssues: boolean;
+  /** A task file for the planner to read, or null. */
+  readonly document: string | null;
+  /** What the CLI found doubtful about the tasks. They are part of the question about the plan. */
+  readonly warnings: readonly string[];
   readonly planner: string;
   /** The program that each task runs, and the part of its input that all tasks share. */
   readonly taskSource: string;
@@ -24,7 +28,9 @@ export type Input = {
   readonly commitPrefix: string;
 };
 
-type Given = Partial<Pick<Input, "tasksAreIssues" | "planner" | "jobs" | "pr" | "commitPrefix">> & {
+type Given = Partial<
+  Pick<Input, "tasksAreIssues" | "document" | "warnings" | "planner" | "jobs" | "pr" | "commitPrefix">
+> & {
   task?: unknown;
   tasks?: readonly unknown[] | null;
   taskInput?: Partial<Pick<Input, "coder" | "check">>;
@@ -40,6 +46,8 @@ export function readInput(): Input {
     goal,
     givenTasks: given.tasks ?? null,
     tasksAreIssues: given.tasksAreIssues ?? false,
+    document: given.document ?? null,
+    warnings: given.warnings ?? [],
     planner: given.planner ?? "planner",
     taskSource: TASK_SOURCE,
     taskInput,

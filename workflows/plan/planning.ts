@@ -1,9 +1,8 @@
 /** Has the planner propose tasks, until the user agrees to them. */
 import { asStepError } from "../lib/errors.ts";
 import { startOf } from "../lib/text.ts";
-import { prepareWorktree } from "../lib/worktrees.ts";
-import { tryToRemove } from "./prepare.ts";
-import { plannerPrompt, refusedPlanPrompt, revisionRequest } from "./prompts.ts";
+import { prepareWorktree, tryToRemoveWorktree } from "../lib/worktrees.ts";
+import { plannerPrompt, readingRequest, refusedPlanPrompt, revisionRequest } from "./prompts.ts";
 import { askUser } from "./questions.ts";
 import { type Plan, replaceTasks, showOnBoard, tasksIn } from "./state.ts";
 import { type TaskDefinition, readPlan, titleOf } from "./tasks.ts";
@@ -13,7 +12,9 @@ const PLANNER_WORKTREE = "planner";
 
 /** Returns once the user has approved the plan. Fails the run if the user declines it without a note. */
 export async function agreeOnPlan(plan: Plan): Promise<void> {
-  if (plan.tasks.size === 0) await replaceTasks(plan, await propose(plan, ""));
+  const { document } = plan.input;
+  const firstRequest = document === null ? "" : readingRequest(document);
+  if (plan.tasks.size === 0) await replaceTasks(plan, await propose(plan, firstRequest));
   while (true) {
     const tasks = tasksIn(plan, "waiting").map(({ id, text, check, after }) => ({ id, text, check, after }));
     const answer = await askUser(plan, "plan", questionAbout(plan, tasks));
@@ -32,7 +33,10 @@ function questionAbout(plan: Plan, tasks: readonly TaskDefinition[]): string {
     const dependencies = task.after.length > 0 ? ` (after ${task.after.join(", ")})` : "";
     return `${task.id}: ${titleOf(task)}${dependencies}`;
   });
-  return `Start this plan? ${decision}\n${lines.join("\n")}`;
+  // The warnings come last, where a long plan does not push them off the screen.
+  const { warnings } = plan.input;
+  const ending = warnings.length === 0 ? [] : ["", "Before you decide:", ...warnings];
+  return [`Start this plan? ${decision}`, ...lines, ...ending].join("\n");
 }
 
 /** If the planner fails, the plan stays as it was. */
@@ -76,5 +80,5 @@ async function startPlanner(plan: Plan): Promise<Cotal.Agent> {
 export async function dismissPlanner(plan: Plan): Promise<void> {
   if (plan.planner === null) return;
   await cotal.despawn(plan.planner);
-  await tryToRemove(PLANNER_WORKTREE);
+  await tryToRemoveWorktree(PLANNER_WORKTREE);
 }

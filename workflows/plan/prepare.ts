@@ -1,6 +1,5 @@
 /** Creates a plan's worktree, and removes worktrees that hold no work. */
-import { asStepError } from "../lib/errors.ts";
-import { type Change, prepareAndTestBase, removeWorktree } from "../lib/worktrees.ts";
+import { type Change, prepareAndTestBase, tryToRemoveWorktree } from "../lib/worktrees.ts";
 import { type Plan, WORKTREE, replaceTasks } from "./state.ts";
 import { readPlan } from "./tasks.ts";
 
@@ -19,13 +18,5 @@ export async function prepare(plan: Plan): Promise<Change> {
 /** An integration branch stays, because it may have work that has not been delivered. */
 export async function removePlanWorktree(plan: Plan): Promise<void> {
   const mayHoldWork = plan.input.isIntegrated && plan.hasStarted;
-  if (plan.base !== null && !mayHoldWork) await tryToRemove(WORKTREE);
-}
-
-export async function tryToRemove(worktree: string): Promise<void> {
-  try {
-    await removeWorktree(worktree, run().id);
-  } catch (error) {
-    log(`The worktree ${worktree} was not removed: ${asStepError(error).message}`);
-  }
+  if (plan.base !== null && !mayHoldWork) await tryToRemoveWorktree(WORKTREE);
 }

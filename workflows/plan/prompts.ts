@@ -6,7 +6,10 @@ import { type PlanTask, type TaskDefinition, titleOf } from "./tasks.ts";
 /** Shared among the dependencies of one task. */
 const MAX_SUMMARIES_LENGTH = 16_000;
 
-/** `request` is empty for the first plan. */
+/** What later coders are told about a task that has no commit. */
+export const ACCEPTED_SUMMARY = "The user accepted this task without a change.";
+
+/** `request` asks for a revision, or for the tasks of a file. It is empty for a first plan from the goal alone. */
 export function plannerPrompt(goal: string, request: string): string {
   return paragraphs(
     `Plan this goal: ${goal}`,
@@ -16,6 +19,14 @@ export function plannerPrompt(goal: string, request: string): string {
     'Each task is {"id": "a-short-name", "text": "A title, then details on further lines", ' +
       '"check": "How to tell that it is done", "after": ["ids of the tasks that must land first"]}.',
     request,
+  );
+}
+
+export function readingRequest(document: string): string {
+  return paragraphs(
+    "The user has already listed the tasks in a file. Take those that are not done yet, and add none. Keep their " +
+      "names as ids, and keep every order that the file states or implies.",
+    document,
   );
 }
 

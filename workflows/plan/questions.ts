@@ -1,7 +1,7 @@
 /** Asks the user about a plan. */
 import { asStepError } from "../lib/errors.ts";
 import { handleEvent, receiveEvent } from "./events.ts";
-import { type Plan, updateTasks } from "./state.ts";
+import { type Plan, tasksIn, updateTasks } from "./state.ts";
 import { changesOf } from "./tasks.ts";
 
 /** `note` is empty unless the user wrote something. */
@@ -39,11 +39,17 @@ export async function askForApproval(
   question: string,
   options: QuestionOptions,
 ): Promise<Answer | null> {
-  const answer = await askUser(plan, name, question, options);
+  const answer = await askUser(plan, name, `${question}${adviceAboutFailures(plan)}`, options);
   if (answer === null || answer.approved) return answer;
   assert(answer.note !== "", "you stopped the plan");
   await addNoteAsTask(plan, answer.note);
   return null;
+}
+
+function adviceAboutFailures(plan: Plan): string {
+  if (tasksIn(plan, "failed").length === 0) return "";
+  const command = `cotal run plan ${run().id} --accept ID`;
+  return `\nIf a failed task needs no change, for example because it only verifies something: ${command}`;
 }
 
 async function addNoteAsTask(plan: Plan, text: string): Promise<void> {

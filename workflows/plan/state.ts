@@ -11,7 +11,7 @@ export const MAX_WAITING = 3;
 export type Plan = {
   readonly input: Input;
   readonly tasks: Map<string, PlanTask>;
-  /** The coder's report of each task that has landed. */
+  /** The coder's report of each task that has landed or been accepted. */
   readonly summaries: Map<string, string>;
   /** The waiting tasks whose dependencies have landed, in the order in which they start. */
   ready: PlanTask[];

@@ -8,7 +8,8 @@ export type TaskDefinition = {
   readonly check: string;
   readonly after: readonly string[];
 };
-export type TaskState = "waiting" | "working" | "needs-you" | "landed" | "failed" | "dropped";
+/** An `accepted` task has no commit. The user has said that it needs none. */
+export type TaskState = "waiting" | "working" | "needs-you" | "landed" | "accepted" | "failed" | "dropped";
 export type PlanTask = TaskDefinition & {
   readonly state: TaskState;
   /** The child runs that have worked on it. */
@@ -27,6 +28,7 @@ export type Edit = {
   readonly change?: readonly unknown[];
   readonly retry?: readonly string[];
   readonly drop?: readonly string[];
+  readonly accept?: readonly string[];
 };
 
 const MAX_TASKS = 200;
@@ -120,19 +122,22 @@ function assertDependenciesCanLand(tasks: readonly TaskDefinition[]): void {
 
 /** Returns the change to each task that an edit affects, or throws. Changing a failed or dropped task retries it. */
 export function changesOf(tasks: ReadonlyMap<string, PlanTask>, edit: Edit): TaskChange[] {
-  const { retry = [], drop = [] } = edit;
+  const { retry = [], drop = [], accept = [] } = edit;
   const added = (edit.add ?? []).map(readDefinition);
   const rewritten = (edit.change ?? []).map(readDefinition);
   for (const { id } of added) assert(!tasks.has(id), `two tasks have the id ${id}`);
   for (const { id } of rewritten) editableTask(tasks, id);
   for (const id of retry) assert(editableTask(tasks, id).state !== "waiting", `task ${id} has not failed`);
   for (const id of drop) editableTask(tasks, id);
+  // The dependents of a waiting task would start before that task's own dependencies.
+  for (const id of accept) assert(editableTask(tasks, id).state === "failed", `task ${id} has not failed`);
 
   const written = [...added, ...rewritten];
   const changes = [
     ...written.map((definition): TaskChange => ({ ...definition, state: "waiting" })),
     ...retry.map((id): TaskChange => ({ id, state: "waiting" })),
     ...drop.map((id): TaskChange => ({ id, state: "dropped" })),
+    ...accept.map((id): TaskChange => ({ id, state: "accepted" })),
   ];
   assertUniqueIds(changes);
   if (written.length > 0) {
@@ -147,6 +152,7 @@ function editableTask(tasks: ReadonlyMap<string, PlanTask>, id: string): PlanTas
   const task = tasks.get(id);
   assert(task !== undefined, `the plan has no task ${id}`);
   assert(task.state !== "landed", `task ${id} has already landed`);
+  assert(task.state !== "accepted", `task ${id} has already been accepted`);
   assert(!isActive(task), `task ${id} is in progress; decline its change or cancel its run first`);
   return task;
 }

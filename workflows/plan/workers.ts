@@ -13,6 +13,7 @@ export type TaskResult = TaskChange & { readonly summary?: string };
 /** The project's `do.js` may be any program, so nothing about its output is certain. */
 type TaskOutput = {
   landed?: unknown;
+  accepted?: unknown;
   commit?: unknown;
   partOfPlan?: unknown;
   tests?: Cotal.CheckStatus | null;
@@ -30,12 +31,15 @@ export async function work(input: Input, topic: string): Promise<never> {
   }
 }
 
-/** Only a landed commit completes a task, whatever its coder says. */
+/** Only a landed commit or the user completes a task, whatever its coder says. */
 async function runTask({ taskInput, taskSource }: Input, assignment: Assignment): Promise<TaskResult> {
   const { id } = assignment.partOfPlan;
   try {
     const childInput = { ...taskInput, ...assignment, pr: false };
     const output = (await cotal.child(childInput, { name: "task", source: taskSource })) as TaskOutput;
+    if (output?.accepted === true && output.partOfPlan === id) {
+      return { id, state: "accepted", summary: startOf(output.summary ?? "", 4100) };
+    }
     assert(output?.landed === true && typeof output.commit === "string", "its run ended without landing a commit");
     assert(output.partOfPlan === id, `do.js ignored the plan, so ${output.commit} may be on another branch`);
     const { commit, tests = null, summary = "" } = output;

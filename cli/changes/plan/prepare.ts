@@ -2,7 +2,7 @@
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
-import { PLAN_WORKFLOW, type PlanTask } from "../../../shared/changes/contract/plan.ts";
+import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
 import { isLocal } from "../../agents/team-personas.ts";
 import { checkAgents, installAgent } from "../task/agents.ts";
 import { withDefaults } from "../task/defaults.ts";
@@ -11,6 +11,7 @@ import type { Chosen } from "../task/earlier.ts";
 import { prepareTask } from "../task/prepare.ts";
 import type { Context, TaskOptions } from "../task/task.ts";
 import { planSource } from "./program.ts";
+import type { TaskSource } from "./source.ts";
 
 export const DEFAULT_JOBS = 3;
 /** The workflow's own limit is lower. This one keeps the request small enough to reach it. */
@@ -21,15 +22,15 @@ export type PlanOptions = TaskOptions & {
   readonly label?: string;
   readonly jobs?: number;
   readonly approve?: "each" | "end" | undefined;
-  /** Without them, the planner writes the plan. */
-  readonly tasks?: readonly PlanTask[] | undefined;
+  readonly source?: TaskSource;
 };
 
 export async function preparePlan(context: Context, goal: string, typed: PlanOptions): ReturnType<typeof prepareTask> {
   const { target, session, project, out } = context;
   const local = isLocal(target) ? project : undefined;
   const { options, rows: defaultRows } = withDefaults(local ?? ".", { ...typed, isPartOfPlan: true });
-  const { jobs = DEFAULT_JOBS, pr = false, approve = pr ? "end" : "each", tasks = null, sandbox, fallback } = options;
+  const { jobs = DEFAULT_JOBS, pr = false, approve = pr ? "end" : "each", sandbox, fallback } = options;
+  const { tasks = null, file, document, warnings } = typed.source ?? {};
   if (options.files?.length)
     throw badRequest("a plan cannot have attached files", "commit them, and name them in the goal");
   if (Buffer.byteLength(JSON.stringify(tasks)) > MAX_BYTES)
@@ -55,6 +56,7 @@ export async function preparePlan(context: Context, goal: string, typed: PlanOpt
   const planner = await installAgent(place, "planner", options.planner ?? chosen.reviewer, choice);
   await checkAgents(place, { planner: planner.persona }, out);
   const commitPrefix = taskInput["coderName"] === "scripted" ? "[scripted] " : "";
+  const optional = Object.entries({ file, document, warnings, project }).filter(([, value]) => value !== undefined);
   const input = {
     task,
     tasks,
@@ -65,6 +67,7 @@ export async function preparePlan(context: Context, goal: string, typed: PlanOpt
     pr,
     commitPrefix,
     taskInput,
+    ...Object.fromEntries(optional),
   };
   if (Buffer.byteLength(JSON.stringify(input)) > LIMITS.valueBytes) {
     throw badRequest(

@@ -16,6 +16,7 @@ const STYLES = {
   failed: "red",
   waiting: "dim",
   landed: "green",
+  accepted: "green",
   dropped: "dim",
 } as const;
 const HEADER = ["id", "state", "task", "cost", "detail"];
@@ -52,7 +53,7 @@ export function printBoard(out: Output, board: Board): void {
   const { log: _log, ...run } = board.run;
   for (const task of tasks) out.item(taskItem(task));
   const isDelivered = integrationBranch === undefined || delivery?.landed === true;
-  const notLanded = tasks.filter(({ state }) => state !== "landed" || !isDelivered);
+  const notLanded = tasks.filter(({ state }) => (state === "landed" ? !isDelivered : state !== "accepted"));
   const lines = [...tableOf(out, tasks), ...footerOf(board)];
   const isProposed = delivery?.url !== undefined;
   const missing = notLanded.filter(({ state }) => state !== "landed" || !isProposed);

@@ -16,19 +16,27 @@ export function detailOf(
   const { state, commit = "", tests, error, after } = task;
   if (state === "failed") return error ?? "";
   if (state === "dropped") return "";
+  if (state === "accepted") return "by you, without a change";
   if (state === "landed") {
     // A rebase of the integration branch changes its commits' ids.
     const integrated = progress.delivery?.landed === true ? "with the whole plan" : "only on the integration branch";
     return (progress.integrationBranch === undefined ? commit.slice(0, 12) : integrated) + testCaveat(tests);
   }
   if (state !== "waiting") return obstacle.split("\n", 1)[0] ?? "";
-  const missing = after.filter((id) => all.get(id)?.state !== "landed");
+  const missing = after.filter((id) => !["landed", "accepted"].includes(all.get(id)?.state ?? ""));
   const blockers = missing.filter((id) => ["failed", "dropped"].includes(all.get(id)?.state ?? ""));
   if (blockers.length > 0) return `blocked by ${blockers.join(", ")}`;
   return missing.length > 0 ? `after ${missing.join(", ")}` : "";
 }
 
-export function summaryOf(
+export function summaryOf(run: Run, progress: Progress, tasks: readonly StoredTask[]): string {
+  const accepted = tasks.filter(({ state }) => state === "accepted").length;
+  const summary = describeLanded(run, progress, tasks);
+  // A summary can end with an address.
+  return accepted === 0 ? summary : `You accepted ${plural(accepted, "task")} without a change. ${summary}`;
+}
+
+function describeLanded(
   run: Run,
   { phase, integrationBranch, delivery }: Progress,
   tasks: readonly StoredTask[],

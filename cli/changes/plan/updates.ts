@@ -4,7 +4,7 @@ import { LandResult } from "../../../shared/changes/contract/workspace.ts";
 
 export const TaskFields = z.object({ id: z.string(), text: z.string(), check: z.string(), after: z.array(z.string()) });
 export const StoredTask = TaskFields.extend({
-  state: z.enum(["waiting", "working", "needs-you", "landed", "failed", "dropped"]),
+  state: z.enum(["waiting", "working", "needs-you", "landed", "accepted", "failed", "dropped"]),
   /** One child run per attempt. */
   runs: z.array(z.string()).default([]),
   commit: z.string().optional(),

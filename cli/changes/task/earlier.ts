@@ -19,6 +19,7 @@ import { isLocal } from "../../agents/team-personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
+import { assertNoPlanSince } from "../plan/earlier-plans.ts";
 import { conversationOf } from "./conversation.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
@@ -142,10 +143,13 @@ async function findTask({ session, project }: Context, runId: string | undefined
     const page = await runs.list({ name: WORKFLOW, cursor });
     for (const { runId: id, startedBy } of page.runs) {
       const task = startedBy === session.me.id ? await read(id) : undefined;
-      if (task !== undefined) return task;
+      if (task === undefined) continue;
+      await assertNoPlanSince(session, project, task.run.createdAt);
+      return task;
     }
     ({ cursor } = page);
   } while (cursor !== undefined);
+  await assertNoPlanSince(session, project, 0);
   throw notExecuted(ErrorCode.NotFound, "you have no earlier task in this project", "start one without --continue");
 }
 

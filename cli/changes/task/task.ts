@@ -36,7 +36,7 @@ export type Context = {
 export const WORKFLOW = TASK_WORKFLOW;
 
 /** The task must fit in a commit message, and in the reviewer's prompt. */
-const MAX_TASK_LENGTH = 10_000;
+export const MAX_TASK_LENGTH = 10_000;
 const MAX_SUBJECT_LENGTH = 72;
 
 export function parseTask(text: string): string {

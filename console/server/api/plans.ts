@@ -27,7 +27,7 @@ export const PLANS = {
     return board;
   }),
   editPlan: procedure(
-    RunArgs.extend({ add: tasks, change: tasks, retry: ids, drop: ids }),
+    RunArgs.extend({ add: tasks, change: tasks, retry: ids, drop: ids, accept: ids }),
     async ({ session }, { runId, ...edit }) => {
       await planOf(session, runId).edit(edit);
       return {};

@@ -22,6 +22,7 @@ const TONES = {
   working: "busy",
   "needs-you": "warn",
   landed: "good",
+  accepted: "good",
   failed: "bad",
   dropped: "neutral",
 };
@@ -68,7 +69,7 @@ function Columns({ tasks, edit }: { tasks: Task[]; edit: Edit }): VNode {
     <div class="board">
       {Object.entries(TONES).map(([state, tone]) => {
         const [name, own] = [capitalise(state.replace("-", " ")), tasks.filter((task) => task.state === state)];
-        return state === "dropped" && own.length === 0 ? null : (
+        return ["accepted", "dropped"].includes(state) && own.length === 0 ? null : (
           <section key={state} class={tone} aria-label={name}>
             <h3>
               {name} <span>{own.length}</span>
@@ -119,6 +120,9 @@ function Card({ task, edit, isExpanded = false }: { task: Task; edit: Edit; isEx
             </button>
           )}
           <TaskDialog title="Edit" task={task} onSave={(fields) => edit({ change: [{ id, ...fields }] })} />
+          {state === "failed" && (
+            <button onClick={() => action.run(() => edit({ accept: [id] }))}>Accept without a change</button>
+          )}
           {state !== "dropped" && <button onClick={() => action.run(() => edit({ drop: [id] }))}>Drop</button>}
         </div>
       )}

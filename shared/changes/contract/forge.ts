@@ -59,8 +59,8 @@ export type IssuesArgs = z.infer<typeof IssuesArgs>;
 /** An open issue. Anyone who can open one may have written its text. */
 export const Issue = z.object({ number, title: z.string(), body: z.string(), url: z.string(), author: z.string() });
 export type Issue = z.infer<typeof Issue>;
-/** The result of `Agents.issues`, oldest first. */
-export const IssuesAnswer = z.object({ issues: z.array(Issue) });
+/** The result of `Agents.issues`, oldest first. `closed` has the numbers of the closed issues that they depend on. */
+export const IssuesAnswer = z.object({ issues: z.array(Issue), closed: unlisted(z.array(number)) });
 export type IssuesAnswer = z.infer<typeof IssuesAnswer>;
 
 /** The argument of `Agents.comment`. An issue has at most one comment for each `key`. */

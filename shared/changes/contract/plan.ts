@@ -7,7 +7,7 @@ export type PlanTask = { id: string; text: string; check: string; after: string[
 
 /** A signal for the plan's topic `events`. It is applied whole, or refused. */
 export type PlanEdit = Partial<
-  Record<"add" | "change", PlanTask[] | undefined> & Record<"retry" | "drop", string[] | undefined>
+  Record<"add" | "change", PlanTask[] | undefined> & Record<"retry" | "drop" | "accept", string[] | undefined>
 >;
 
 export const titleOf = ({ text }: Pick<PlanTask, "text">): string => text.split("\n", 1)[0] ?? "";

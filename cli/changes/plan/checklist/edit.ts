@@ -23,7 +23,7 @@ export function editBetween(before: string, after: string, ids: readonly string[
   };
 }
 
-/** Unlike `openTasks`, this keeps a dependency on a ticked task, which is dropped and so never met. */
+/** A dependency on a ticked task is kept, although that task is dropped and so never meets it. */
 function untickedById(entries: readonly Entry[]): Map<string, PlanTask> {
   const tasks = new Map<string, PlanTask>();
   for (const { isTicked, ...task } of entries) if (!isTicked) tasks.set(task.id, task);

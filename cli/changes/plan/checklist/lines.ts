@@ -19,15 +19,19 @@ const TAB = "    ";
 /** Includes the zero-width spaces that text copied from a web page can have. */
 const LEADING_SPACE = /^[\s\u200b]+/;
 
-/** `name` is the file's name, for errors. */
-export function readLines(source: string, name: string): Line[] {
+/** How much deeper than its opening fence a fence must be indented to be part of the code. */
+const CODE_INDENT = 4;
+
+/** `name` is the file's name, for errors. With `nestsFences`, code can contain fences as long as its own. */
+export function readLines(source: string, name: string, { nestsFences = false } = {}): Line[] {
   const written = source.split(LINE_BREAK);
   if (written.length > MAX_LINES) throw badRequest(`${name} has more than ${MAX_LINES} lines`, "split the plan");
   const texts = written.map((line) => line.replace(LEADING_SPACE, "").trimEnd());
+  const outer = nestsFences ? withoutInnerFences(texts, written.map(indentOf)) : texts;
 
   const comments = new Set<number>();
   const code = new Set<number>();
-  for (const { kind, firstLine, lastLine } of findCodeAndComments(texts, name)) {
+  for (const { kind, firstLine, lastLine } of findCodeAndComments(outer, name)) {
     for (let index = firstLine; index <= lastLine; index += 1) {
       if (kind === "html") comments.add(index);
       else if (index > firstLine) code.add(index);
@@ -43,6 +47,30 @@ export function readLines(source: string, name: string): Line[] {
 function indentOf(line: string): number {
   const spaces = line.slice(0, line.length - line.trimStart().length);
   return spaces.replaceAll("\t", TAB).length;
+}
+
+/**
+ * Agents often quote a Markdown file, with its code, between fences of the same length. Markdown would end the quotation
+ * at the first inner closing fence. An inner block is recognised by the language of its opening fence.
+ */
+function withoutInnerFences(texts: readonly string[], indents: readonly number[]): string[] {
+  let outer: { fence: string; indent: number } | undefined;
+  let depth = 0;
+  return texts.map((text, index) => {
+    const fence = fenceOf(text);
+    const indent = indents[index] ?? 0;
+    if (fence === undefined) return text;
+    if (outer === undefined) {
+      outer = { fence, indent };
+      return text;
+    }
+    if (!fence.startsWith(outer.fence) || indent >= outer.indent + CODE_INDENT) return "";
+    depth += text === fence ? -1 : 1;
+    if (depth >= 0) return "";
+    outer = undefined;
+    depth = 0;
+    return text;
+  });
 }
 
 /** Markdown lets a block run to the end of the file. Here that is refused, because it would hide the later tasks. */

@@ -13,18 +13,28 @@ export const HOW_TO_WRITE_A_TASK = 'write each task as "- [ ] TEXT"';
 
 /** `-`, `•`, `3.` or `3)`. */
 const BULLET = /[-*+•–—]|\d+[.)]/;
-/** `[ ]`, `[]`, `[x]` or `[-]`, but not the reference `[1]`, the link `[x](url)` or the definition `[x]: url`. */
-const CHECKBOX = /\[\s{0,4}(?<mark>[^\s\]\d]?)\s{0,4}\](?![(:])/;
+/**
+ * `[ ]`, `[]`, `[x]` or `[-]`, but not the reference `[1]`, the link `[x](url)`, the definition `[x]: url`, or the `[P]`
+ * with which spec-kit marks a parallel task.
+ */
+const CHECKBOX = /\[\s{0,4}(?<mark>[^\s\]\dP]?)\ufe0f?\s{0,4}\](?![(:])/;
 /** `- [ ] Add the API`, with or without the bullet. */
-const TASK = new RegExp(`^(?:${BULLET.source})?\\s*${CHECKBOX.source}\\s*(?<title>.*)$`, "u");
+const TASK = new RegExp(`^(?<bullet>${BULLET.source})?\\s*${CHECKBOX.source}\\s*(?<title>.*)$`, "u");
 
-/** `mark` is the character in the box, or empty. */
-export type TaskLine = { readonly mark: string; readonly title: string };
+/** `mark` is the character in the box, or empty. `listNumber` is the 3 of `3. [ ] Add the API`. */
+export type TaskLine = { readonly mark: string; readonly title: string; readonly listNumber: number | undefined };
 
 export function readTaskLine(text: string): TaskLine | undefined {
   const groups = TASK.exec(text)?.groups;
-  return groups && { mark: groups["mark"] ?? "", title: groups["title"] ?? "" };
+  if (groups === undefined) return undefined;
+  const number = Number.parseInt(groups["bullet"] ?? "");
+  const listNumber = Number.isNaN(number) ? undefined : number;
+  return { mark: groups["mark"] ?? "", title: groups["title"] ?? "", listNumber };
 }
+
+const TICKS = new Set(["x", "X", "✓", "✔", "✅"]);
+
+export const isTick = (mark: string): boolean => TICKS.has(mark);
 
 /** `id`, `check`, and the spellings of `after`, such as `depends on` and `blocked_by`. */
 const FIELD_NAME = /id|check|after|depends[\s_-]?on|dependencies|blocked[\s_-]?by/;
@@ -44,20 +54,26 @@ export function readField(text: string): Field | undefined {
 }
 
 /** `after:`, `depends on` or `blocked by`. A bare `after` needs a number, so that `(after lunch)` stays text. */
-const DEPENDENCY_WORDS = /after\s*:|after(?=\s+#?\d+[,)])|(?:depends\son|blocked\sby):?/;
-/** `(after: api, docs)` or `(depends on #3)`, at the end of a title. */
-const TITLE_DEPENDENCIES = new RegExp(`\\((?:${DEPENDENCY_WORDS.source})(?<ids>[^()]*)\\)$`, "i");
+const DEPENDENCY_WORDS = /after\s*:|after(?=\s+(?:tasks?\s+)?#?\d+(?:[,)]|\sand\s))|(?:depends\son|blocked\sby):?/;
+/** `(after: api, docs)`, `(after task 1)` or `(depends on #3).`, at the end of a title. */
+const TITLE_DEPENDENCIES = new RegExp(
+  `\\((?:${DEPENDENCY_WORDS.source})(?:\\s+tasks?(?=\\s))?(?<ids>[^()]*)\\)\\.?$`,
+  "i",
+);
+/** A title that ends with `)\` or `).\`. */
+const ESCAPED_TITLE = /\)\.?\\$/;
 
 /** Separates the dependencies at the end of a title, and undoes `escapeTitle`. */
 export function readTitle(written: string): { readonly title: string; readonly after: string[] } {
   const match = TITLE_DEPENDENCIES.exec(written);
   const rest = match === null ? written : written.slice(0, match.index);
-  const title = rest.endsWith(")\\") ? rest.slice(0, -1) : rest;
-  return { title: title.trim(), after: parseIds(match?.groups?.["ids"] ?? "") };
+  return { title: unescapeTitle(rest).trim(), after: parseIds(match?.groups?.["ids"] ?? "") };
 }
 
 /** A final `\` keeps the end of a title from being read as dependencies. */
 export const escapeTitle = (title: string): string => (TITLE_DEPENDENCIES.test(title) ? `${title}\\` : title);
+
+export const unescapeTitle = (title: string): string => (ESCAPED_TITLE.test(title) ? title.slice(0, -1) : title);
 
 /** `# Notes`, `- An item`, `1. An item` or `---`. */
 const NEW_BLOCK = /^(?:#|[-*+]\s|\d+[.)]\s|---)/;

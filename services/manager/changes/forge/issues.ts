@@ -11,6 +11,7 @@ import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-q
 import type { Tools } from "../worktrees/checkouts.ts";
 import { noForgeError, requireTarget } from "./access.ts";
 import { publishable } from "./body.ts";
+import { closedDependencies } from "./closed-issues.ts";
 import { refusal } from "./settings.ts";
 
 /** The result of a step must fit in a run's journal. */
@@ -29,8 +30,10 @@ async function workspaceForge(tools: Tools, patience: Patience): Promise<Forge> 
 }
 
 export async function listIssues(tools: Tools, { label }: IssuesArgs, signal: AbortSignal): Promise<IssuesAnswer> {
-  const issues = await (await workspaceForge(tools, { signal, failsIfLimited: true })).issues(label);
-  if (Buffer.byteLength(JSON.stringify(issues)) <= MAX_ISSUES_BYTES) return { issues };
+  const forge = await workspaceForge(tools, { signal, failsIfLimited: true });
+  const issues = await forge.issues(label);
+  if (Buffer.byteLength(JSON.stringify(issues)) <= MAX_ISSUES_BYTES)
+    return { issues, closed: await closedDependencies(forge, issues) };
   throw refusal(
     `the ${issues.length} issues with the label ${label} have over ${MAX_ISSUES_BYTES} bytes of text`,
     "give the label to fewer issues",

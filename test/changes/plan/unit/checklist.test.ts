@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { editBetween } from "../../../../cli/changes/plan/checklist/edit.ts";
 import { formatChecklist } from "../../../../cli/changes/plan/checklist/format.ts";
-import { openTasks, parseChecklist } from "../../../../cli/changes/plan/checklist/parse.ts";
-import { taskOfIssue } from "../../../../cli/changes/plan/issue-task.ts";
+import { parseChecklist } from "../../../../cli/changes/plan/checklist/parse.ts";
+import { readTaskFile } from "../../../../cli/changes/plan/task-file/read.ts";
 
 const task = (id: string, text: string, ...after: string[]) => ({ id, text, check: "", after });
 
@@ -24,8 +24,8 @@ test("a checklist has ids, dependencies, details and ticked tasks", () => {
     "## Notes",
     "[x](link)",
   ].join("\r\n");
-  const { entries, prose } = parseChecklist(text, "tasks.md");
-  expect(openTasks(entries)).toEqual([
+  const { tasks, prose } = readTaskFile(text, "tasks.md");
+  expect(tasks).toEqual([
     { id: "store", text: "fix: the store\nwrapped\n  - [ ] A part", check: "It works", after: [] },
     task("3", "The API", "store"),
   ]);
@@ -39,9 +39,11 @@ test("any text survives the editor, and only differences are sent", () => {
     task("1", "Odd (after: x)\nid: no\n```\n\n<!-- open\n- [ ] part\n\\n"),
     task("b", "B", "1"),
     task("c", "C"),
+    task("d", "Odd too (depends on 1)."),
   ];
   const before = formatChecklist(tasks);
-  expect(openTasks(parseChecklist(before, "f").entries)).toEqual(tasks);
+  expect(parseChecklist(before, "f").entries).toMatchObject(tasks);
+  expect(readTaskFile(before, "f").tasks).toEqual(tasks);
   const after = `- [ ] New\n${before.replace("] B", "] Better").replace("[ ] C", "[x] C")}`;
   expect(editBetween(before, after, ["1", "2"])).toEqual({
     add: [task("3", "New")],
@@ -51,9 +53,8 @@ test("any text survives the editor, and only differences are sent", () => {
   expect(() => editBetween(before, `${before}- No box`, [])).toThrow("belongs to no task: - No box");
 });
 
-test("an issue names its dependencies", () => {
-  const body = "See #9. Depends on #3 and #4.\r\n**Blocked by:**\r\n- [ ] #5\r\n- #6\r\nLike #8";
-  expect(taskOfIssue({ number: 7, title: "T", body })).toMatchObject({ id: "7", after: ["3", "4", "5", "6"] });
+test.for(["(after task 1)", "(depends on 1)."])("the editor reads %s", (ending) => {
+  expect(editBetween("", `- [ ] New ${ending}`, ["1"]).add).toEqual([task("2", "New", "1")]);
 });
 
 test.for<[string, string, string[]]>([
@@ -66,7 +67,7 @@ test.for<[string, string, string[]]>([
   ["a fence in a comment", "<!--\n```\n-->\n- [ ] A", ["A"]],
   ["inline code at the start of a line", "```a``` b\n- [ ] A", ["A"]],
 ])("a checklist can have %s", ([, source, texts]) => {
-  expect(openTasks(parseChecklist(source, "f").entries).map(({ text }) => text)).toEqual(texts);
+  expect(readTaskFile(source, "f").tasks.map(({ text }) => text)).toEqual(texts);
 });
 
 test.for<[string, string]>([
@@ -79,4 +80,5 @@ test.for<[string, string]>([
   ["f has more than 20000 lines", "\n".repeat(20_000)],
 ])("a checklist is refused: %s", ([message, source]) => {
   expect(() => parseChecklist(source, "f")).toThrow(message);
+  expect(() => readTaskFile(source, "f")).toThrow(message);
 });

@@ -27,7 +27,7 @@ async function simulate(tasks: unknown, { taskSource = "", ...input } = {}, scri
   const starts = steps
     .filter(({ entry }) => entry.kind === "child")
     .map((step) => `${step.input.input.partOfPlan.id}@${step.entry.startedAt / 1000}`);
-  return { state: result.state, error: result.error?.message, starts: starts.join(" "), steps };
+  return { state: result.state, error: result.error?.message, output: result.output, starts: starts.join(" "), steps };
 }
 
 test("a task starts as soon as a job is free and its dependencies have landed", async () => {
@@ -76,6 +76,28 @@ test("a plan is kept if the planner cannot revise it", async () => {
   const { starts, steps } = await simulate([task("a")], {}, { propose: [{ result: { tasks: [] } }], plan });
   expect(starts).toBe("a@0");
   expect(steps.findLast(({ entry }) => entry.kind === "checkpoint").input.prompt).toMatch(/^The plan was not revised/);
+});
+
+test("the planner reads a file, and the question about the plan has the warnings", async () => {
+  const propose = [{ result: { tasks: [{ ...task("a"), check: "Look" }] } }];
+  const { starts, steps } = await simulate(null, { document: "1. First", warnings: ["Careful"] }, { propose });
+  const promptOf = (kind: string) => steps.find(({ entry }) => entry.kind === kind).input.prompt;
+  expect(starts).toBe("a@0");
+  expect(promptOf("ask")).toMatch(/keep every order[^]*1. First$/);
+  expect(promptOf("checkpoint")).toMatch(/^Start this plan[^]*Careful$/);
+});
+
+test("a task that the user accepts without a change lets its dependents start, but does not count as landed", async () => {
+  const taskSource = TASK.replace("{ landed:", '{ accepted: task.includes("verifies"), landed:');
+  const tasks = [task("a", "1 verifies, and fails to land"), task("b", "1", "a")];
+  const { state, starts, steps } = await simulate(tasks, { taskSource });
+  expect([state, starts]).toEqual(["completed", "a@0 b@1"]);
+  const contexts = steps
+    .filter(({ entry }) => entry.kind === "child")
+    .map(({ input }) => input.input.partOfPlan.context);
+  expect(contexts[1]).toContain("The user accepted this task without a change.");
+  const alone = await simulate(tasks.slice(0, 1), { taskSource });
+  expect(alone.output).toEqual({ landed: false, tasks: [{ id: "a", state: "accepted" }] });
 });
 
 test.for([
