@@ -54,7 +54,7 @@ async function repeatRounds(job: Job, firstRound: RoundStart): Promise<Delivery>
 }
 
 /** Goes as far towards landing as the work gets. The first stage that objects ends the round with a setback. */
-async function takeRound(job: Job, start: RoundStart): Promise<Outcome | RoundStart> {
+async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
   if (start.kind === "code") await code(job, start.prompt);
   const afterCoding = await heedUser(job);
   if (afterCoding !== undefined) return afterCoding;

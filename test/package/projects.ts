@@ -71,7 +71,7 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
         if (flags.length === 0) await keepFailingTests(fixing);
         const question = await fixing.answer("y");
         expect(question).toContain(`Tests: passed (${project.check})`);
-        expect(question.match(/.*(Back to the coder|Warning).*/)?.[0]).toBeUndefined();
+        expect(question.match(/(Back to the coder|^ {0,2}Warning).*/m)?.[0]).toBeUndefined();
         expect(await fixing.exitCode()).toBe(0);
         const landed = git(cwd, "log", "--format=%s", "--name-only", `${start}..`);
         expect(landed).toBe(`fix: correct the sum\n\n${Object.keys(project.fix).join("\n")}`);

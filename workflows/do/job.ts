@@ -26,10 +26,8 @@ export type Work = Pick<Cotal.TurnResult, "status" | "note" | "steered">;
 export type Message = { readonly id: string; readonly text: string };
 
 /** What the user has sent while the task runs. See `messages.ts`. */
-export type Inbox = {
+type Inbox = {
   nextIndex: number;
-  /** Everything that the user has written, for the reviewer. */
-  readonly texts: string[];
   unread: Message[];
   /** The ids of the messages that the coder read during its turns. */
   readonly steered: string[];
@@ -116,7 +114,7 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
     ...workplace,
     reviewer,
     // The signal with the index 0 is from `acceptMessages`.
-    inbox: { nextIndex: 1, texts: [], unread: [], steered: [], isInterrupted: false, unfinished: "" },
+    inbox: { nextIndex: 1, unread: [], steered: [], isInterrupted: false, unfinished: "" },
     work: { status: "done" },
     summary: "",
     decisions: [],

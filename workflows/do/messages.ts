@@ -10,8 +10,8 @@
  * how many came before it. The first of these also tells clients that this workflow takes messages.
  */
 import { startOf } from "../lib/text.ts";
-import { type Inbox, type Job, type Message, type RoundStart, type Setback, type Work, setbackForUser } from "./job.ts";
-import { messagePrompt, withMessages, withUnfinished } from "./prompts.ts";
+import { type Job, type Message, type RoundStart, type Setback, type Work, setbackForUser } from "./job.ts";
+import { messagePrompt, noteText, withMessages, withUnfinished } from "./prompts.ts";
 
 type Signal = Partial<Message> & { readonly interrupt?: boolean };
 
@@ -27,15 +27,15 @@ export async function acceptMessages(): Promise<void> {
   await countSignals();
 }
 
-/** Adds the new signals to the inbox, without waiting for more. */
-async function readSignals(inbox: Inbox): Promise<void> {
+/** Adds the new signals to the inbox, and the messages to what the reviewer is told, without waiting for more. */
+async function readSignals({ inbox, decisions }: Job): Promise<void> {
   const count = await countSignals();
   for (let index = inbox.nextIndex; index < count; index += 1) {
     const signal = await cotal.receive(TOPIC, index, { name: "user-message" });
     const { id, text, interrupt } = (signal.value ?? {}) as Signal;
     if (interrupt === true) inbox.isInterrupted = true;
     if (typeof id !== "string" || typeof text !== "string") continue;
-    inbox.texts.push(text);
+    decisions.push(noteText(text));
     if (!inbox.steered.includes(id)) inbox.unread.push({ id, text });
   }
   inbox.nextIndex = count + 1;
@@ -43,11 +43,12 @@ async function readSignals(inbox: Inbox): Promise<void> {
 
 /** Has `takeTurn` prompt the coder with its unread messages. A turn that the user interrupts ends as blocked. */
 export async function turnWithMessages(
-  { inbox }: Job,
+  job: Job,
   prompt: string,
   takeTurn: (prompt: string) => Promise<Work>,
 ): Promise<Work> {
-  await readSignals(inbox);
+  const { inbox } = job;
+  await readSignals(job);
   const request = withUnfinished(prompt, inbox.unfinished);
   const unread = inbox.unread.map(({ text }) => text);
   try {
@@ -56,7 +57,7 @@ export async function turnWithMessages(
     inbox.unfinished = "";
     return work;
   } catch (error) {
-    await readSignals(inbox);
+    await readSignals(job);
     if (!inbox.isInterrupted) throw error;
     inbox.unfinished = startOf(request, MAX_UNFINISHED_LENGTH);
     return { status: "blocked", note: "The turn was interrupted." };
@@ -66,7 +67,7 @@ export async function turnWithMessages(
 /** Returns what must happen before the task goes on, if the user has interrupted it or sent a message. */
 export async function heedUser(job: Job): Promise<RoundStart | Setback | undefined> {
   const { task, inbox } = job;
-  await readSignals(inbox);
+  await readSignals(job);
   if (inbox.isInterrupted) {
     inbox.isInterrupted = false;
     return setbackForUser("the coder's work was interrupted", "", null);

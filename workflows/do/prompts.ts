@@ -77,15 +77,11 @@ export function messagePrompt(task: Task): string {
 }
 
 export function withMessages(prompt: string, messages: readonly string[]): string {
-  return paragraphs(prompt, messagesText(messages));
+  return paragraphs(prompt, endOf(paragraphs(...messages.map((text) => noteText(text))), MAX_MESSAGES_LENGTH));
 }
 
 export function withUnfinished(prompt: string, unfinished: string): string {
   return paragraphs(prompt, unfinished === "" ? "" : `The interrupted turn had this request:\n${unfinished}`);
-}
-
-function messagesText(messages: readonly string[]): string {
-  return endOf(paragraphs(...messages.map((text) => noteText(text))), MAX_MESSAGES_LENGTH);
 }
 
 /** `afterRebase` is what the coder must know about the newer commits under its work. */
@@ -130,7 +126,6 @@ export function reviewerPrompt(
   change: Change,
   summary: string,
   feedback: string,
-  messages: readonly string[],
   decisions: readonly string[],
 ): string {
   const { earlier } = task;
@@ -138,9 +133,6 @@ export function reviewerPrompt(
   const wholeTask = earlier.change === undefined ? task.text : `${earlier.task}\n\nFollow-up: ${task.text}`;
   const prompt = paragraphs(
     `Review a change for this task: ${wholeTask}`,
-    messages.length === 0
-      ? ""
-      : `It must also follow what the user told the coder meanwhile.\n${messagesText(messages)}`,
     feedback === "" ? "" : `It must also address this feedback on its pull request:\n${feedback}`,
     decisions.length === 0
       ? ""

@@ -9,14 +9,7 @@ const MAX_FEEDBACK_LENGTH = 8000;
 export async function reviewChange(job: Job, change: Change): Promise<Cotal.Verdict> {
   const { approved, feedback } = await ask(job.reviewer, {
     name: "review",
-    prompt: reviewerPrompt(
-      job.task,
-      change,
-      summaryOf(job.work),
-      job.pullRequest?.feedback ?? "",
-      job.inbox.texts,
-      job.decisions,
-    ),
+    prompt: reviewerPrompt(job.task, change, summaryOf(job.work), job.pullRequest?.feedback ?? "", job.decisions),
     schema: { approved: "boolean", feedback: "string" },
     attempts: 3,
   });

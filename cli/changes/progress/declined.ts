@@ -2,18 +2,18 @@
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
 import { answerOf } from "../../../shared/workflows/contract/answers.ts";
 import type { RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
-import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
+import { isTaskRun } from "../../../shared/changes/contract/task.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 
 /** The code of a failed `assert`, with which the workflows end. */
 const ASSERTION = "L4012";
 
 /** Whether the run's steps need to be read for `wasDeclined`. */
-export const mayBeDeclined = ({ name, state, error }: Pick<RunSummary, "name" | "state" | "error">): boolean =>
-  (name === TASK_WORKFLOW || name === PLAN_WORKFLOW) && state === "failed" && error?.code === ASSERTION;
+export const mayBeDeclined = (run: RunSummary): boolean =>
+  (isTaskRun(run) || run.name === PLAN_WORKFLOW) && run.state === "failed" && run.error?.code === ASSERTION;
 
 /** Whether the run's last question was denied without a note, and no work followed. */
-export function wasDeclined(run: Pick<RunSummary, "name" | "state" | "error">, steps: readonly RunStep[]): boolean {
+export function wasDeclined(run: RunSummary, steps: readonly RunStep[]): boolean {
   const last = steps.findLast(
     ({ kind, name }) => ["checkpoint", "turn", "ask", "land", "child"].includes(kind) || name === "feedback",
   );

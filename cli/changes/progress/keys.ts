@@ -56,9 +56,10 @@ async function interrupt(client: TaskClient): Promise<void> {
 }
 
 async function showDiff(client: TaskClient, out: Output): Promise<void> {
-  for (const { worktree, text, isCut } of await client.workSoFar()) {
+  const work = await client.workSoFar();
+  for (const { worktree, text, isCut } of work) {
     out.lines(
-      out.style("bold", oneLine(`The work so far in the worktree ${worktree}:`)),
+      out.style("bold", oneLine(`The work so far${work.length === 1 ? "" : ` in ${worktree}`}:`)),
       text === "" ? "No file has changed yet." : colourDiff(out, text),
       ...(isCut
         ? [out.style("yellow", "Some of it is not shown. Find the worktree with: cotal run worktree list")]

@@ -118,6 +118,7 @@ function describeTurn(step: RunStep): StepText {
 
 function describeAnswer(step: RunStep): StepText | undefined {
   if (step.name === "message" || step.name === "find-rule") return undefined;
+  if (step.name === "propose") return { state: "info", text: `${roleOf(step)} proposed tasks` };
   const verdict = step.name === "review" ? Verdict.safeParse(step.result).data : undefined;
   if (verdict === undefined) return { state: "info", text: `${roleOf(step)} answered` };
   return verdict.approved
@@ -145,7 +146,7 @@ function describeDecision(step: RunStep): StepText {
 function describeDiff(name: string, { evidence, files }: Change): StepText | undefined {
   const { tests, refusal, conflicts = [], setup = [] } = evidence ?? {};
   const label = name === "quick-check" ? `Quick check (${tests?.command})` : "Tests";
-  if (name === "base" || name === "prepare") {
+  if (name === "base") {
     const prepared = "Prepared the worktree";
     if (tests === undefined) return { state: "info", text: prepared, detail: setup.join("; ") || undefined };
     const before = describeTests(`${prepared}. Tests before the change`, tests.before);

@@ -30,6 +30,7 @@ export function conversationOf({ task, earlier, steps, log, ending }: History): 
     const { kind, input, result } = step;
     if (kind === "ask") return said("The reviewer", result, "feedback");
     if (kind === "checkpoint") return said("The user", result, "note");
+    if (kind === "receive") return said("The user", isObject(result) ? result["value"] : undefined, "text");
     // The first prompt only repeats the task and the conversation before it.
     const prompt = step === firstTurn ? [] : said("The coder was told", input, "prompt");
     return kind === "turn" ? [...prompt, ...said("The coder", result, "note")] : [];

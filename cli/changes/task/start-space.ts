@@ -9,7 +9,10 @@ import { oneLine } from "../../core/output/text.ts";
 import { ownCommand, shellQuote } from "../../core/own-command.ts";
 
 /** Returns false if `cotal up` failed, after printing its error. Does nothing if the options name a server. */
-export async function startSpace(options: CommonOptions, out: Output): Promise<boolean> {
+export async function startSpace(
+  options: CommonOptions & { readonly verbose?: boolean },
+  out: Output,
+): Promise<boolean> {
   const { state, hasExplicitServer } = resolveTarget(options);
   if (hasExplicitServer) return true;
   if (runningStack(state)?.phase === "ready") {
@@ -19,6 +22,7 @@ export async function startSpace(options: CommonOptions, out: Output): Promise<b
   }
   out.note("Starting a local space.");
   const flags = [...(options.space === undefined ? [] : ["--space", options.space]), ...(out.json ? ["--json"] : [])];
+  if (!out.json && options.verbose !== true) flags.push("--quiet");
   const up = [programPath("cli/main"), "up", "--detach", "--state", state, ...flags];
   const { status, stdout } = spawnSync(process.execPath, up, { stdio: ["ignore", "pipe", "inherit"] });
   if (status !== 0) {

@@ -36,6 +36,7 @@ type UpOptions = {
   readonly without?: readonly string[];
   readonly personas?: string;
   readonly detach?: boolean;
+  readonly quiet?: boolean;
 };
 
 export function registerUp(program: Command): void {
@@ -54,6 +55,7 @@ export function registerUp(program: Command): void {
         .argParser(parseOptionalDaemons),
     )
     .option("--personas <dir>", "directory of persona files (default: .cotal/agents)", parsePersonaDirectory)
+    .option("--quiet", "do not print the progress of the start, but still print warnings")
     .option("--detach", "run in the background; stop with cotal down");
   handle<UpOptions>(command, up);
 }
@@ -76,7 +78,8 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
   const steps: StackEvent[] = [];
   const report = (event: StackEvent): void => {
     if (event.kind === "step") steps.push(event);
-    printEvent(out, event);
+    const isProgress = event.kind === "step" || event.kind === "waiting";
+    if (!isProgress || options.quiet !== true) printEvent(out, event);
   };
   if (options.detach === true) {
     const started = await startUnlessRunning(launchOptions, report);

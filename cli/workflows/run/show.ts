@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
-import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
+import { isTaskRun } from "../../../shared/changes/contract/task.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
@@ -112,10 +112,10 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
   return withRuns(invocation, async (runs, _caller, session) => {
     const context = { runs, session, target: invocation.target(), out };
     if (options.follow === true) {
-      const { name } = await retryOutages(() => runs.get(runId), {});
+      const followed = await retryOutages(() => runs.get(runId), {});
       const verbose = options.verbose === true;
-      if (name === PLAN_WORKFLOW && session) return followPlan({ ...context, session }, runId, verbose);
-      if (name !== TASK_WORKFLOW) return followRun(context, runId);
+      if (followed.name === PLAN_WORKFLOW && session) return followPlan({ ...context, session }, runId, verbose);
+      if (!isTaskRun(followed)) return followRun(context, runId);
       return followTask(context, runId, { verbose, reportEnd: (run) => reportRun(out, run) });
     }
     const run = await runs.get(runId, { program: options.source });

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
-import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
+import { isTaskRun } from "../../../shared/changes/contract/task.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import type { Outcome } from "../../server/runs/outcome.ts";
@@ -62,11 +62,17 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   const isActive = state === "running" || state === "waiting";
   const outcome = useLive(`${runId} ${run.endedAt}`, () => call("runOutcome", { runId }), []);
   const { task = run.task, landing, isDeclined } = outcome.data ?? {};
-  const hasStages = run.name === TASK_WORKFLOW || run.name === PLAN_WORKFLOW;
+  const hasStages = isTaskRun(run) || run.name === PLAN_WORKFLOW;
+  // A run also waits while its agents work, but the badge of a task should say so only if the user is needed.
+  const isWorking = hasStages && state === "waiting" && approvals.length === 0 && error === undefined;
   const tabs = <Tabs run={run} steps={steps} program={program} />;
   return (
     <>
-      <Actions title={(hasStages && task) || run.name} run={{ ...run, landing, isDeclined }} program={program.data} />
+      <Actions
+        title={(hasStages && task) || run.name}
+        run={{ ...run, state: isWorking ? "running" : state, landing, isDeclined }}
+        program={program.data}
+      />
       <div class="page">
         {task !== undefined && !hasStages && <h2>{task}</h2>}
         <Summary run={run} me={me} rows={steps.data?.rows ?? []} />
@@ -83,7 +89,10 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
         ))}
         {approvals.length > MAX_APPROVALS && <a href="/approvals">{approvals.length - MAX_APPROVALS} more to answer</a>}
         {run.name === PLAN_WORKFLOW && <LoadedBoard run={run} />}
-        {hasStages ? <LoadedStages runId={runId} /> : isActive && approvals.length === 0 && <Waits runId={runId} />}
+        {run.name !== PLAN_WORKFLOW && isActive && approvals.length === 0 && (
+          <Waits runId={runId} onlyForUser={hasStages} />
+        )}
+        {hasStages && <LoadedStages runId={runId} />}
         {hasStages ? <Folded>{tabs}</Folded> : tabs}
       </div>
     </>
@@ -186,12 +195,12 @@ function Summary({ run, me, rows }: { run: Run; me: Me; rows: readonly Row[] }):
   return <Facts facts={facts} />;
 }
 
-function Waits({ runId }: { runId: string }): VNode | null {
+function Waits({ runId, onlyForUser }: { runId: string; onlyForUser: boolean }): VNode | null {
   const { data, error } = useQuery("runWaits", { runId }, [`run:${runId}`, "approvals", "agents"]);
   const unread = error?.message ?? data?.unread;
   if (unread !== undefined)
     return <Problem error={{ message: `cannot read what the run is waiting for: ${unread}` }} />;
-  const waits = data?.waits ?? [];
+  const waits = (data?.waits ?? []).filter(({ on }) => on === "you" || !onlyForUser);
   return waits.length === 0 ? null : (
     <div class={`notice waits ${waits[0]?.on === "you" ? "warn" : "neutral"}`}>
       {waits.slice(0, MAX_WAITS).map((wait) => (

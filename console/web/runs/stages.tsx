@@ -133,16 +133,18 @@ function Controls({ runId, progress }: { runId: string; progress: TaskProgress }
         </div>
       )}
       <Problem error={action.error} />
-      {canDiff && work?.map((each) => <WorkSoFar key={each.worktree} work={each} />)}
+      {canDiff && work?.map((each) => <WorkSoFar key={each.worktree} work={each} isOnly={work.length === 1} />)}
     </>
   );
 }
 
-function WorkSoFar({ work: { worktree, text, isCut } }: { work: Result<"workSoFar">[number] }): VNode {
+type WorkProps = { work: Result<"workSoFar">[number]; isOnly: boolean };
+
+function WorkSoFar({ work: { worktree, text, isCut }, isOnly }: WorkProps): VNode {
   const { files, isComplete } = parseChange({ text: text && `${text}\n`, isCut }, []);
   return (
-    <section class="stack" aria-label={`The work so far in ${worktree}`}>
-      <h3>The work so far in the worktree {worktree}</h3>
+    <section class="stack">
+      <h3>The work so far{isOnly ? "" : ` in ${worktree}`}</h3>
       {text === "" && <p class="muted">No file has changed yet.</p>}
       {files.map((file) => (
         <FileView key={file.path} file={file} />

@@ -29,9 +29,10 @@ export async function expectFinishedPlan(page: Page): Promise<void> {
   const column = (name: string): string => `.board > [aria-label="${name}"]`;
   const accept = async (id: string): Promise<void> => {
     await card(id).getByText("Review the change").click();
-    await expectText(page, "main", "SCRIPTED.md");
+    await expectText(page, "[data-line=added]", "The scripted agent");
     await click(page, "Approve");
     await page.waitForURL("**/runs/*");
+    await expectText(page, ".stages .good", "The change landed");
     await page.goto(url);
     await page.locator(column("Landed")).getByLabel(`Task ${id}`).waitFor();
   };

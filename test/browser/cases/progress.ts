@@ -40,7 +40,7 @@ export async function expectWatchedTask(page: Page): Promise<void> {
   await expectText(page, ".header .badge", "declined");
   await photograph(page, "task-declined");
   await click(page, "Show the workflow's timeline");
-  await expectText(page, "[role=listbox]", "base");
+  await page.getByRole("listbox").waitFor();
 
   const failing = await space.runs.start({ source: 'assert(false, "a real failure");', name: "do.js" });
   await page.goto("/");

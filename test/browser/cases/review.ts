@@ -22,7 +22,7 @@ const inRoot = (name: string): string => join(space.root, name);
 async function openWithoutAgents(): Promise<Page> {
   rmSync(inRoot("bin"), { recursive: true, force: true });
   mkdirSync(inRoot("bin"));
-  for (const name of ["git", "sh", "rm", "mkdir", "touch", "sleep"])
+  for (const name of ["git", "sh", "rm", "mkdir", "touch", "sleep", "xargs"])
     symlinkSync(execaSync("which", [name]).stdout, inRoot(`bin/${name}`));
   const args = ["console", "--json", "--state", space.state, "--url", space.url];
   const command = startCli(args, { cwd: space.workspace, env: { PATH: inRoot("bin") } });
@@ -60,7 +60,7 @@ async function post(from: number, to: number): Promise<void> {
 export function reviewCases(): void {
   beforeAll(() => {
     // The tests wait while the file `hold` exists.
-    const script = `echo testing; touch ${inRoot("testing")}; while [ -e ${inRoot("hold")} ]; do sleep 0.1; done; echo all good`;
+    const script = `touch ${inRoot("testing")}; while [ -e ${inRoot("hold")} ]; do echo testing; sleep 0.1; done; echo all good`;
     const commands = { test: { command: ["sh", "-c", script], repeatable: true }, write: ["cp", "-R"] };
     createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
   });

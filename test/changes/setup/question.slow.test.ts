@@ -93,7 +93,9 @@ test("--reconfigure asks again, the answer can go to cotal.yaml, and quick check
   await terminal.press("Test with: ", "t");
   await terminal.press("Test command: ", `${CHECK}\r`);
   await terminal.press("[Enter] no: ", "w");
-  expect(await terminal.answer("y")).toMatch(/quick-check[^]*review[^]*diff test[^]*Tests: passed \(.*sum.test.sh/);
+  expect(await terminal.answer("y")).toMatch(
+    /The coder finished[^]*Quick check \(sh -n sum.sh\)[^]*reviewer approved[^]*Tests: passed [^]*Tests: passed \(.*sum.test.sh/,
+  );
   expect(await terminal.exitCode()).toBe(0);
   expect(readFileSync(join(cwd, "cotal.yaml"), "utf8")).toMatch(
     /^# Ours\n[^]*setup:[^]*echo 3[^]*test:[^]*sum.test.sh/,

@@ -4,6 +4,7 @@ import { wasDeclined } from "../../../../cli/changes/progress/declined.ts";
 import { finalLines, liveLines } from "../../../../cli/changes/progress/lines.ts";
 import { obstacleToMessages } from "../../../../cli/changes/progress/messages.ts";
 import { stagesOf } from "../../../../cli/changes/progress/stages.ts";
+import { describeStep } from "../../../../cli/changes/progress/step-text.ts";
 import { trackRecentWork } from "../../../../services/manager/runner/drivers/acp-recent-work.ts";
 import { createRedactor } from "../../../../services/manager/runner/secrets/redact.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
@@ -13,6 +14,19 @@ import { editedDo } from "../../support/released-workflows.ts";
 
 const BUILT_IN = compile(readWorkflow("workflows/templates/do.js").source);
 const MESSAGE = { id: "m1", text: "Use tabs" };
+const [base, commit] = ["a".repeat(40), "b".repeat(40)];
+const CHANGE = {
+  worktree: "w",
+  branch: "b",
+  base,
+  commit,
+  files: ["a"],
+  moreFiles: 0,
+  added: 1,
+  removed: 0,
+  behind: 0,
+};
+const EVIDENCE = { tree: "t", recentSubjects: [], setup: [], findings: [], moreFindings: 0 };
 const style = (_name: string, text: string): string => text;
 
 /** `signals` are sent when the first step with that name starts. */
@@ -72,16 +86,19 @@ test.each([
   ["unconfirmed", "warning"],
   ["failed", "failed"],
   ["cannot-run", "failed"],
-])("tests that are %s are shown as %s, before the change, after it and after a rebase", async (status, state) => {
+])("tests that are %s are shown as %s, before the change, after it and after a rebase", (status, state) => {
   const run = { status, output: "", counts: { passed: 3, failed: 0, skipped: 0 } };
-  const stateOf = async (script: object, text: string) =>
-    (await simulate({ ...script, decide: { result: { approved: false } } })).lines
-      .find((line) => line.includes(text))
-      .split(":")[0];
-  const base = { result: { evidence: { tests: { command: "make", before: run } } } };
-  expect(await stateOf({ base }, "Tests before")).toBe(state);
-  expect(await stateOf({ test: tested(run) }, "Tests: ")).toBe(state);
-  expect(await stateOf({ land: { result: { tests: status } } }, "landed")).toBe(state === "done" ? "done" : "warning");
+  const stateOf = (kind: string, name: string, result: object) =>
+    describeStep({ kind, name, state: "ok", result }).state;
+  const changeWith = (tests: object) => ({
+    ...CHANGE,
+    evidence: { ...EVIDENCE, tests: { command: "make", ...tests } },
+  });
+  const before = { status: "passed", output: "" };
+  expect(stateOf("diff", "base", changeWith({ before: run }))).toBe(state);
+  for (const name of ["test", "quick-check", "own-name"])
+    expect(stateOf("diff", name, changeWith({ before, after: run }))).toBe(state);
+  expect(stateOf("land", "land", { landed: true, tests: status })).toBe(state === "done" ? "done" : "warning");
 });
 
 test.each([
