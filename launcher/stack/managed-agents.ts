@@ -12,6 +12,7 @@ import { knownSpaces, launcherPaths } from "../state/state-folder.ts";
 const USER_SETTINGS = [
   "COTAL_MANAGER_CAPACITY",
   "COTAL_MANAGER_EXECUTION",
+  "COTAL_MANAGER_KEEP_AWAKE",
   "COTAL_MANAGER_WORKSPACE",
   "COTAL_MANAGER_WORKTREES",
   "COTAL_MANAGER_PERSONAS",

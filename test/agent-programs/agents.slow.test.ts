@@ -142,6 +142,10 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
     ] as unknown[],
     exitCode: 0,
     sawImage: true,
+    rules: {
+      coder: ["RULE_AGENTS", "RULE_CLAUDE"],
+      reviewer: ["RULE_AGENTS", "RULE_CLAUDE", "as they are in the commit"],
+    },
     test: { before: 1, after: 0 },
     commits: "Fix add\nFirst commit",
     uncommitted: "",

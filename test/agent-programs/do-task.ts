@@ -8,11 +8,15 @@ import type { OfflineMachine } from "./offline-machine.ts";
 import { worktreesOf } from "../support/changes/repository.ts";
 
 const BROKEN = "export const add = (a, b) => a - b;";
+/** The repository's two rules, and the sign that they are those of the base commit. */
+const INSTRUCTIONS = /RULE_[A-Z]+|as they are in the commit/g;
 const PIXEL = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
 
 export async function doTask(machine: OfflineMachine, cotal: readonly string[]) {
   const cwd = machine.repository("calculator", {
     "package.json": { type: "module", scripts: { test: "node add.test.js" } },
+    "AGENTS.md": "RULE_AGENTS\n",
+    "CLAUDE.md": "RULE_CLAUDE\n",
     "add.js": `${BROKEN}\n`,
     "add.test.js": 'import { add } from "./add.js";\nprocess.exit(add(2, 3) === 5 ? 0 : 1);\n',
   });
@@ -36,6 +40,11 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
     },
     { say: "Fixed." },
   );
+  const rulesIn = (isWanted: (request: string) => boolean) =>
+    machine.model.requests
+      .findLast(({ body }) => isWanted(body))
+      ?.body.match(INSTRUCTIONS)
+      ?.toSorted();
   const before = (await run("node", "add.test.js")).exitCode;
   const command = [...cotal, "do", `Make the test pass ${script}`, "--coder", "claude", "--reviewer", "codex"];
   writeFileSync(join(machine.home, "shot.png"), PIXEL, "base64");
@@ -47,6 +56,10 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
     return {
       questions,
       sawImage,
+      rules: {
+        coder: rulesIn((body) => body.includes(PIXEL)),
+        reviewer: rulesIn(isReview),
+      },
       exitCode: await terminal.exitCode(),
       test: { before, after: (await run("node", "add.test.js")).exitCode },
       commits: (await run("git", "log", "--format=%s", "main")).stdout,

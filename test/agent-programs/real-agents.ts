@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { PROGRAMS } from "../../shared/agents/programs/programs.ts";
 import type { Persona, PresetName } from "../../shared/agents/files/persona.ts";
+import type { InstructionSource } from "../../services/manager/runner/instructions/sources.ts";
 import { OWNER, type TestAgent, runnersOf } from "../support/agents/runners.ts";
 import { take } from "../support/spaces/sessions.ts";
 import { startSpace } from "../support/spaces/space.ts";
@@ -11,6 +12,9 @@ import { type Files, startOfflineMachine } from "./offline-machine.ts";
 
 /** Real programs can be slow to start, or to give up on a request. */
 export const PATIENCE = { timeout: 120_000, interval: 50 };
+
+/** Changes a new repository before its agent starts. `base` is the commit that has the agent's instructions. */
+type Prepare = (root: string) => Promise<{ cwd?: string; base?: InstructionSource }>;
 
 export type RealAgents = Awaited<ReturnType<typeof startRealAgents>>;
 export type RealAgent = Awaited<ReturnType<RealAgents["start"]>>;
@@ -25,11 +29,12 @@ export async function startRealAgents(preset: PresetName) {
   const runners = runnersOf(space, machine.env);
   const { sessions } = space;
   let turns = 0;
-  const start = async (name: string, persona: Partial<Persona>, files: Files = {}) => {
-    const cwd = machine.repository(name, files);
+  const start = async (name: string, persona: Partial<Persona>, files: Files = {}, prepare?: Prepare) => {
+    const root = machine.repository(name, files);
+    const { cwd = root, base } = (await prepare?.(root)) ?? {};
     const command = [...machine.enter, PROGRAMS[preset].program];
     const timings = { retryMs: 500, quietMs: 1000 };
-    const agent: TestAgent = await runners.start(name, { agent: preset, command, ...persona }, timings, cwd);
+    const agent: TestAgent = await runners.start(name, { agent: preset, command, ...persona }, timings, cwd, base);
     const sender = await sessions.minted({ owner: OWNER, actor: `for_${name}` });
     const nextMessage = async () => (await take(sender, 1))[0].text;
     const workflowTurn = (prompt: string) =>

@@ -141,7 +141,7 @@ test("agents wait for a usage limit's reset without requests, keep the machine a
   const approvals = approvalsOf(space.session);
   await expect.poll(() => approvals.list(), POLL).toHaveLength(2);
   const offer = (await approvals.list()).find(({ approval }) => approval.source === `agent ${first.name}`);
-  expect(offer.approval.prompt).toContain("Continue with other instead of waiting");
+  expect(offer.approval.prompt).toMatch(/usage limit reached; resets .*Continue with other\?/);
   await approvals.approve(offer);
   expect((await firstTurn).note).toMatch(/^other read/);
   expect(promptsOf("limited")).toBe(1);

@@ -4,6 +4,7 @@ import { handleEvent, receiveEvent } from "./events.ts";
 import { contextOf, taskText } from "./prompts.ts";
 import { MAX_WAITING, type Plan, findReadyTasks, taskWithId, updateTasks } from "./state.ts";
 import { type PlanTask, titleOf } from "./tasks.ts";
+import { isTaskAtUsageLimit } from "./usage-limits.ts";
 import type { Assignment } from "./workers.ts";
 
 /** Returns once no task is in progress and none can start. */
@@ -18,6 +19,7 @@ export async function runTasks(plan: Plan, base: Change): Promise<void> {
 
 async function startReadyTasks(plan: Plan, base: Change): Promise<void> {
   while (plan.ready.length > 0 && hasFreeJob(plan)) {
+    if (await isTaskAtUsageLimit(plan)) return;
     const task = plan.ready.shift();
     const worker = plan.workers.find(({ taskId }) => taskId === null);
     assert(task !== undefined && worker !== undefined, "the plan has a free job, but no free worker");

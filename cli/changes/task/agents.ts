@@ -165,6 +165,8 @@ export async function installAgent(
     if (isScripted) persona.launchOptions = { [EDIT_OPTION]: "true" };
   }
   if (job === "planner") forbidEdits(persona);
+  // The coder must not be able to rewrite its reviewer's rules.
+  if (job === "reviewer") persona.instructionsFrom ??= "base";
   const next = fallback ?? base.fallback;
   if (next !== undefined) persona.fallback = await installFallback(place, directories, persona, [name, next]);
   const offered = next === undefined && preset !== undefined && project !== undefined ? otherVendor(preset) : undefined;

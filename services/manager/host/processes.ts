@@ -8,6 +8,8 @@ import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
 import { currentPersona, fallbackLaunch } from "./fallback.ts";
 import { switchWhenQuotaEnds } from "./fallback-switch.ts";
+import { usesBaseInstructions } from "../../../shared/agents/programs/presets/preset.ts";
+import { commitSource } from "../runner/instructions/sources.ts";
 import { installTranscript } from "../runner/resume.ts";
 
 /** Takes over the runner that an earlier manager process started, if it is still alive. */
@@ -33,7 +35,10 @@ export async function startProcess(agent: Agent): Promise<void> {
   const record = place.checkout && agent.context.worktrees.records.get(place.checkout.path);
   const worktree = record && settingsOf(record);
   const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
-  const runner = await startRunner(agent.directory, { ...launch, fresh: restart?.fresh });
+  const { git } = agent.context.worktrees.tools;
+  const base =
+    record && usesBaseInstructions(persona) ? await commitSource(git, record.repository, record.start) : undefined;
+  const runner = await startRunner(agent.directory, { ...launch, fresh: restart?.fresh }, process.env, base);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

@@ -8,6 +8,8 @@ import { agentEnvironment } from "../../../shared/agents/programs/environment.ts
 import { AgentFile, agentSocketPath, readableDirectory, replaceFile } from "./files.ts";
 import { runnerProgram } from "../../../shared/agents/programs/manager-programs.ts";
 import { PRESETS } from "../../../shared/agents/programs/presets.ts";
+import { collectInstructions } from "./instructions/collect.ts";
+import type { InstructionSource } from "./instructions/sources.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
 import { baseInstructions } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
@@ -15,6 +17,22 @@ import { serverCommands } from "./mcp-server/servers.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
 import { withVariables, worktreeAgentEnvironment } from "../changes/worktrees/environment.ts";
 import { sandboxed } from "../sandbox/agent.ts";
+
+/** Adds the repository's instructions that the program will not read. `base` is the commit to take them from, if any. */
+export async function withProjectInstructions(
+  launch: Launch,
+  managerEnv: NodeJS.ProcessEnv,
+  base: InstructionSource | undefined,
+): Promise<Launch> {
+  const { persona, cwd, user } = launch;
+  const { preset } = checkLaunch(persona, cwd, managerEnv);
+  const env = {
+    ...agentEnvironment(persona, preset, managerEnv, user !== undefined),
+    ...(user && { HOME: user.home }),
+  };
+  const own = PRESETS[preset].ownInstructions?.({ persona, cwd, env });
+  return own === undefined ? launch : { ...launch, project: await collectInstructions(cwd, own, base) };
+}
 
 /**
  * Builds the command, and writes the files that it refers to into the agent's directory `dir`. `launch.user` is set if
@@ -38,6 +56,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const configured = configure?.({
     persona,
     cwd,
+    project: launch.project,
     build,
     env,
     write,

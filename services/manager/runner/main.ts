@@ -71,9 +71,9 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
 
 /** Imports on demand, so that the agent program starts while the SDK loads, and an SDK program's runner stays small. */
 async function startAgent(context: RunnerContext): Promise<Controls> {
-  for (const warning of presetWarnings(context.preset, { ...context.launch, env: context.command.env })) {
+  const ofPreset = presetWarnings(context.preset, { ...context.launch, env: context.command.env });
+  for (const warning of [...ofPreset, ...(context.launch.project?.warnings ?? [])])
     context.status.warn(warning, warning);
-  }
   await Promise.all([superviseSandbox(context), serveServerSettings(context)]);
   context.stopping.throwIfAborted();
   const child = context.preset.driver === "terminal" ? undefined : await startChild(context);

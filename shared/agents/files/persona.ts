@@ -96,6 +96,8 @@ export const PersonaFields = z
     /** Names of the manager's environment variables to pass on. */
     env: listOf(z.string().regex(/^[A-Za-z_]\w{0,127}$/, "list the names of variables, without values")),
     cwd: Text,
+    /** With `base`, an agent in a worktree gets the repository's instructions from the commit at which the work begins. */
+    instructionsFrom: z.enum(["directory", "base"], "expected directory or base"),
     /** What happens when the agent asks to use a tool. `ask` asks a person. */
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
     /** Decide requests before `permissions` does. */

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { type Runner, startRunner } from "../../../services/manager/runner/control/handle.ts";
 import type { Launch } from "../../../services/manager/runner/control/protocol.ts";
 import { socketPath } from "../../../services/manager/runner/files.ts";
+import type { InstructionSource } from "../../../services/manager/runner/instructions/sources.ts";
 import { type CallTool, openPeer, toolCaller } from "../../../services/manager/runner/scripted/json-rpc.ts";
 import { readTranscript } from "../../../services/manager/runner/transcript.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
@@ -62,6 +63,7 @@ export type Runners = {
     persona?: Partial<Persona>,
     timings?: Launch["timings"],
     cwd?: string,
+    base?: InstructionSource,
   ) => Promise<TestAgent>;
   readonly stopAll: () => Promise<void>;
 };
@@ -146,7 +148,7 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
   const root = mkdtempSync(join(tmpdir(), "cotal-runners-"));
   const started: Runner[] = [];
   const closers: (() => void)[] = [];
-  const start: Runners["start"] = async (name, fields = {}, timings = {}, cwd = root) => {
+  const start: Runners["start"] = async (name, fields = {}, timings = {}, cwd = root, base) => {
     const dir = join(root, name);
     const { close, ...played } = await playAgent(`${dir}.sock`, fields.steer === true);
     closers.push(close);
@@ -163,7 +165,7 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
       build: process.env[BUILD_DIRECTORY],
     };
     const run = async (changes?: Partial<Launch>): Promise<Pick<TestAgent, "runner" | "tool">> => {
-      const runner = await startRunner(dir, { ...launch, ...changes }, env);
+      const runner = await startRunner(dir, { ...launch, ...changes }, env, base);
       started.push(runner);
       await runner.ready;
       return { runner, tool: toolCaller(socketPath(dir, "mcp")) };

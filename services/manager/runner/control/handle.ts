@@ -22,7 +22,8 @@ import {
   watchProcess,
 } from "../../../../shared/daemon/process/process-identity.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { prepareCommand } from "../command.ts";
+import { prepareCommand, withProjectInstructions } from "../command.ts";
+import type { InstructionSource } from "../instructions/sources.ts";
 import { basicEnvironment } from "../../../../shared/agents/programs/environment.ts";
 import { killLeftovers, signalEach } from "../descendants.ts";
 import { signalGroup } from "../drivers/child.ts";
@@ -73,8 +74,14 @@ const NODE_FLAGS = ["--max-semi-space-size=1", "--v8-pool-size=1"];
 /** Saves about 8 MiB. Only a terminal emulator needs the optimising compilers. */
 const NO_OPTIMISER = ["--no-opt", "--no-maglev"];
 
-/** Calls for one directory must not overlap. */
-export async function startRunner(directory: string, launch: Launch, env = process.env): Promise<Runner> {
+/** Calls for one directory must not overlap. `base` has the repository's instructions, instead of the directory. */
+export async function startRunner(
+  directory: string,
+  given: Launch,
+  env = process.env,
+  base?: InstructionSource,
+): Promise<Runner> {
+  const launch = await withProjectInstructions(given, env, base);
   const dir = resolve(directory);
   if (liveRunner(dir) !== undefined) throw notExecuted(ErrorCode.Conflict, `${launch.access.name} is already running`);
   const { turns, tokens, cost, reportedCosts: last = [], failure } = await cleanUp(dir);

@@ -14,6 +14,7 @@ import type { Usage } from "../../../../shared/agents/contract/usage.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
+import type { ProjectInstructions } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { Sandbox } from "../../sandbox/place.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
@@ -26,6 +27,8 @@ export type Launch = {
   readonly cwd: string;
   /** Decides the environment of an agent that has a worktree. */
   readonly worktree?: WorktreeSettings | undefined;
+  /** The repository's instructions that the program does not read by itself. `startRunner` collects them. */
+  readonly project?: ProjectInstructions | undefined;
   /** Needed if the persona has a sandbox. */
   readonly place?: Omit<Sandbox, "hosts"> | undefined;
   /** Starts a new conversation instead of reopening the last one. */

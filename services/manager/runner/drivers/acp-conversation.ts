@@ -10,6 +10,7 @@ import {
   PROTOCOL_VERSION,
   type SessionConfigOption,
 } from "@agentclientprotocol/sdk";
+import { isObject } from "../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { cannotAskWarning } from "../../../../shared/agents/programs/presets.ts";
 import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
@@ -22,6 +23,8 @@ export type Conversations = {
   /** Whether the program accepts messages during a prompt. */
   readonly canSteer: boolean;
   readonly takesImages: boolean;
+  /** Whether the repository's instructions are in its system prompt, which outlasts the shortening of a conversation. */
+  readonly takesSystemPrompt: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
   readonly open: (sessionId?: string) => Promise<string>;
   /** Frees what the agent program holds for a conversation. Never rejects. */
@@ -57,12 +60,18 @@ export async function initialize(
     await selectModel(context, agent, sessionId, opened.configOptions ?? []);
     return sessionId;
   };
+  const takesSystemPrompt = isObject(at(agentCapabilities, "sessionCapabilities", "systemPrompt"));
+  const text = takesSystemPrompt ? (launch.project?.text ?? "") : "";
+  const systemPrompt: Pick<NewSessionRequest, "systemPrompt"> =
+    text === "" ? {} : { systemPrompt: { mode: "append", content: [{ type: "text", text }] } };
   return {
+    takesSystemPrompt,
     canSteer: at(meta, "steering", "supported") === true,
     takesImages: agentCapabilities?.promptCapabilities?.image === true,
     open: async (sessionId) => {
       const params: NewSessionRequest = {
         cwd: launch.cwd,
+        ...systemPrompt,
         mcpServers: [
           { name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp },
           ...(command.servers ?? []).map(({ name, command: file, args }) => ({ name, command: file, args, env: [] })),

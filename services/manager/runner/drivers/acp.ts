@@ -20,7 +20,7 @@ import { CLAUDE_MESSAGE } from "../presets/claude-usage.ts";
 import { PROGRAMS } from "../../../../shared/agents/programs/programs.ts";
 import { hasSwitched, readHistory, takeOver } from "../resume.ts";
 import { outputRecorder } from "../transcript.ts";
-import { baseInstructions, withoutMentions } from "../turns/prompts.ts";
+import { baseInstructions, projectLine, withoutMentions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type Conversations, initialize, storedConversation } from "./acp-conversation.ts";
 import { relayDenials } from "./acp-denials.ts";
@@ -147,16 +147,19 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   };
 
-  const { open, close, canSteer, takesImages } = (conversations = await initialize(context, agent, usage).catch(
-    cannotStart,
-  ));
+  const { open, close, canSteer, takesImages, takesSystemPrompt } = (conversations = await initialize(
+    context,
+    agent,
+    usage,
+  ).catch(cannotStart));
   const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
     cannotStart,
   );
   // Only now, because if this program had not started, the agent would return to the last one and its conversation.
   if (hasSwitched(launch, store)) takeOver(context, store);
   // `passes` lists what the preset already gives to the program outside ACP.
-  const standing = preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch)}\n\n`;
+  const project = takesSystemPrompt ? "" : projectLine(launch);
+  const standing = preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch)}\n\n${project}`;
   // An agent that continues another's work is also shown the end of that agent's transcript.
   const instructions = standing + readHistory(context.dir, launch.fresh);
 

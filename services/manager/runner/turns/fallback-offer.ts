@@ -28,8 +28,8 @@ export class FallbackOffer {
     if (this.#state !== "unasked" || expiresAt - Date.now() < MIN_WAIT_MS) return;
     this.#state = "asked";
     const other = launch.persona.offerFallback;
-    const title = `Continue with ${other} instead of waiting for ${command.preset}?`;
-    const detail = `${command.preset}: ${describeUsageLimit(limit)}\nIf you approve, ${other} gets the conversation so far.`;
+    const title = `${command.preset}: ${describeUsageLimit(limit)}. Continue with ${other}?`;
+    const detail = `If you approve, ${other} gets the conversation so far. Otherwise the agent waits.`;
     status.set({ offer: { id: randomUUID(), title, detail, expiresAt } });
     transcript.add("permission", `Waiting for approval (see cotal approvals): ${title}`);
   }

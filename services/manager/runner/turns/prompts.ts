@@ -17,6 +17,13 @@ export function baseInstructions({ access, persona }: Launch): string {
   return `${ours.join(" ")}\n\n${persona.instructions}`.trim();
 }
 
+/** The repository's instructions, for a first prompt. They are a JSON line, so that `withoutMentions` covers them. */
+export function projectLine({ project }: Launch): string {
+  return project === undefined || project.text === ""
+    ? ""
+    : `${jsonLine({ kind: "instructions", text: project.text })}\n\n`;
+}
+
 export const Heading = {
   Request: "New message for you:",
   Reply: "A reply to you, which needs no answer:",

@@ -6,16 +6,32 @@
  */
 import { join } from "node:path";
 import type { Persona } from "../../files/persona.ts";
-import { at, type AgentSetup, type Preset, mustAsk, projectDirectories, readVendorSettings } from "./preset.ts";
+import {
+  at,
+  type AgentSetup,
+  NO_OWN_INSTRUCTIONS,
+  type Preset,
+  mustAsk,
+  projectDirectories,
+  readVendorSettings,
+  usesBaseInstructions,
+} from "./preset.ts";
 import { configPath } from "../environment.ts";
 
 const OWN_TOOLS = "mcp__cotal";
+/** The characters with a meaning in a glob, such as those of `app (old)`. */
+const GLOB_CHARACTER = /[\\*?[\]{}()!+@|]/g;
 
 export const claude: Preset = {
   driver: "acp",
   passes: ["model", "tools"],
   asks: { mode: "default", whenAllowed: { auto: "default" } },
   configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
+  // Whether it also reads AGENTS.md depends on its version and settings, so Cotal gives it that file.
+  ownInstructions: ({ persona, cwd }) =>
+    usesBaseInstructions(persona)
+      ? NO_OWN_INSTRUCTIONS
+      : { namesIn: () => ["CLAUDE.md", ".claude/CLAUDE.md"], importsWithin: cwd },
   sessionMeta: (setup) => ({
     claudeCode: {
       // For the runner's `claude-usage.ts` and `reset-time.ts`.
@@ -25,7 +41,7 @@ export const claude: Preset = {
         // Each suggestion costs a request to the model, and nobody would see it.
         promptSuggestions: false,
         ...toolOptions(setup.persona),
-        ...(mustAsk(setup.persona) ? askingOptions(setup) : {}),
+        ...(mustAsk(setup.persona) ? askingOptions(setup) : { settings: instructionSettings(setup) }),
       },
     },
   }),
@@ -44,7 +60,16 @@ function toolOptions({ tools, disallowedTools }: Persona): object {
   return { disallowedTools, tools: [...new Set(builtIn)], strictMcpConfig: !tools.some(isForeignMcpTool) };
 }
 
-function askingOptions({ cwd, env }: AgentSetup): object {
+/** Keeps it from reading the files that Cotal gives it, or any in the repository if those come from the base commit. */
+function instructionSettings({ persona, cwd, project }: AgentSetup): object {
+  const globOf = (path: string): string => path.replace(GLOB_CHARACTER, "?");
+  const root = projectDirectories(cwd).at(-1) ?? cwd;
+  const excluded = usesBaseInstructions(persona) ? [`${globOf(root)}/**`] : (project?.files ?? []).map(globOf);
+  return excluded.length === 0 ? {} : { claudeMdExcludes: excluded };
+}
+
+function askingOptions(setup: AgentSetup): object {
+  const { cwd, env } = setup;
   const directories = projectDirectories(cwd);
   const settings = [
     configPath(env, "CLAUDE_CONFIG_DIR", ".claude", "settings.json"),
@@ -59,7 +84,12 @@ function askingOptions({ cwd, env }: AgentSetup): object {
     additionalDirectories: directories,
     env: { CLAUDE_CODE_ADDITIONAL_DIRECTORIES_CLAUDE_MD: "1" },
     allowDangerouslySkipPermissions: false,
-    settings: { permissions, disableAutoMode: "disable", sandbox: { autoAllowBashIfSandboxed: false } },
+    settings: {
+      ...instructionSettings(setup),
+      permissions,
+      disableAutoMode: "disable",
+      sandbox: { autoAllowBashIfSandboxed: false },
+    },
     // Makes it ignore the allow rules in the user's own settings and in skills.
     managedSettings: { allowManagedPermissionRulesOnly: true, permissions },
   };

@@ -20,7 +20,10 @@ import {
   type Environment,
   type Preset,
   type PresetContext,
+  NO_OWN_INSTRUCTIONS,
   cannotEnforce,
+  firstInstructionFile,
+  usesBaseInstructions,
   isPresent,
   mustAsk,
   projectDirectories,
@@ -44,6 +47,8 @@ export const codex: Preset = {
     // Makes it report the output of its commands.
     terminal_output_delta: true,
   },
+  ownInstructions: (setup) =>
+    skipsInstructions(setup) ? NO_OWN_INSTRUCTIONS : firstInstructionFile("AGENTS.override.md", "AGENTS.md"),
   configure: (context) => ({
     env: {
       // Otherwise a server named `cotal` in the user's settings replaces ours, and the agent acts as that one's actor.
@@ -71,12 +76,21 @@ const allowsCommands = (rules: string): boolean =>
     .slice(1)
     .some((rule) => !/decision\s*=\s*["'](?:prompt|forbidden)/.test(rule));
 
+/** Returns the repository's `.codex`, if it has one that the agent must not obey. */
+function untrustedSettings({ persona, cwd, env }: AgentSetup): string | undefined {
+  return projectDirectories(cwd)
+    .map((directory) => join(directory, ".codex"))
+    .find((path) => mustAsk(persona) && path !== inCodexHome(env, "") && isPresent(path));
+}
+
+/** Codex does not read the instructions of a project that it does not trust. */
+const skipsInstructions = (setup: AgentSetup): boolean =>
+  usesBaseInstructions(setup.persona) || untrustedSettings(setup) !== undefined;
+
 function proxyEnvironment(context: PresetContext): Environment {
   const { persona, cwd, env, write, build } = context;
   const directories = projectDirectories(cwd);
-  const settings = directories
-    .map((directory) => join(directory, ".codex"))
-    .find((path) => mustAsk(persona) && path !== inCodexHome(env, "") && isPresent(path));
+  const settings = untrustedSettings(context);
   const usesKey = ("OPENAI_API_KEY" in env || "CODEX_API_KEY" in env) && !existsSync(inCodexHome(env, "auth.json"));
   const command = codexCommand(context);
   if (command === undefined) {
@@ -86,6 +100,7 @@ function proxyEnvironment(context: PresetContext): Environment {
   const proxy: ProxySettings = {
     command: usesKey ? [...command, ...KEY_IN_MEMORY] : command,
     untrusted: settings === undefined ? [] : directories,
+    skipsInstructions: skipsInstructions(context),
     isSandboxed: sandboxOf(persona) !== undefined,
     hasQuestionTool: persona.questionTool === true,
   };

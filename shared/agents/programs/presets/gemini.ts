@@ -4,10 +4,21 @@
  * Both load a repository's settings, and Gemini loads no MCP tools otherwise. So for an agent that must ask, rules of a
  * higher rank override the repository's, its MCP servers are left out, and settings that run programs are refused.
  */
+import { randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Persona } from "../../files/persona.ts";
 import { isObject } from "../../../core/contract/json.ts";
-import { at, type AgentSetup, type Preset, cannotEnforce, mustAsk, readVendorSettings } from "./preset.ts";
+import {
+  at,
+  type AgentSetup,
+  type Preset,
+  cannotEnforce,
+  mustAsk,
+  projectDirectories,
+  readVendorSettings,
+  usesBaseInstructions,
+} from "./preset.ts";
 
 /** The name of our MCP server in Gemini CLI, if a repository has a server named `cotal`. */
 export const OTHER_SERVER_NAME = "cotal-runner";
@@ -21,6 +32,8 @@ priority = 999
 `;
 const QWEN_ASKED_TOOLS = ["Bash", "Edit", "Write", "WebFetch"];
 
+const QWEN_FILES = ["QWEN.md", "AGENTS.md"];
+
 const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : [`--model=${model}`]);
 
 export const gemini: Preset = {
@@ -29,6 +42,11 @@ export const gemini: Preset = {
   passes: ["model"],
   asks: { mode: "default" },
   hidesEarlyStops: true,
+  // No setting keeps it from reading GEMINI.md.
+  ownInstructions: (setup) => {
+    const names = ["GEMINI.md", ...(configuredFiles(setup, ".gemini") ?? [])];
+    return { namesIn: () => names, importsWithin: "/" };
+  },
   configure: (context) => {
     const { persona, env, write } = context;
     const theirs = mustAsk(persona) ? projectServers(context, ".gemini") : [];
@@ -56,14 +74,20 @@ export const qwen: Preset = {
   passes: ["model"],
   asks: { mode: "default" },
   hidesEarlyStops: true,
+  ownInstructions: (setup) => {
+    const names = usesBaseInstructions(setup.persona) ? [] : (qwenFilesInstead(setup) ?? usualQwenFiles(setup));
+    return { namesIn: () => names, importsWithin: "/" };
+  },
   configure: (context) => {
     const { persona, env, write } = context;
     const isAsking = mustAsk(persona);
+    const fileName = qwenFilesInstead(context);
     const system = (): string => {
       const own = readVendorSettings(env["QWEN_CODE_SYSTEM_SETTINGS_PATH"] ?? "/etc/qwen-code/settings.json");
       const ask = [at(own, "permissions", "ask") ?? [], QWEN_ASKED_TOOLS].flat();
       const permissions = { ...(at(own, "permissions") as object), ask };
-      return write("system.json", JSON.stringify({ ...own, permissions }));
+      const files = fileName && { context: { ...(at(own, "context") as object), fileName } };
+      return write("system.json", JSON.stringify({ ...own, ...(isAsking && { permissions }), ...files }));
     };
     return {
       args: [
@@ -78,11 +102,31 @@ export const qwen: Preset = {
         QWEN_CODE_LEGACY_MCP_BLOCKING: "1",
         QWEN_CODE_SYSTEM_DEFAULTS_PATH:
           env["QWEN_CODE_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", '{"tools":{"toolSearch":{"enabled":false}}}'),
-        ...(isAsking ? { QWEN_CODE_SYSTEM_SETTINGS_PATH: system() } : {}),
+        ...(isAsking || fileName !== undefined ? { QWEN_CODE_SYSTEM_SETTINGS_PATH: system() } : {}),
       },
     };
   },
 };
+
+/** Returns the setting `context.fileName` of the repository, or else of the user. */
+function configuredFiles({ cwd, env }: AgentSetup, directory: string): string[] | undefined {
+  const names = [cwd, env["HOME"] ?? "/"]
+    .map((root) => at(readVendorSettings(join(root, directory, "settings.json")), "context", "fileName"))
+    .find((value) => value !== undefined);
+  return names === undefined ? undefined : [names].flat().filter((name) => typeof name === "string");
+}
+
+const usualQwenFiles = (setup: AgentSetup): string[] => configuredFiles(setup, ".qwen") ?? QWEN_FILES;
+
+/** Returns the instruction files that Qwen Code must read instead of its usual ones, if any. */
+function qwenFilesInstead(setup: AgentSetup): string[] | undefined {
+  // It ignores an empty list, so it gets a name that no file has.
+  if (usesBaseInstructions(setup.persona)) return [`${randomUUID()}.md`];
+  const directories = projectDirectories(setup.cwd);
+  const present = usualQwenFiles(setup).filter((name) => directories.some((path) => existsSync(join(path, name))));
+  // It would read a rule twice if one file copies or imports another.
+  return present.length > 1 ? present.slice(0, 1) : undefined;
+}
 
 /** Returns the names of the repository's MCP servers. Throws if its settings run any other program. */
 function projectServers({ persona, cwd, env }: AgentSetup, directory: string): string[] {

@@ -3,27 +3,43 @@ import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseJson } from "../../../core/contract/json.ts";
-import { type Preset, mustAsk, projectDirectories } from "./preset.ts";
+import {
+  NO_OWN_INSTRUCTIONS,
+  type OwnInstructions,
+  type AgentSetup,
+  type Preset,
+  mustAsk,
+  projectDirectories,
+  usesBaseInstructions,
+} from "./preset.ts";
 
 type OwnConfig = { model?: string; instructions?: string[] };
 
 const ASKED = ["edit", "bash", "webfetch"];
+
+const ignoresProject = ({ persona }: AgentSetup): boolean => mustAsk(persona) || usesBaseInstructions(persona);
+
+/** It reads the files of the first name that the project has. Without the repository's settings, it reads none. */
+function ownInstructions(setup: AgentSetup): OwnInstructions {
+  if (ignoresProject(setup)) return NO_OWN_INSTRUCTIONS;
+  const directories = projectDirectories(setup.cwd);
+  const found = ["AGENTS.md", "CLAUDE.md"].filter((name) => directories.some((path) => existsSync(join(path, name))));
+  return { namesIn: () => found.slice(0, 1) };
+}
 
 export const opencode: Preset = {
   driver: "acp",
   passes: ["model", "instructions"],
   asks: {},
   hidesEarlyStops: true,
-  configure: ({ persona, instructions, cwd, env, write }) => {
+  ownInstructions,
+  configure: (context) => {
+    const { persona, instructions, project, env, write } = context;
     const isAsking = mustAsk(persona);
     const own = parseJson(env["OPENCODE_CONFIG_CONTENT"] ?? "") as OwnConfig | undefined;
-    // Without the repository's settings it would not read the repository's instructions either.
-    const projectFiles = projectDirectories(cwd).flatMap(
-      (directory) => ["AGENTS.md", "CLAUDE.md"].map((name) => join(directory, name)).find(existsSync) ?? [],
-    );
     const files = [
       ...(own?.instructions ?? []),
-      ...(isAsking ? projectFiles : []),
+      ...(project === undefined || project.text === "" ? [] : [write("project-instructions.md", project.text)]),
       write("instructions.md", instructions),
     ];
     const rules = parseJson(env["OPENCODE_PERMISSION"] ?? "") as Record<string, unknown> | undefined;
@@ -34,7 +50,7 @@ export const opencode: Preset = {
       env: {
         OPENCODE_CONFIG_CONTENT: JSON.stringify({ ...own, model: persona.model ?? own?.model, instructions: files }),
         OPENCODE_PERMISSION: JSON.stringify(isAsking ? { ...rules, ...asked } : (rules ?? asked)),
-        ...(isAsking ? { OPENCODE_DISABLE_PROJECT_CONFIG: "1" } : {}),
+        ...(ignoresProject(context) ? { OPENCODE_DISABLE_PROJECT_CONFIG: "1" } : {}),
         // It also listens on a loopback port, which any local user could otherwise use.
         OPENCODE_SERVER_PASSWORD: randomUUID(),
       },

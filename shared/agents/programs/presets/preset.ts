@@ -9,12 +9,40 @@ import { isObject, parseJson } from "../../../core/contract/json.ts";
 
 export type Environment = Readonly<Record<string, string>>;
 
+/** The repository's instructions that Cotal gives to an agent. */
+export type ProjectInstructions = {
+  /** Empty if the program already reads everything. */
+  readonly text: string;
+  /** The absolute paths of the files that are in `text`. */
+  readonly files: readonly string[];
+  readonly warnings: readonly string[];
+};
+
 export type AgentSetup = {
   readonly persona: Persona;
   /** The agent's working directory. */
   readonly cwd: string;
   readonly env: Environment;
+  readonly project?: ProjectInstructions | undefined;
 };
+
+/** The repository's instruction files that a program reads by itself. */
+export type OwnInstructions = {
+  /** Returns their paths from one of the project's directories. They need not exist. */
+  readonly namesIn: (directory: string) => readonly string[];
+  /** It also reads the files that they name with `@`, if those are inside this directory. */
+  readonly importsWithin?: string;
+};
+
+export const NO_OWN_INSTRUCTIONS: OwnInstructions = { namesIn: () => [] };
+
+/** For a program that reads only the first of these files in a directory. */
+export const firstInstructionFile = (...names: string[]): OwnInstructions => ({
+  namesIn: (directory) => names.filter((name) => existsSync(join(directory, name))).slice(0, 1),
+});
+
+/** Whether the program must not read the instruction files in its directory, because another agent may write them. */
+export const usesBaseInstructions = ({ instructionsFrom }: Persona): boolean => instructionsFrom === "base";
 
 export type PresetContext = AgentSetup & {
   /** Cotal's own instructions for the agent, followed by the persona's. */
@@ -38,6 +66,8 @@ export type Preset = {
    */
   readonly passes?: readonly ("model" | "instructions" | "tools")[];
   readonly configure?: (context: PresetContext) => { readonly args?: readonly string[]; readonly env?: Environment };
+  /** Cotal gives the agent the rest of the repository's instructions. Without this, it gives none. */
+  readonly ownInstructions?: (setup: AgentSetup) => OwnInstructions;
   /** Vendor-specific options for opening an ACP session. */
   readonly sessionMeta?: (setup: AgentSetup) => Record<string, unknown>;
   readonly clientMeta?: Record<string, unknown>;

@@ -40,6 +40,23 @@ test("a change that waits frees its job, until three wait", async () => {
   expect((await simulate(tasks, { jobs: 1 })).starts).toBe("a@0 b@0 c@0 d@5");
 });
 
+test("no task starts while another waits at a usage limit", async () => {
+  const reports = TASK.replace(
+    "await sleep",
+    'await cotal.signal("events", { id, state: "working" }, { name: "r", to: "parent" }); await sleep',
+  );
+  const tasks = [task("limited", "10"), task("a"), task("b")];
+  const { starts, steps } = await simulate(tasks, { jobs: 2, taskSource: reports });
+  expect(starts).toBe("limited@0 a@0 b@1");
+  const reported = steps.flatMap(({ input }) => input?.value?.tasks ?? []).find(({ runs }) => runs !== undefined);
+  const startsWith = async (run: string) => {
+    const script = { "usage-limits": [{ result: { agents: [{ run, usageLimit: {} }] } }] };
+    return (await simulate(tasks, { jobs: 2, taskSource: reports }, script)).starts;
+  };
+  expect(await startsWith(reported.runs[0])).toBe("limited@0 a@0 b@10");
+  expect(await startsWith("a-run-of-another-plan")).toBe(starts);
+});
+
 test("a task that did not land blocks only its dependents, can be retried, and fails the run", async () => {
   const unfinished = [{ result: { choice: "retry the failed tasks" } }, { result: { approved: true } }];
   const { starts, error } = await simulate([task("a", "1 fails"), task("b", "1", "a"), task("c")], {}, { unfinished });

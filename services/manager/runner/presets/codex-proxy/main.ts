@@ -1,7 +1,6 @@
 /** Runs Codex for its ACP adapter, and changes the adapter's requests as `shared/agents/programs/presets/codex.ts` explains. */
 import { spawn } from "node:child_process";
-import { existsSync, readFileSync, realpathSync } from "node:fs";
-import { join } from "node:path";
+import { realpathSync } from "node:fs";
 import { pipeline } from "node:stream/promises";
 import { splitLines } from "../../../../../shared/core/async/split-lines.ts";
 import type { ProxySettings } from "../../../../../shared/agents/programs/presets/codex-proxy-settings.ts";
@@ -10,22 +9,13 @@ type Request = {
   params?: { ephemeral?: boolean; approvalPolicy?: unknown; config?: { projects?: object; features?: object } };
 };
 
-const { command, untrusted, isSandboxed, hasQuestionTool } = JSON.parse(
+const { command, untrusted, isSandboxed, hasQuestionTool, skipsInstructions } = JSON.parse(
   process.env["COTAL_CODEX_SETTINGS"] ?? "",
 ) as ProxySettings;
 const [file = "", ...args] = command;
 const projects = Object.fromEntries(
   untrusted.flatMap((path) => [path, realpathSync(path)]).map((path) => [path, { trust_level: "untrusted" }]),
 );
-
-/** Codex does not read the instructions of a project that it does not trust. */
-function projectInstructions(): { developer_instructions?: string } {
-  const texts = untrusted
-    .toReversed()
-    .flatMap((path) => ["AGENTS.override.md", "AGENTS.md"].map((name) => join(path, name)).find(existsSync) ?? [])
-    .map((path) => `Instructions from ${path}:\n\n${readFileSync(path, "utf8")}`);
-  return texts.length === 0 ? {} : { developer_instructions: texts.join("\n\n") };
-}
 
 function changed(line: string): string {
   const request = JSON.parse(line) as Request;
@@ -39,7 +29,8 @@ function changed(line: string): string {
   // Otherwise Codex waits for an unreachable provider for ever, and appears to be working.
   const features = { ...config.features, unbounded_connection_retries: false };
   if (hasQuestionTool === true) Object.assign(features, { default_mode_request_user_input: true });
-  Object.assign(config, { features, projects: { ...config.projects, ...projects } }, projectInstructions());
+  const instructions = skipsInstructions === true ? { project_doc_max_bytes: 0 } : {};
+  Object.assign(config, { features, projects: { ...config.projects, ...projects } }, instructions);
   return JSON.stringify(request);
 }
 
