@@ -194,7 +194,7 @@ async function pickAttempt(
 async function reviseAttempt(place: Workplace, { attempt, change }: Candidate, note: string): Promise<Attempt> {
   const aboutEdits = (await isEditedSince(change)) ? HAND_EDITS : "";
   const aboutRule = await offerLastingRule(place, note);
-  const decisions = [...attempt.decisions, paragraphs(noteText(note), aboutEdits, aboutRule)];
+  const decisions = [...attempt.decisions, noteText(note), aboutEdits, aboutRule].filter((text) => text !== "");
   return continueAttempt(
     place,
     { ...attempt, decisions },
@@ -202,15 +202,16 @@ async function reviseAttempt(place: Workplace, { attempt, change }: Candidate, n
   );
 }
 
-/** An attempt stays if its worktree has anything that the user was not shown, because the user may have written it. */
-async function removeAttempt(task: Task, base: Change, { index, coder, lastRound }: Attempt): Promise<void> {
+/** An attempt stays if the user has edited it, or may have, because it has something that was not shown. */
+async function removeAttempt(task: Task, base: Change, { index, coder, lastRound, decisions }: Attempt): Promise<void> {
   const worktree = worktreeOf(task, index);
   if (coder !== null) {
     // This comes first, because the end of its coder may remove the directory, which would have to be prepared again.
-    const isEdited = await isEditedSince({ worktree, commit: (lastRound?.tested.change ?? base).commit });
+    const { commit } = lastRound?.tested.change ?? base;
+    const isEdited = decisions.includes(HAND_EDITS) || (await isEditedSince({ worktree, commit }));
     await cotal.despawn(coder);
     if (isEdited) {
-      log(`Attempt ${index + 1} is kept, because it has edits that were not shown. See cotal run worktree list.`);
+      log(`Attempt ${index + 1} is kept, because you may have edited it. See cotal run worktree list.`);
       return;
     }
   }

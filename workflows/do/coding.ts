@@ -27,7 +27,7 @@ const MAX_MESSAGES = 3;
 export async function code(job: Job, prompt: string): Promise<void> {
   job.rounds += 1;
   job.roundsLeft -= 1;
-  const request = job.hasNewHandEdits ? paragraphs(prompt, HAND_EDITS) : prompt;
+  const request = job.decisions.includes(HAND_EDITS) ? paragraphs(prompt, HAND_EDITS) : prompt;
   const work = await turnWithMessages(job, request, (whole) => takeTurn(job, whole, job.rounds === 1, job.decisions));
   recordWork(job, work);
 }

@@ -46,7 +46,7 @@ export type Job = Omit<Workplace, "pullRequest"> & {
   summary: string;
   /** What the user has decided since the task began, such as the answers to the coder's questions. For the reviewer. */
   readonly decisions: string[];
-  /** Whether the user has edited the change since the coder's last turn. */
+  /** Whether the user has edited the change since the coder's last turn, and has not approved the result yet. */
   hasNewHandEdits: boolean;
   /** How many turns the coder has had, and how many more it gets before the user is asked. */
   rounds: number;

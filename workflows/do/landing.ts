@@ -21,7 +21,10 @@ export async function askToLand(job: Job, change: Change, review: Cotal.Verdict)
   if (isDecidedLater(job) && !mayHaveSecret(change) && !job.hasNewHandEdits) return undefined;
   const { approved, note, edits } = await askAboutChange(job, "accept", questionFor(job, change), { change, review });
   if (edits !== undefined && (approved || note === null)) return edits;
-  if (approved) return undefined;
+  if (approved) {
+    job.hasNewHandEdits = false;
+    return undefined;
+  }
   assert(note !== null, "you declined the change");
   return { ...setback("the change was declined with a note", ""), note };
 }

@@ -109,6 +109,15 @@ describe("edits by hand", () => {
     expect(names).toMatch(/land decide edits change test review restore accept edits land$/);
   });
 
+  test("that were approved stay when the coder resolves a conflict", async () => {
+    const land = [{ result: { landed: false, reason: "conflict" } }, { result: { landed: true } }];
+    const { names, prompts } = await simulate({ land, edits: [EDITED, SAME] });
+    expect([names, prompts("code")[1]]).toEqual([
+      expect.stringContaining("land rebase code"),
+      expect.stringContaining("must not be undone"),
+    ]);
+  });
+
   test("that come with a note are pointed out to the coder", async () => {
     const { prompts } = await simulate({ accept: [note("Shorter"), YES], edits: [EDITED, SAME] });
     expect(prompts("code")[1]).toMatch(/Shorter[^]*must not be undone/);
