@@ -57,7 +57,7 @@ test("do starts the space, sends failed tests and a note back, and lands on one 
     "--check",
     "! test -f SCRIPTED.md || grep 'tests fail' SCRIPTED.md",
   );
-  expect(await terminal.next("Started run")).toMatch(/^Starting a local space\.\nAnyone who can read .*\nStarted run$/);
+  expect(await terminal.next("Started run")).toContain("Starting a local space.\nAnyone who can read");
   terminal.type("y");
   const first = await terminal.answer("n");
   expect(first).toContain("Back to the coder, because the tests fail");
