@@ -40,3 +40,18 @@ export function doubtLostTests(before: CheckRun["counts"], run: FullRun): FullRu
     ? { ...run, status: "unconfirmed", reason: "tests that ran before the change are now skipped" }
     : run;
 }
+
+/** Such as `FAILED: adds`, `--- FAIL: TestAdd` or `not ok 1`, but not `FAILED: 0` or a test that is marked as to do. */
+const FAILURE_LINE = /^[ \t[-]*(?:FAIL(?:ED|URE)?\b(?![ :]*0\b)|not ok\b(?!.*# TODO))/gm;
+
+/**
+ * A hand-written runner, or a pipe, can exit with 0 although tests fail. Some tests print failures on purpose, so only
+ * more of them than `before` had make the run `unconfirmed`.
+ */
+export function doubtPrintedFailures(before: FullRun, run: FullRun): FullRun {
+  const printed = ({ output }: FullRun): number => output.match(FAILURE_LINE)?.length ?? 0;
+  const counted = ({ counts }: FullRun): number => counts?.failed ?? 0;
+  const hasMore = printed(run) > printed(before) || counted(run) > counted(before);
+  if (run.status !== "passed" || !hasMore) return run;
+  return { ...run, status: "unconfirmed", reason: "the command exits with 0, but its output reports new failures" };
+}

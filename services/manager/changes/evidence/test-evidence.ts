@@ -19,7 +19,7 @@ import { workspaceEnvironment } from "../processes/environment.ts";
 import { type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
 import { saveEdits } from "../worktrees/saved-edits.ts";
-import { compareFailures, doubtLostTests, failsAsBefore } from "./compare-runs.ts";
+import { compareFailures, doubtLostTests, doubtPrintedFailures, failsAsBefore } from "./compare-runs.ts";
 import { listUnlanded, moveFiles } from "../worktrees/extra-files.ts";
 import { isTestFile } from "./test-files.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
@@ -86,7 +86,7 @@ async function testCommit(context: Context): Promise<TestEvidence> {
 
   const onBase = await testChangedTests(context, before, plan, result);
   const known = onBase === "fail" ? "tests-fail-without-change" : undefined;
-  const run = doubtLostTests(before.counts, result.run);
+  const run = doubtPrintedFailures(before, doubtLostTests(before.counts, result.run));
   const request: ConfirmRequest = { ...confirmRequest(context, plan), known, countsBefore: before.counts };
   const after = await confirmChange(request, { ...result, run });
   return { command, before: shortened(before), after: shortened(after), changedTests: changedTestsOf(onBase, after) };
