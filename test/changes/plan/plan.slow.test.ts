@@ -72,6 +72,27 @@ test("an integration branch lands only once approved, and a coder that changes n
   expect(readFileSync(join(cwd, "late.txt"), "utf8")).toBe("free\n");
 });
 
+test("a failed task can be accepted, its file is not repeated silently, and --continue does not skip the plan", async () => {
+  const { cwd, space, approvals, subjects } = project;
+  const before = git(cwd, "rev-parse", "main");
+  const tasks = [scriptedTask("verify", [], ":"), scriptedTask("next", ["verify"])];
+  const { runId, plan, question, when } = await project.start(tasks, "--approve", "end");
+  await approvals.approve(await question("Start this plan?"));
+  await question(`cotal run plan ${runId} --accept ID`);
+  await expect(plan.edit({ accept: ["next"] })).rejects.toThrow("task next has not failed");
+  await space.json("run", "plan", runId, "--accept", "verify");
+  await approvals.approve(await question("Land the plan's commits?"));
+  const { run, summary } = await when("it ends", (now) => now.run.endedAt !== undefined);
+  expect(run.state).toBe("completed");
+  expect(summary).toContain("You accepted 1 task without a change. 1 of 2 tasks landed");
+  expect(subjects(`${before}..main`)).toEqual(["next"]);
+
+  expect((await project.cotal("do", "--continue", "More")).err).toContain(`your latest work is the plan ${runId}`);
+  const again = await project.start(tasks);
+  await again.question(`Already landed in run ${runId}: next.`);
+  await runsOf(project.session).cancel(again.runId);
+});
+
 test("a cycle and an edited do.js of 0.3.0 are refused, even with --detach", async () => {
   await expect(project.start([scriptedTask("a", ["b"]), scriptedTask("b", ["a"])])).rejects.toThrow(
     "cycle: a after b after a",

@@ -110,6 +110,9 @@ test.runIf(TESTS_GITEA)(
       { issues: [1, 3, 4].map((number) => ({ number })) },
       { issues: [] },
     ]);
+    await alice.api("PATCH", `${repo}/issues/3`, { state: "closed" });
+    await alice.api("PATCH", `${repo}/issues/4`, { body: "Depends on #1, #2 (no label), #3 (closed) and #99" });
+    expect(await issues("for agents")).toMatchObject({ closed: [3] });
     const comment = (body: string, url?: string) =>
       perform({ kind: "comment", args: { issue: { number: 1, url }, key: "outcome", body } });
     await Promise.all([comment("Open"), comment("Merged", `${gitea.url}/acme/shop/issues/1`)]);
