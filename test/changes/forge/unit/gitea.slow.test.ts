@@ -175,7 +175,7 @@ test.runIf(TESTS_GITEA)("a team's member is heard with the thread, and an ignore
   const review = (user: GiteaUser, body: string, event = "COMMENT") =>
     user.api("POST", `${repo}/pulls/1/reviews`, {
       event,
-      body: "",
+      body: event === "COMMENT" ? "" : "See the line",
       comments: [{ path: "a.txt", old_position: 1, body }],
     });
 
