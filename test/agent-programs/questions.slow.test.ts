@@ -9,6 +9,7 @@ import { programFile } from "../support/programs/programs.ts";
 import { startTerminal } from "../support/programs/terminal.ts";
 import { installAgents } from "./install.ts";
 import { startOfflineMachine } from "./offline-machine.ts";
+import { startRealAgents } from "./real-agents.ts";
 
 const QUESTION = "Which language should the greeting be in?";
 
@@ -43,7 +44,7 @@ test.each([
         ? { say: JSON.stringify({ commitMessage: "Add a greeting" }) }
         : { ask: QUESTION, choices: ["German", french] },
     );
-    const options = ["--coder", coder, "--model", model, "--effort", "low", "--permissions", "allow"];
+    const options = ["--coder", coder, "--model", model, "--effort", "low"];
     const first = inTerminal("do", `Add a greeting ${task}`, ...options, "--reviewer", "scripted", "--check", "true");
     expect(await first.answer("l")).toMatch(/The coder asks: Which language[^]*\[g\] German {2}\[f\] French/);
     first.type("\u0003");
@@ -55,6 +56,7 @@ test.each([
     expect((await cotal("approvals")).stdout).toContain(QUESTION);
     const second = inTerminal("run", "show", runId, "--follow");
     expect(await second.answer("f")).toContain(QUESTION);
+    expect(await second.answer("y")).toContain("echo Bonjour");
     expect(await second.answer("y")).toContain("+Bonjour");
     expect(await second.exitCode()).toBe(0);
     expect(readFileSync(join(cwd, "greeting.txt"), "utf8")).toBe("Bonjour\n");
@@ -69,4 +71,16 @@ test.each([
     expect(steps.find(({ name }) => name === "review").input.prompt).toContain(`The user answered: ${french}`);
   },
   600_000,
+);
+
+test.each(["claude", "codex"] as const)(
+  "%s does not start with an effort that it lacks, and names those that it has",
+  { tags: "long", timeout: 300_000 },
+  async (preset) => {
+    const agents = await startRealAgents(preset);
+    onTestFinished(agents.stop);
+    await expect(agents.start("coder", { variant: "utmost" })).rejects.toThrow(
+      /refuses the effort utmost .*offers.* low/,
+    );
+  },
 );

@@ -77,6 +77,13 @@ test("a note at the end becomes a task, and a declined integration branch does n
   expect(steps.filter(({ entry }) => entry.kind === "land")).toEqual([]);
 });
 
+test("edits by hand on the integration branch are tested and shown before it lands", async () => {
+  const edits = [{ result: { commit: "2".repeat(40) } }, { result: {} }];
+  const { steps } = await simulate([task("a")], { approve: "end" }, { edits });
+  const names = steps.filter(({ entry }) => ["diff", "land"].includes(entry.kind)).map(({ entry }) => entry.name);
+  expect(names.join(" ")).toBe("base result edits result edits land");
+});
+
 test("the planner corrects an invalid plan, and revises one after a note", async () => {
   const propose = [task("a", "1", "a"), task("a"), task("b")].map((one) => ({
     result: { tasks: [{ ...one, check: "Look" }] },
