@@ -42,7 +42,7 @@ const inPlan = (issue?: number) => ({
   context: "",
   from: { worktree: "w", run: "r", use: "branch" },
   integrationBranch: "b",
-  issue,
+  ...(issue && { issue }),
 });
 
 test.each([
