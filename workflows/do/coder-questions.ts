@@ -10,24 +10,28 @@ const MAX_CHOICE_LENGTH = 40;
 const LEAVE_TO_CODER = "let the coder decide";
 
 /** Gives the coder further turns until one ends without a question. Fails the run if the user stops it. */
-export async function answerQuestions(place: Workplace, first: Cotal.TurnResult, decisions: string[]): Promise<Work> {
+export async function answerQuestions(
+  workplace: Workplace,
+  first: Cotal.TurnResult,
+  decisions: string[],
+): Promise<Work> {
   const steered = [...(first.steered ?? [])];
   let result = first;
   while (result.questions !== undefined && result.questions.length > 0) {
     const answers: string[] = [];
     for (const question of result.questions) {
-      answers.push(`The coder asked: ${question.text}\nThe user answered: ${await askOne(place, question)}`);
+      answers.push(`The coder asked: ${question.text}\nThe user answered: ${await askOne(workplace, question)}`);
     }
     decisions.push(...answers);
-    result = await turn(place.coder, { name: "code", prompt: answersPrompt(answers) });
+    result = await turn(workplace.coder, { name: "code", prompt: answersPrompt(answers) });
     steered.push(...(result.steered ?? []));
   }
   return { ...result, steered };
 }
 
-async function askOne(place: Workplace, question: Cotal.AgentQuestion): Promise<string> {
+async function askOne(workplace: Workplace, question: Cotal.AgentQuestion): Promise<string> {
   const choices = checkpointChoices(question);
-  const { approved, choice, note } = await askUser(place, "question", describe(place, question), { choices });
+  const { approved, choice, note } = await askUser(workplace, "question", describe(workplace, question), { choices });
   if (!approved) {
     assert(note !== null, "you stopped the task, and did not answer the coder's question");
     return note;
@@ -48,10 +52,10 @@ function checkpointChoices({ choices }: Cotal.AgentQuestion): string[] {
 }
 
 function describe({ task, worktree }: Workplace, { text, choices }: Cotal.AgentQuestion): string {
-  const asker = task.coders.length === 1 ? "The coder" : `The coder of ${worktree}`;
+  const coder = task.coders.length === 1 ? "The coder" : `The coder of ${worktree}`;
   const list = choices.map(
     ({ label, description }, index) => `  ${index + 1}. ${label}${description ? `: ${description}` : ""}`,
   );
   const advice = choices.length === 0 ? "Send your answer as a note." : "For any other answer, send a note.";
-  return [`${asker} asks: ${text}`, ...list, advice].join("\n");
+  return [`${coder} asks: ${text}`, ...list, advice].join("\n");
 }

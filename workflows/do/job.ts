@@ -16,8 +16,13 @@ export type Workplace = {
   readonly pullRequest?: FollowedPullRequest | null;
 };
 
-/** What was last pushed to a pull request, and all its feedback so far. */
-export type FollowedPullRequest = { pushed: Delivery; feedback: string };
+export type FollowedPullRequest = {
+  pushed: Delivery;
+  /** All its feedback so far. */
+  feedback: string;
+  /** The files that the worktree has if the coder has edited nothing since that push. A rebase changes them. */
+  uneditedTree: string;
+};
 
 /** How a turn of the coder ended. */
 export type Work = Pick<Cotal.TurnResult, "status" | "note" | "steered">;

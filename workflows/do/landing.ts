@@ -54,7 +54,7 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
     if (reason === "conflict" || reason === "check-failed") {
       // Other commits caused this, so the same message as in the last round does not mean that the coder is stuck.
       job.lastSetback = null;
-      return setback("the change does not work with newer commits", `${detail}\n${(await rebase(job)).forCoder}`);
+      return setback("the change does not work with newer commits", `${detail}\n${await rebase(job, change)}`);
     }
     assert(reason !== "no-changes", detail);
 

@@ -2,11 +2,12 @@
 import { quoteForForge } from "../../shared/changes/contract/forge-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { endOf, firstLineOf, paragraphs } from "../lib/text.ts";
+import type { Change } from "../lib/worktrees.ts";
 import { type Feedback, PullRequestEnded, awaitFeedback, comment } from "./forge.ts";
 import { type IssueReport, reportPullRequest } from "./issue.ts";
 import {
   type Delivery,
-  type FollowedPullRequest as PullRequest,
+  type FollowedPullRequest,
   type Job,
   type Result,
   type RoundStart,
@@ -16,7 +17,7 @@ import {
 } from "./job.ts";
 import { feedbackPrompt } from "./prompts.ts";
 import { askAboutSetback } from "./questions.ts";
-import { type Rebased, rebase } from "./rebase.ts";
+import { rebase } from "./rebase.ts";
 
 /** Completes "The coder". */
 type Edit = "updated the change" | "changed only the commit message" | "changed nothing";
@@ -32,7 +33,7 @@ export async function followPullRequest(
   issueReport: IssueReport,
   repeatRounds: RepeatRounds,
 ): Promise<Result> {
-  const pullRequest: PullRequest = { pushed: opened, feedback: "" };
+  const pullRequest: FollowedPullRequest = { pushed: opened, feedback: "", uneditedTree: opened.change.evidence.tree };
   job.pullRequest = pullRequest;
   await reportPullRequest(issueReport, opened.result);
   const seen: string[] = [];
@@ -65,7 +66,7 @@ export function unchangedPullRequest({ pullRequest, work }: Job, { change }: Tes
   return change?.evidence.tree === tree && change.evidence.message === message ? pullRequest.pushed : undefined;
 }
 
-async function readNews(job: Job, { pushed }: PullRequest, seen: readonly string[]): Promise<Feedback> {
+async function readNews(job: Job, { pushed }: FollowedPullRequest, seen: readonly string[]): Promise<Feedback> {
   while (true) {
     try {
       return await awaitFeedback(pushed.change, seen);
@@ -76,7 +77,7 @@ async function readNews(job: Job, { pushed }: PullRequest, seen: readonly string
 }
 
 /** The task's own tests say nothing about a pull request that was merged with other files. */
-function resultOfMerge({ pushed }: PullRequest, { commit, url, lastPush = "merged" }: Feedback): Result {
+function resultOfMerge({ pushed }: FollowedPullRequest, { commit, url, lastPush = "merged" }: Feedback): Result {
   const { tested, tests } = pushed.result;
   const merge = { landed: true, merged: true as const, commit, url };
   if (lastPush === "merged") return { ...merge, tested, tests };
@@ -90,20 +91,26 @@ function resultOfMerge({ pushed }: PullRequest, { commit, url, lastPush = "merge
 }
 
 /** Has the coder address new feedback, and posts its answer. */
-async function address(job: Job, pullRequest: PullRequest, news: Feedback, repeatRounds: RepeatRounds): Promise<void> {
+async function address(
+  job: Job,
+  pullRequest: FollowedPullRequest,
+  news: Feedback,
+  repeatRounds: RepeatRounds,
+): Promise<void> {
   const feedback = news.items.map(({ text }) => text).join("\n\n");
   const note = job.roundsLeft > 0 ? null : await askForMoreRounds(job, feedback);
   const titles = news.items.map(({ text }) => firstLineOf(text, 200));
   log(`Back to the coder, because the pull request has feedback: ${titles.join("; ")}`);
   pullRequest.feedback = endOf(`${pullRequest.feedback}\n\n${feedback}`.trim(), MAX_FEEDBACK_LENGTH);
 
-  const rebased = news.needsRebase ? await rebase(job) : { forCoder: "", change: null };
-  const before = pullRequest.pushed;
-  const prompt = feedbackPrompt(job.task, feedback, rebased.forCoder, note);
+  const before = pullRequest.pushed.change;
+  pullRequest.uneditedTree = before.evidence.tree;
+  const afterRebase = news.needsRebase ? await rebase(job, before) : "";
+  const prompt = feedbackPrompt(job.task, feedback, afterRebase, note);
   pullRequest.pushed = await repeatRounds(job, { kind: "code", prompt });
 
-  const edit = editBetween(before, rebased, pullRequest.pushed);
-  const isRebasedCleanly = rebased.change !== null && rebased.forCoder === "";
+  const edit = editSince(before, pullRequest);
+  const isRebasedCleanly = news.needsRebase && afterRebase === "";
   const needsEdit = news.items.some(({ kind }) => kind === "check" || (kind === "conflict" && !isRebasedCleanly));
   const isUnfixed = edit === "changed nothing" && needsEdit;
   if (isUnfixed) log("The coder changed nothing, so the failed check or conflict is not fixed.");
@@ -113,10 +120,10 @@ async function address(job: Job, pullRequest: PullRequest, news: Feedback, repea
 }
 
 /** What a rebase brought into the worktree, such as a colleague's commit, is not the coder's work. */
-function editBetween(before: Delivery, rebased: Rebased, after: Delivery): Edit {
-  const [start, end] = [(rebased.change ?? before.change).evidence, after.change.evidence];
-  if (end.tree !== start.tree) return "updated the change";
-  const hasNewMessage = end.message !== before.change.evidence.message && after.result.unchanged !== true;
+function editSince(before: Change, { pushed, uneditedTree }: FollowedPullRequest): Edit {
+  const { tree, message } = pushed.change.evidence;
+  if (tree !== uneditedTree) return "updated the change";
+  const hasNewMessage = message !== before.evidence.message && pushed.result.unchanged !== true;
   return hasNewMessage ? "changed only the commit message" : "changed nothing";
 }
 

@@ -20,7 +20,6 @@ export type Decision =
   | { readonly kind: "edited"; readonly round: RoundStart }
   | { readonly kind: "note"; readonly note: string };
 
-type Asker = Workplace & Partial<Pick<Job, "pullRequest">>;
 type QuestionOptions = { change?: Change; review?: Cotal.Verdict; choices?: readonly string[] };
 
 const RETRY = "retry";
@@ -33,17 +32,27 @@ export function answerOf(decision: Cotal.Decision<{ approved: boolean; choice?: 
   return { approved: value?.approved === true, choice: value?.choice, note: note.trim() === "" ? null : note };
 }
 
-function decide(asker: Asker, name: string, question: string, options: QuestionOptions & { editable?: boolean }) {
-  return withdrawIfEnded({ pullRequest: asker.pullRequest ?? null }, async () => {
-    await reportToPlan(asker.task, "needs-you");
+function decide(
+  workplace: Workplace,
+  name: string,
+  question: string,
+  options: QuestionOptions & { editable?: boolean },
+) {
+  return withdrawIfEnded({ pullRequest: workplace.pullRequest ?? null }, async () => {
+    await reportToPlan(workplace.task, "needs-you");
     const given = await checkpoint(name, question, options);
-    await reportToPlan(asker.task, "working");
+    await reportToPlan(workplace.task, "working");
     return given;
   });
 }
 
-export async function askUser(asker: Asker, name: string, question: string, options: QuestionOptions): Promise<Answer> {
-  return answerOf(await decide(asker, name, question, options));
+export async function askUser(
+  workplace: Workplace,
+  name: string,
+  question: string,
+  options: QuestionOptions,
+): Promise<Answer> {
+  return answerOf(await decide(workplace, name, question, options));
 }
 
 /** Asks about a change that the user may edit meanwhile. Asks again if they opened it, but edited nothing. */

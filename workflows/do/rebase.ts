@@ -5,20 +5,22 @@ import { type Job, setback } from "./job.ts";
 import { conflictsText, noteText } from "./prompts.ts";
 import { askAboutSetback } from "./questions.ts";
 
-/** `forCoder` is what the coder must know afterwards, or empty. `change` is null if the user wrote a note instead. */
-export type Rebased = { readonly forCoder: string; readonly change: Change | null };
-
-/** Asks the user if it fails, as when the remote is down. */
-export async function rebase(job: Job): Promise<Rebased> {
+/**
+ * Returns what the coder must know afterwards, or empty text. Asks the user if it fails, as when the remote is down.
+ * `current` is the work in the worktree now.
+ */
+export async function rebase(job: Job, current: Change): Promise<string> {
+  const { pullRequest } = job;
   while (true) {
     let reason: string;
     try {
-      const change = await rebaseWork(job.worktree);
-      return { forCoder: conflictsText(change.evidence.conflicts ?? []), change };
+      const { evidence } = await rebaseWork(job.worktree);
+      if (pullRequest?.uneditedTree === current.evidence.tree) pullRequest.uneditedTree = evidence.tree;
+      return conflictsText(evidence.conflicts ?? []);
     } catch (error) {
       reason = asStepError(error).message;
     }
     const decision = await askAboutSetback(job, setback("the work cannot be rebased", reason));
-    if (decision.kind === "note") return { forCoder: noteText(decision.note), change: null };
+    if (decision.kind === "note") return noteText(decision.note);
   }
 }

@@ -62,7 +62,7 @@ async function retry(job: Job, { change }: Setback): Promise<RoundStart> {
   job.lastSetback = null;
   job.roundsLeft = job.task.maxRounds;
   // The user may have committed a fix meanwhile.
-  const afterRebase = change === null ? "" : (await rebase(job)).forCoder;
+  const afterRebase = change === null ? "" : await rebase(job, change);
   const needsCoder = afterRebase !== "" || job.work.status !== "done" || change?.files.length === 0;
   if (needsCoder) return { kind: "code", prompt: retryPrompt(job.task, afterRebase) };
   return { kind: "test", commitMessage: change?.evidence.message };

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
-import { assetPath } from "../../../launcher/program-path.ts";
+import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { installedPreset, isOnPath } from "../../../shared/agents/programs/find.ts";
 import { PROGRAMS, installCommand } from "../../../shared/agents/programs/programs.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
@@ -62,8 +62,8 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
     [TEAM_FILE]: TEAM,
     [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
     [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "review", REVIEWER),
-    "review.js": readFileSync(assetPath("examples/workflows/review.js"), "utf8"),
-    "do.js": readFileSync(assetPath("workflows/templates/do.js"), "utf8"),
+    "review.js": readFileSync(shippedFile("examples/workflows/review.js"), "utf8"),
+    "do.js": readFileSync(shippedFile("workflows/templates/do.js"), "utf8"),
   };
   const created: string[] = [];
   const kept: string[] = [];

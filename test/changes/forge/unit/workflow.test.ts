@@ -98,6 +98,17 @@ test.each([
   expect(inputsOf("message")[1].prompt).toMatch(/word for word[^]*answer with this:\nSum$/);
 });
 
+test("the reply is true if a colleague pushes again during the round", async () => {
+  const news = feedback({ items: [{ id: "a", kind: "check", text: "Wrong" }], needsRebase: true });
+  const { inputsOf } = await simulate(FOLLOWED, {
+    feedback: [news, MERGED],
+    test: [files("first"), files("theirs"), files("more")],
+    rebase: [files("theirs"), files("more")],
+    land: [{}, { result: { landed: false, reason: "conflict" } }, {}],
+  });
+  expect(inputsOf("comment")[0].args.body).toContain("The coder changed nothing");
+});
+
 test("a notice is logged once, and costs no round", async () => {
   const notices = [{ id: "n", text: "The check unit waits for approval" }];
   const { inputsOf, logs } = await simulate(FOLLOWED, { feedback: [feedback({ notices }), MERGED] });
