@@ -42,11 +42,25 @@ export async function extractRelease(commit = FIRST_RELEASE, ...paths: string[])
   return root;
 }
 
+/** With an invalid setting, each daemon loads its source and exits. Started together, all would compile the same files. */
+async function fillCompileCache(root: string): Promise<void> {
+  const env = { NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"], COTAL_HEALTH_PORT: "invalid" };
+  for (const daemon of ["provisioner", "auth", "delivery"])
+    await execa(process.execPath, [join(root, "services", daemon, "main.ts")], {
+      env,
+      extendEnv: false,
+      reject: false,
+    });
+}
+
 /** Extracts a release, and bundles its programs if it has a build script. */
 export async function installRelease(commit: string): Promise<Version> {
   const root = await extractRelease(commit);
   const build = join(root, "scripts", "build.ts");
-  if (!existsSync(build)) return { root, program: join(root, "cli", "bin.js") };
+  if (!existsSync(build)) {
+    await fillCompileCache(root);
+    return { root, program: join(root, "cli", "bin.js") };
+  }
   await execa(process.execPath, [build, "--js-only"]);
   return { root, program: join(root, "dist", "cli", "main.js") };
 }
@@ -73,7 +87,12 @@ export function cliAt(version: Version, home: string, project = join(home, "proj
   const up = async (...args: string[]) => {
     onTestFinished(async () => void (await run("down")), 60_000);
     const port = String(await freePort());
-    await json("up", "--detach", "--port", port, ...args);
+    const tryToStart = () => json("up", "--detach", "--port", port, ...args);
+    // The first release gives up after 30 seconds, however busy the machine is. Later ones wait while a daemon works.
+    const hasFixedLimit = version.program.endsWith("bin.js");
+    const retry = (error: Error) =>
+      hasFixedLimit && error.message.includes("not ready within") ? tryToStart() : Promise.reject(error);
+    await tryToStart().catch(retry).catch(retry);
     return `127.0.0.1:${port}`;
   };
   const restore = async (backup: string) => json("restore", backup, "--port", String(await freePort()));
