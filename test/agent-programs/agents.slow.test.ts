@@ -159,7 +159,7 @@ test.each([["claude", "Claude Code"], ...longOnly([["codex", "Codex"]])])(
     onTestFinished(machine.remove);
     const { whileWorking, atQuestion, ...outcome } = await watchTask(machine, sandbox.cotal, coder);
     expect(whileWorking).toMatch(
-      new RegExp(`● ${name} is coding.*\\n +Run .*echo hi > note.txt.*\\n○ Your message is queued`),
+      new RegExp(`● ${name} is coding.*\\n +Run .*echo hi > note.md.*\\n○ Your message is queued`),
     );
     expect(atQuestion).toContain('✓ The coder has read your message: "Name it PAPAYA"');
     expect(outcome).toEqual({ isInNextRequest: true, turns: 1, isInReview: true });

@@ -16,7 +16,7 @@ export async function watchTask(machine: OfflineMachine, cotal: readonly string[
   /** For each request after the command, whether it has the message. */
   const laterRequests: boolean[] = [];
   const script = machine.model.script(
-    (seen) => messageStep(seen, "Add a note") ?? { shell: "echo hi > note.txt; until [ -e ~/go ]; do sleep 0.1; done" },
+    (seen) => messageStep(seen, "Add a note") ?? { shell: "echo hi > note.md; until [ -e ~/go ]; do sleep 0.1; done" },
     (seen) => {
       laterRequests.push(seen.request.includes(MESSAGE));
       return { say: "I added the note." };
@@ -26,7 +26,7 @@ export async function watchTask(machine: OfflineMachine, cotal: readonly string[
   const command = [...machine.enter, ...cotal, "do", `Add a note ${script}`, ...options];
   const terminal = startTerminal(command, { cwd, env: machine.env, cols: 80 }, 180_000);
   try {
-    await terminal.next("echo hi > note.txt");
+    await terminal.next("echo hi > note.md");
     terminal.type("m");
     await terminal.next("Message for the coder");
     terminal.type(`${MESSAGE}\r`);

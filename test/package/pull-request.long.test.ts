@@ -43,12 +43,12 @@ test.runIf(TESTS_GITEA)(
     const pull = () => alice.api("GET", `${REPOSITORY}/pulls/1`);
     const comments = async () => (await alice.api("GET", `${REPOSITORY}/issues/1/comments`)).map(({ body }) => body);
 
-    const first = start({ turns: [{ "a.txt": "one" }], messages: ["```\nAdd a\n```"] }, "--pr");
+    const first = start({ turns: [{ "a.md": "one" }], messages: ["```\nAdd a\n```"] }, "--pr");
     await first.answer("y");
     expect([await first.exitCode(), (await pull()).title]).toEqual([0, "Add a"]);
 
     const messages = ["Add a and b", "feat: add a and b"];
-    const second = start({ turns: [{ "b.txt": "two" }, ":"], messages }, "--follow", "--continue");
+    const second = start({ turns: [{ "b.md": "two" }, ":"], messages }, "--follow", "--continue");
     expect(await second.answer("y")).toContain("Update the pull request");
     await expect.poll(async () => (await pull()).title, PATIENT).toBe(messages[0]);
 
@@ -67,8 +67,8 @@ test.runIf(TESTS_GITEA)(
     await expect.poll(merge, PATIENT).toBe("merged");
     expect([await second.exitCode(), second.screen()]).toEqual([0, expect.stringContaining("Merged the pull request")]);
     git(cwd, "pull");
-    expect([git(cwd, "ls-files", "*.txt"), (await alice.api("GET", `${REPOSITORY}/pulls?state=all`)).length]).toEqual([
-      "a.txt\nb.txt",
+    expect([git(cwd, "ls-files", "?.md"), (await alice.api("GET", `${REPOSITORY}/pulls?state=all`)).length]).toEqual([
+      "a.md\nb.md",
       1,
     ]);
   },
