@@ -20,6 +20,16 @@ async function testsOf(script: string, files: Files, changed: Files) {
   return (await check()).evidence?.tests;
 }
 
+test("a runner that prints failures and exits with 0 passes neither a change nor its tests on the base commit", async () => {
+  const expecting = (sum: number) => ({ "tests/add.sh": `test "$(sh add.sh)" = ${sum} || echo "FAILED: adds"\n` });
+  const { change } = checkedProject("sh tests/add.sh", { "add.sh": "echo 3\n", ...expecting(3) });
+  expect((await change({ "add.sh": "echo 4\n" })).evidence?.tests?.after).toMatchObject(unconfirmed("new failures"));
+  expect((await change(expecting(4))).evidence?.tests).toMatchObject({
+    after: { status: "passed" },
+    changedTests: "unknown",
+  });
+});
+
 describe("CMake has the unit tests", () => {
   const add = (expression: string) => ({ "add.c": `int add(int a, int b) { return ${expression}; }\n` });
   const BUILD = "cmake -S . -B build && cmake --build build";

@@ -155,12 +155,12 @@ async function testChangedTests(
 
   const command = hasPassed(before) ? commandForOnly(context, only, plan, after) : undefined;
   if (command !== undefined) {
-    const { run } = await testFiles({ ...context, command }, { only });
+    const run = doubtPrintedFailures(before, (await testFiles({ ...context, command }, { only })).run);
     if (run.status === "passed") return "pass";
     // Any other failure may come from the selection, as when too little of the code is covered.
     if (run.status === "failed" && run.failures !== undefined) return "fail";
   }
-  const { run } = await testFiles(context, { only });
+  const run = doubtPrintedFailures(before, (await testFiles(context, { only })).run);
   if (run.status === "passed") return "pass";
   if (run.status !== "failed" || run.exitCode === undefined || compareFailures(before, run) !== "new") return "unknown";
   return run.failures !== undefined || (run.counts?.failed ?? 0) > 0 ? "fail" : "command-fails";
