@@ -1,8 +1,10 @@
 /** A user watches a real coder on a terminal, and sends it a message while one of its commands runs. */
-import { writeFileSync } from "node:fs";
+import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { startTerminal } from "../support/programs/terminal.ts";
+import { worktreesOf } from "../support/changes/repository.ts";
+import { until } from "../support/until.ts";
 import { messageStep } from "./coding-model.ts";
 import type { OfflineMachine } from "./offline-machine.ts";
 
@@ -27,6 +29,8 @@ export async function watchTask(machine: OfflineMachine, cotal: readonly string[
   const terminal = startTerminal(command, { cwd, env: machine.env, cols: 80 }, 180_000);
   try {
     await terminal.next("echo hi > note.md");
+    // Claude Code drops a tool call that has not started when a message arrives.
+    await until("the command runs", () => globSync(join(worktreesOf(cwd, machine.home), "*/note.md")).length > 0);
     terminal.type("m");
     await terminal.next("Message for the coder");
     terminal.type(`${MESSAGE}\r`);

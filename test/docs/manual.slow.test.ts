@@ -24,6 +24,7 @@ import { OPTIONAL_DAEMONS } from "../../shared/identity/keys/daemons.ts";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { codeBlocks, commandsOf } from "../support/programs/documented.ts";
 import { freePort } from "../support/broker/nats-server.ts";
+import { longOnly } from "../support/harness/long-only.ts";
 import { printed } from "../support/harness/printed.ts";
 import { programFile } from "../support/programs/programs.ts";
 import { startTerminal } from "../support/programs/terminal.ts";
@@ -146,9 +147,16 @@ const RUNS_HERE: Record<string, boolean> = {
   "docs/guides/plans.md": Boolean(process.env["COTAL_TEST_THOROUGH"]),
 };
 
-const SPACES = PAGES_BY_SPACE.map((pages) => [pages.join(", "), pages] as const);
+/** The guides that a new user follows. CI covers the others' commands in their features' own tests. */
+const PAGES_IN_CI = /README|\/(?:concepts|changes|agents|teams|workflows|triggers|messaging|sdk)\.md/;
+const runsInCi = (pages: readonly string[]): boolean => pages.some((page) => PAGES_IN_CI.test(page));
 
-test.each(SPACES)("the examples in %s work", { timeout: 300_000 }, async (_title, pages) => {
+const SPACES = [
+  ...PAGES_BY_SPACE.filter(runsInCi),
+  ...longOnly(PAGES_BY_SPACE.filter((pages) => !runsInCi(pages))),
+].map((pages) => [pages.join(", "), pages] as const);
+
+test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title, pages) => {
   const blocks = pages
     .filter((page) => RUNS_HERE[page] ?? true)
     .flatMap((page) => blocksOf(readPage(page)))

@@ -14,8 +14,6 @@ import { keepFailingTests, startTerminal } from "../support/programs/terminal.ts
 import { longOnly } from "../support/harness/long-only.ts";
 
 const WAIT_MS = 300_000;
-/** `test:long` runs every project in a sandbox too. */
-const SANDBOXED_IN_CI = "editable Python";
 
 export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
   // Not in /tmp, which a sandbox cannot see.
@@ -55,7 +53,7 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
     afterAll(() => execa(cotal, ["down"], { ...options(), reject: false }));
 
     const sandboxed = TESTS_SANDBOX ? [[["--sandbox"]]] : [];
-    test.each([[[]], ...(name === SANDBOXED_IN_CI ? sandboxed : longOnly(sandboxed))])(
+    test.each([[[]], ...longOnly(sandboxed)])(
       "with %j, a fix lands in one round as one commit, and a breaking change does not pass",
       async (flags) => {
         const { cwd } = options();

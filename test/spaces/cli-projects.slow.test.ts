@@ -134,7 +134,7 @@ test("a team file of another project runs in this project's space, and commands 
   await json(first, "team", "down", file);
 });
 
-test("spawn and ps show an agent's complete detail on a line of its own", async () => {
+test("spawn and ps show an agent's complete detail on a line of its own", { tags: "long" }, async () => {
   writeFiles(first, {
     ".cotal/agents/shell.md": personaText("agent: terminal", "command: [cat]", "permissions: deny"),
   });
@@ -156,7 +156,7 @@ test("a second up names the keys and options that the agents do not get", async 
   expect(err).not.toContain("another");
 });
 
-test("services that an earlier version started refuse work for another project", async () => {
+test("services that an earlier version started refuse work for another project", { tags: "long" }, async () => {
   const record = readStackRecord(local.state);
   if (record === undefined) throw new Error("no space is running");
   const fourth = join(root, "fourth");

@@ -90,17 +90,15 @@ test("a kill before or after each write of land gives one commit", { timeout: 60
 
 test(
   "a kill after each write of a rebase, squash and test loses no work and commits no output",
-  { timeout: 1_200_000 },
+  { tags: "long", timeout: 1_200_000 },
   async () => {
     const step = {
       kind: "diff",
       args: { worktree: "fix", message: "Fix it", rebase: true, squash: true, check: "test" },
     } as const;
     const commands = { test: shell("touch output; test ! -f tests/b || test -f b.txt") };
-    // Each kill repeats the whole step, so CI tries every fifth write.
-    const [stride = 5] = longOnly([1]);
     let nth = 1;
-    for (; ; nth += stride) {
+    for (; ; nth += 1) {
       const { root, repository, create, close } = newWorkspace(commands);
       const path = await create("fix");
       commitFiles(path, { "b.txt": "committed" });

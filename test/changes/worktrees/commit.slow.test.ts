@@ -5,12 +5,13 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
 import { type Files, commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
+import { longOnly } from "../../support/harness/long-only.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";
 
 const WORK = { "a.txt": "two\n" };
 
-describe.each(TESTS_SANDBOX ? [false, true] : [false])("with sandbox: %s", (sandbox) => {
+describe.each([false, ...longOnly(TESTS_SANDBOX ? [true] : [])])("with sandbox: %s", (sandbox) => {
   function project(commands: object = {}, files: Files = {}) {
     const workspace = newWorkspace(commands, files);
     const { root, repository, folder, diff } = workspace;
