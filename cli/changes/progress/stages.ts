@@ -35,7 +35,7 @@ export function stagesOf({ run, steps, sent = [], live = NOTHING_LIVE }: RunFact
   const hasEnded = run.endedAt !== undefined;
   const ofSteps = steps.flatMap((step) => {
     if (wasInterrupted(step, steps))
-      return { ...placeOf(step), state: "info", text: `${roleOf(step)} was interrupted` } satisfies Stage;
+      return { ...timingOf(step), state: "info", text: `${roleOf(step)} was interrupted` } satisfies Stage;
     if (step.state !== "pending") return endedStage(step) ?? [];
     // A run ends before its steps have been stopped, and one of those may still take effect.
     if (hasEnded) return unfinishedStage(step) ?? [];
@@ -47,18 +47,18 @@ export function stagesOf({ run, steps, sent = [], live = NOTHING_LIVE }: RunFact
   return [...ofLog, ...messageStages(steps, sent, hasEnded), ...ofSteps].toSorted((a, b) => a.startedAt - b.startedAt);
 }
 
-function placeOf({ key, startedAt, endedAt }: RunStep): Pick<Stage, "key" | "attempt" | "startedAt" | "endedAt"> {
+function timingOf({ key, startedAt, endedAt }: RunStep): Pick<Stage, "key" | "attempt" | "startedAt" | "endedAt"> {
   return { key, attempt: ATTEMPT.exec(key)?.groups?.["attempt"], startedAt, endedAt };
 }
 
 function endedStage(step: RunStep): Stage | undefined {
   const text = describeStep(step);
-  return text && { ...placeOf(step), ...text, cost: step.usage?.cost };
+  return text && { ...timingOf(step), ...text, cost: step.usage?.cost };
 }
 
 function unfinishedStage(step: RunStep): Stage | undefined {
   const { state, text } = describeStep(step) ?? {};
-  return state === "running" ? { ...placeOf(step), state: "info", text: `${text}, but the run has ended` } : undefined;
+  return state === "running" ? { ...timingOf(step), state: "info", text: `${text}, but the run has ended` } : undefined;
 }
 
 function runningStage(step: RunStep, { agents, activities, tests }: LiveFacts): Stage | undefined {
@@ -66,7 +66,7 @@ function runningStage(step: RunStep, { agents, activities, tests }: LiveFacts): 
   const program = agent && programName(agent.agent);
   const text = describeStep(step, program);
   if (text === undefined) return undefined;
-  const stage = { ...placeOf(step), ...text };
+  const stage = { ...timingOf(step), ...text };
   if (agent !== undefined) return withAgent(stage, agent, program ?? roleOf(step), agents, activities.get(agent.name));
 
   const running = step.kind === "diff" && tests.find(({ worktree }) => worktree === (stage.attempt ?? worktree));

@@ -23,7 +23,7 @@ export async function writeAccessOf(forge: Forge, who: Author): Promise<WriteAcc
   if (isSameName(who.author, forge.address.owner)) return "yes";
   const stated = await statedAccess(forge, who.author);
   if (stated === "yes") return stated;
-  // For the member of a team, Gitea states the lowest of the team's levels, which is often that of the wiki.
+  // For the member of a team, Gitea can state `read` although the team may write the code.
   if (forge.kind === "gitea") return accessOnGitea(forge, who, stated);
   // GitHub states permissions only to writers, and someone who contributes from a fork is none.
   return stated === "unknown" ? answer(MAINTAINERS.includes(who.association)) : stated;
