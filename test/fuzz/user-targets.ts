@@ -86,6 +86,10 @@ const MANIFEST = sealManifest({
   files: [{ name: "chat.jsonl", sha256: "00", bytes: 1, lines: 1 }],
 });
 
+const CHECKLIST = "# Goal\n- [x] A\n- [ ] B (after: 1)\n  id: b\n  ```\n  c\n  ```\n<!-- d -->\n";
+/** Nesting and unclosed inline markup take a Markdown parser quadratic time. */
+const QUADRATIC_MARKDOWN = [">", "- ", "[", "*a", "a<!--", "`a`` ", "a\n"].map((part) => part.repeat(15_000));
+
 export const USER_TARGETS: Targets = {
   "join-link": {
     seeds: ["cotals://a:b%40@example.com:4222/main?channel=general,team.%3E", "cotal://[::1]/main"],
@@ -133,13 +137,17 @@ export const USER_TARGETS: Targets = {
     parse: ({ text }) => parsePersona(text, "coder.md"),
   },
   checklist: {
+    seeds: [CHECKLIST],
+    regressions: QUADRATIC_MARKDOWN,
+    parse: ({ text }) => parseChecklist(text, "tasks.md"),
+  },
+  "task-file": {
     seeds: [
-      "# Goal\n- [x] A\n- [ ] B (after: 1)\n  id: b\n  ```\n  c\n  ```\n<!-- d -->\n",
+      CHECKLIST,
       "---\na: b\n---\n## Phase 1\n- [ ] T001 [P] A\n- [-] T002 [P] B (depends on T001)\n### Task 3: C\n- [ ] Step 1\n## Order\nT001-T002 → Task 3\n",
     ],
-    // Nesting and unclosed inline markup take a Markdown parser quadratic time.
-    regressions: [">", "- ", "[", "*a", "a<!--", "`a`` ", "a\n"].map((part) => part.repeat(15_000)),
-    parse: ({ text }) => [readTaskFile(text, "tasks.md"), parseChecklist(text, "tasks.md")],
+    regressions: QUADRATIC_MARKDOWN,
+    parse: ({ text }) => readTaskFile(text, "tasks.md"),
   },
   team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },
   workflow: {
