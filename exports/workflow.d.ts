@@ -124,6 +124,8 @@ declare namespace Cotal {
     readonly evidence?: Evidence;
     /** Commits with the edits that were discarded from the worktree since the last result with `evidence`. */
     readonly saved?: readonly string[];
+    /** Present if the commits are in no checkout of the user's: the run whose `cotal run diff` prints the change. */
+    readonly shownByRun?: string;
   };
 
   /** "flaky" failed and then passed. "unconfirmed" exited with 0, but ran no tests or may have tested other code. */

@@ -9,11 +9,11 @@ import { localWorkspace } from "../core/connection/project-notices.ts";
 import { warnOfUnusedSettings } from "../core/connection/project-space.ts";
 import { withSession } from "../core/connection/session.ts";
 import type { Target } from "../core/connection/target.ts";
-import { type Output, createOutput } from "../core/output/output.ts";
 import { prepareTask } from "../changes/task/prepare.ts";
 import { parseTask } from "../changes/task/task.ts";
 import { preparePlan } from "../changes/plan/prepare.ts";
 import { findWorkflows } from "../workflows/run/find-workflows.ts";
+import { collectInto } from "./collected-output.ts";
 import type { ProjectRequest } from "./messages.ts";
 import { PROJECT_REQUESTS, type ProjectArgs, type ProjectRequestName, type ProjectResult } from "./project-messages.ts";
 
@@ -54,16 +54,6 @@ const HANDLERS: Handlers = {
     return { args, plan: [...plan, ["lands on", branch]], notes };
   },
 };
-
-/** Collects what a command would print. As with `--json`, nothing asks a question on the terminal. */
-function collectInto(lines: string[]): Output {
-  return {
-    ...createOutput(true),
-    item: (_item, ...text) => void lines.push(...text),
-    notice: (_item, text) => void lines.push(text),
-    note: (...text) => void lines.push(...text),
-  };
-}
 
 /** Returns undefined unless the space's agents work in a directory of this machine. */
 export function openProject(

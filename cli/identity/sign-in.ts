@@ -81,8 +81,11 @@ export async function signedInOwner(location: LoginLocation): Promise<string> {
 /** The signed-in person as the author of a commit, if their ID token has an email address. */
 export async function signedInAuthor(location: LoginLocation): Promise<{ name: string; email: string } | undefined> {
   const login = loginOf(location);
-  if (login.kind === "dev") return undefined;
-  const [, claims = ""] = (await idTokenOf(location, login)).split(".");
+  return login.kind === "dev" ? undefined : authorOfIdToken(await idTokenOf(location, login));
+}
+
+export function authorOfIdToken(token: string): { name: string; email: string } | undefined {
+  const [, claims = ""] = token.split(".");
   const { fullName, username, email } = profileOf(parseJson(Buffer.from(claims, "base64url")));
   return email === undefined ? undefined : { name: fullName ?? username ?? email, email };
 }

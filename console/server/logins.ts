@@ -11,6 +11,8 @@ import { randomBytes } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { LRUCache } from "lru-cache";
 import type { OperatorReport } from "../../cli/console/messages.ts";
+import { authorOfIdToken } from "../../cli/identity/sign-in.ts";
+import type { Author } from "../../shared/changes/contract/forge.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
 import type { Attachment } from "../../shared/agents/client/index.ts";
 import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/sdk/index.ts";
@@ -24,6 +26,8 @@ export type Login = {
   /** `up` follows `down`. `renewed` is the routine reconnect with a new credential, which is not an outage. */
   readonly connection: EventEmitter<{ down: []; up: []; renewed: [] }>;
   readonly auth: "user" | "static" | "open";
+  /** Who the user's commits are by. It is known only after a sign-in through the identity provider. */
+  readonly author: () => Promise<Author | undefined>;
   /** Open terminals, by the id that the page chose. */
   readonly terminals: Map<string, Attachment>;
   /** Streaming responses, including those that are still opening. They are aborted on sign-out and at the end. */
@@ -71,7 +75,9 @@ export class Logins {
       throw notExecuted(ErrorCode.ResourceExhausted, "the console has too many sign-ins", "try again later");
     });
     const auth = credentials.kind === "static" || credentials.kind === "open" ? credentials.kind : "user";
-    const login: Login = { ...connection, ...hooks, auth, terminals: new Map(), streams: new Set() };
+    const author: Login["author"] = async () =>
+      "idToken" in credentials ? authorOfIdToken(await credentials.idToken()) : undefined;
+    const login: Login = { ...connection, ...hooks, auth, author, terminals: new Map(), streams: new Set() };
     const own = [...this.#open.keys(), login].filter(({ session }) => session.me.id === login.session.me.id);
     // Close the actor's oldest logins beyond the limit.
     for (const oldest of own.slice(0, -MAX_LOGINS_PER_ACTOR)) void oldest.session.close();

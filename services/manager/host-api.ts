@@ -6,6 +6,7 @@
  */
 import { z } from "zod";
 import { CommentArgs, IssuesArgs, RepositoryArgs } from "../../shared/changes/contract/forge.ts";
+import { RepositoriesArgs, ServedRepository } from "../../shared/changes/contract/repositories.ts";
 import { SteerAnswer, SteerArgs } from "../../shared/agents/contract/activity.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
 import * as workspace from "../../shared/changes/contract/workspace.ts";
@@ -129,7 +130,7 @@ const OPERATIONS = {
   cancelTurn: [Turn, z.null()],
   "turn-yield": [Agent.extend(shape.TurnYieldArgs.shape), shape.TurnYieldAnswer, WAITS],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
-  /** Throws if this manager cannot perform the step. `has-run`: it has agents of the step's run, or a forge step's settings. */
+  /** Throws if this manager cannot perform the step. `has-run`: it has agents or worktrees of the step's run, or a forge step's settings. */
   offerJob: [JobRequest, z.enum(["has-worktree", "has-run", "able"])],
   /** Both return `null` if the job has not ended yet. */
   job: [JobRequest.extend(Job.shape), JobOutcome.nullable(), WAITS],
@@ -137,6 +138,7 @@ const OPERATIONS = {
   /** Returns `null` if this manager does not have the worktree. */
   patch: [workspace.PatchArgs.extend({ owner: text }), workspace.PatchPart.nullable(), WAITS],
   progress: [workspace.ProgressArgs.extend({ owner: text }), workspace.WorktreeProgress, WAITS],
+  repositories: [RepositoriesArgs, z.array(ServedRepository), WAITS],
   worktrees: [z.object({ owner: text }), z.array(workspace.WorktreeInfo)],
   removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree, WAITS],
   /** Returns whether this manager has the worktree. */

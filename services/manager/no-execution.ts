@@ -21,6 +21,7 @@ export function operationsWithoutExecution(instanceId: string): HostApi {
     find: () => null,
     list: () => [],
     personas: () => [],
+    repositories: () => [],
     status: () => ({ instanceId, execution: "none", capacity: 0, agents: 0, states: {}, brokenPersonas: 0 }),
   };
 }

@@ -62,6 +62,8 @@ export type Task = {
   readonly pr: boolean;
   /** Whether the run continues until its pull request is merged or closed. */
   readonly follow: boolean;
+  /** The repository to work on, such as "acme/shop", if the space's managers have one as their setting. */
+  readonly repository: string | null;
   /** The issue that is told how the task ends. */
   readonly issue: Issue | null;
   readonly author: { name: string; email: string } | null;
@@ -98,6 +100,7 @@ export function readTask(options: Options): Task {
     earlier: input.earlier ?? {},
     pr,
     follow,
+    repository: input.repository ?? null,
     issue: input.issue ?? null,
     author: input.author ?? null,
     partOfPlan: input.partOfPlan ?? null,

@@ -16,6 +16,7 @@ export type Input = {
   /** The program that each task runs, and the part of its input that all tasks share. */
   readonly taskSource: string;
   readonly taskInput: object;
+  readonly repository: string | null;
   readonly coder: string;
   readonly check: Check;
   /** How many tasks work at once. */
@@ -33,7 +34,7 @@ type Given = Partial<
 > & {
   task?: unknown;
   tasks?: readonly unknown[] | null;
-  taskInput?: Partial<Pick<Input, "coder" | "check">>;
+  taskInput?: Partial<Pick<Input, "repository" | "coder" | "check">>;
   approve?: "each" | "end";
 };
 
@@ -41,7 +42,7 @@ export function readInput(): Input {
   const given = (cotal.input ?? {}) as Given;
   const { task: goal, taskInput = {}, pr = false } = given;
   assert(typeof goal === "string" && TASK_SOURCE !== null, "start this workflow with cotal do --plan");
-  const { coder = "coder", check = "test" } = taskInput;
+  const { repository = null, coder = "coder", check = "test" } = taskInput;
   return {
     goal,
     givenTasks: given.tasks ?? null,
@@ -51,6 +52,7 @@ export function readInput(): Input {
     planner: given.planner ?? "planner",
     taskSource: TASK_SOURCE,
     taskInput,
+    repository,
     coder,
     check,
     jobs: given.jobs ?? 3,

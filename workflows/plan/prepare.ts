@@ -1,12 +1,14 @@
 /** Creates a plan's worktree, and removes worktrees that hold no work. */
+import { useRepository } from "../lib/repository.ts";
 import { type Change, prepareAndTestBase, tryToRemoveWorktree } from "../lib/worktrees.ts";
 import { type Plan, WORKTREE, replaceTasks } from "./state.ts";
 import { readPlan } from "./tasks.ts";
 
 /** No agent is paid until the plan is valid, and the tests are known to run. Returns the commit that it starts from. */
 export async function prepare(plan: Plan): Promise<Change> {
-  const { givenTasks, pr, route, coder, check } = plan.input;
+  const { givenTasks, repository, pr, route, coder, check } = plan.input;
   if (givenTasks !== null) await replaceTasks(plan, readPlan(givenTasks));
+  await useRepository(repository);
   if (pr) await cotal.call("manager", "repository", route, { name: "repository" });
   const base = await prepareAndTestBase(WORKTREE, coder, route, check);
   plan.base = base;

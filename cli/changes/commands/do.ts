@@ -17,7 +17,7 @@ import { followTask } from "../progress/follow.ts";
 import { startLines } from "../progress/start-lines.ts";
 import { readAttached } from "../task/attach.ts";
 import { requireBranch } from "../task/checkout.ts";
-import { prepareTask } from "../task/prepare.ts";
+import { type PreparedTask, prepareTask } from "../task/prepare.ts";
 import { startSpace } from "../task/start-space.ts";
 import { modelOptions } from "../task/models.ts";
 import { MAX_ATTEMPTS } from "../../../shared/agents/files/team-do.ts";
@@ -47,6 +47,7 @@ export function registerDo(program: Command): void {
       "--continue [run]",
       "follow up on a task that has ended, with its conversation, work and options (default: your latest)",
     )
+    .option("--repository <name>", "one of the space's repositories, such as acme/shop (default: that of this clone)")
     .option("--coder <agent>", "a preset or persona, or a list for attempts (default: an installed agent, or scripted)")
     .option("--attempts <n>", `give the task to n coders, at most ${MAX_ATTEMPTS}, and pick one result`, Number)
     .option(
@@ -87,11 +88,14 @@ export function registerDo(program: Command): void {
   );
 }
 
-/** With `store`, it prepares the run and passes it on instead of starting it. */
+/** Returns undefined if the workflow has errors, after printing them. */
+export type PrepareIn = (repository: string | undefined) => Promise<PreparedTask | undefined>;
+
+/** With `store`, it starts no run, and lets that function prepare one for each repository. */
 export async function doTask(
   invocation: Invocation<DoOptions>,
   text?: string,
-  store?: (args: object, plan: string[][], session: Session) => Promise<Exit>,
+  store?: (prepareIn: PrepareIn, session: Session) => Promise<Exit>,
 ): Promise<Exit> {
   const { options, out } = invocation;
   // In `--continue TEXT`, the option has taken the task as its value.
@@ -103,6 +107,8 @@ export async function doTask(
   if (options.check?.trim() === "") throw new UsageError("--check is empty", { next: "give a command, or omit it" });
   if (options.fallback?.trim() === "")
     throw new UsageError("--fallback is empty", { next: "name an agent, or omit it" });
+  if (options.repository?.trim() === "")
+    throw new UsageError("--repository is empty", { next: "write it like acme/shop, or omit it" });
   parseAttempts(options);
   if (store !== undefined && options.attach !== undefined)
     throw new UsageError("a trigger cannot have --attach", { next: "commit the file, and name it in the task" });
@@ -112,19 +118,14 @@ export async function doTask(
 
   return withProjectRuns(invocation, async (runs, project, session) => {
     const target = invocation.target();
-    const files =
-      session && (await Promise.all(attached.map(({ name, bytes }) => agentsOf(session).upload(name, bytes))));
-    const prepared =
-      session &&
-      (await prepareTask(
-        { target, session, project, out, directory: process.cwd() },
-        task,
-        { ...options, files },
-        follows,
-      ));
-    if (session === undefined || prepared === undefined) return Exit.Refused;
+    if (session === undefined) return Exit.Refused;
+    const files = await Promise.all(attached.map(({ name, bytes }) => agentsOf(session).upload(name, bytes)));
+    const context = { target, session, project, out, directory: process.cwd() };
+    const prepareIn: PrepareIn = (repository) => prepareTask(context, task, { ...options, repository, files }, follows);
+    if (store !== undefined) return store(prepareIn, session);
+    const prepared = await prepareIn(options.repository);
+    if (prepared === undefined) return Exit.Refused;
     const { args, plan, branch, lacksSandbox } = prepared;
-    if (store !== undefined) return store(args, plan, session);
     const started = await runs.start(args);
     const verbose = options.verbose === true;
     const hasStages = !verbose && options.detach !== true;

@@ -1,6 +1,7 @@
 /** Finds a project's earlier plans, and what they have done. */
 import { z } from "zod";
 import { PLAN_WORKFLOW, type PlanTask, titleOf } from "../../../shared/changes/contract/plan.ts";
+import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
@@ -11,7 +12,12 @@ import { type Board, PlanClient } from "./board.ts";
 const MAX_PLANS = 50;
 
 /** Plans of 0.4.0 have only `task`, which is the goal. */
-const PlanInput = z.object({ task: z.string(), file: z.string().optional(), project: z.string().optional() });
+const PlanInput = z.object({
+  task: z.string(),
+  file: z.string().optional(),
+  project: z.string().optional(),
+  taskInput: z.object({ repository: z.string().optional() }).optional(),
+});
 type EarlierPlan = { readonly run: Run; readonly input: z.infer<typeof PlanInput> };
 
 /** `outcome` completes "already", as in "already landed". */
@@ -54,12 +60,15 @@ export async function assertNoPlanSince(session: Session, project: string | unde
 export async function finishedTasks(
   session: Session,
   project: string | undefined,
-  { file, goal }: { readonly file: string; readonly goal: string },
+  { file, goal, repository }: { readonly file: string; readonly goal: string; readonly repository: string | undefined },
 ): Promise<FinishedTask[]> {
   const finished: FinishedTask[] = [];
   for await (const { run, input } of earlierPlans(session, project)) {
     const isSameFile = input.file === undefined ? input.task === goal : input.file === file;
-    if (isSameFile) finished.push(...finishedIn(await new PlanClient(session, run.runId).read()));
+    // The workspaces of different repositories can have the same path.
+    const { repository: its = repository } = input.taskInput ?? {};
+    if (isSameFile && isSameRepository(its ?? "", repository ?? ""))
+      finished.push(...finishedIn(await new PlanClient(session, run.runId).read()));
   }
   return finished;
 }

@@ -1,5 +1,4 @@
 /** Prepares the run of a plan, for `cotal do --plan` and the console. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
@@ -9,6 +8,7 @@ import { withDefaults } from "../task/defaults.ts";
 import { reviewerChoice } from "../task/models.ts";
 import type { Chosen } from "../task/earlier.ts";
 import { prepareTask } from "../task/prepare.ts";
+import { agentsIn } from "../task/repository.ts";
 import type { Context, TaskOptions } from "../task/task.ts";
 import { planSource } from "./program.ts";
 import type { TaskSource } from "./source.ts";
@@ -43,9 +43,9 @@ export async function preparePlan(context: Context, goal: string, typed: PlanOpt
     commitMessage: _message,
     chosen,
     ...taskInput
-  } = shared as Record<string, unknown> & { chosen: Chosen };
+  } = shared as Record<string, unknown> & { chosen: Chosen; repository?: string };
   const place = {
-    agents: agentsOf(session),
+    agents: agentsIn(session, taskInput.repository),
     target,
     project: local,
     sandbox,

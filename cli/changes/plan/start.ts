@@ -13,6 +13,7 @@ import { oneLine, table } from "../../core/output/text.ts";
 import type { Invocation } from "../../program.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { withDefaults } from "../task/defaults.ts";
+import { chooseRepository } from "../task/repository.ts";
 import { startSpace } from "../task/start-space.ts";
 import { type Context, parseAttempts, parseTask } from "../task/task.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
@@ -66,13 +67,13 @@ export function wantsPlan(options: PlanFlags): boolean {
 async function sourceOf(
   context: Context,
   goal: string,
-  from: { file?: OpenedFile | undefined; label?: string | undefined },
+  from: { file?: OpenedFile | undefined; label?: string | undefined; repository: string | undefined },
 ): Promise<TaskSource> {
   const { session, project, out } = context;
-  const { file, label } = from;
-  if (label !== undefined) return sourceOfIssues(await agentsOf(session).issues({ label }), label);
+  const { file, label, repository } = from;
+  if (label !== undefined) return sourceOfIssues(await agentsOf(session).issues({ label, repository }), label);
   if (file === undefined) return {};
-  return sourceOfFile(file, await finishedTasks(session, project, { file: file.origin.path, goal }), out);
+  return sourceOfFile(file, await finishedTasks(session, project, { file: file.origin.path, goal, repository }), out);
 }
 
 /** The workflow checks given tasks before it does anything else. */
@@ -107,8 +108,9 @@ export async function doPlan(invocation: Invocation<PlanFlags>, text?: string): 
     if (session === undefined) return Exit.Refused;
     const target = invocation.target();
     const context = { target, session, project, out, directory: process.cwd() };
-    const source = await sourceOf(context, goal, { file: listed, label });
-    const prepared = await preparePlan(context, goal, { ...options, source });
+    const repository = (await chooseRepository(context, options.repository))?.name;
+    const source = await sourceOf(context, goal, { file: listed, label, repository });
+    const prepared = await preparePlan(context, goal, { ...options, source, repository });
     if (prepared === undefined) return Exit.Refused;
     const started = await runs.start(prepared.args);
     const { runId } = started;

@@ -34,6 +34,7 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
   "diff restore": "Restoring the worktree",
   "diff rebase": "Moving the work onto newer commits",
   "land land": "Delivering the change",
+  "call use-repository": "Waiting for the repository's manager",
   "call repository": "Checking that a pull request can be opened",
   "call feedback": "Following the pull request",
   "call end": "Watching the pull request",

@@ -222,7 +222,7 @@ async function installFallback(
 
 /** Throws if no manager can start one of the personas or `--fallback`, and prints warnings such as a missing sign-in. */
 export async function checkAgents(
-  { agents, fallback }: Place,
+  { agents, fallback }: Pick<Place, "agents" | "fallback">,
   personas: Readonly<Record<string, string>>,
   out: Output,
 ): Promise<void> {

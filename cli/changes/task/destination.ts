@@ -5,15 +5,15 @@ import type { Context, TaskOptions } from "./task.ts";
 
 /** Describes where the change will go, or returns `undefined` if it stays in the workspace. */
 export async function checkDestination(
-  { session, out }: Context,
-  { pr, follow }: TaskOptions,
+  { session, out }: Pick<Context, "session" | "out">,
+  { pr, follow, repository }: TaskOptions,
   persona: string,
 ): Promise<string | undefined> {
   const agents = agentsOf(session);
   const isPullRequest = pr === true || follow === true;
   if (!isPullRequest && !(await agents.managers()).managers.some(({ pushes }) => pushes)) return undefined;
   const { url, branch, forge, warnings } = await agents.repository(
-    isPullRequest ? { via: "pr", follow: follow === true, persona } : {},
+    isPullRequest ? { via: "pr", follow: follow === true, persona, repository } : { repository },
   );
   for (const { message, next } of warnings) warn(out, message, next);
   const what = isPullRequest ? (forge === undefined ? "a pushed branch for" : "a pull request for") : "a push to";

@@ -7,6 +7,7 @@ import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { Change, ChangeRef, LandResult, type WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
+import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { MODEL_SETTING } from "../../../shared/agents/files/team-do.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
@@ -21,6 +22,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import { assertNoPlanSince } from "../plan/earlier-plans.ts";
 import { conversationOf } from "./conversation.ts";
+import { chooseRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
 
@@ -52,6 +54,7 @@ type Earlier = z.infer<typeof Earlier>;
 
 const Input = z.object({
   task: z.string(),
+  repository: z.string().optional(),
   coder: z.string().regex(ID_TOKEN).default("coder"),
   reviewer: z.string().default("reviewer"),
   check: z.string().nullish(),
@@ -77,7 +80,10 @@ export async function followUp(
   given: TaskOptions,
 ): Promise<{ options: TaskOptions; earlier: Earlier; issue: IssueRef | undefined }> {
   const [runs, agents] = [runsOf(context.session), agentsOf(context.session)];
-  const task = await findTask(context, runId);
+  // A named run has its own repository, wherever the command is typed.
+  const isImplied = runId !== undefined && given.repository === undefined;
+  const repository = isImplied ? undefined : (await chooseRepository(context, given.repository))?.name;
+  const task = await findTask(context, runId, repository);
   const { run, input } = task;
   if (run.endedAt === undefined) {
     const next = `follow and answer it with cotal run show ${run.runId} --follow, or end it with cotal run cancel ${run.runId}`;
@@ -125,13 +131,22 @@ function stepsOfLastAttempt(steps: readonly RunStep[]): RunStep[] {
 const endingOf = ({ state, error }: Run, hasLanded: boolean): string =>
   hasLanded ? "The change landed." : `Nothing landed. The run ended as ${state}. ${error?.message ?? ""}`;
 
-async function findTask({ session, project }: Context, runId: string | undefined): Promise<Task> {
+async function findTask(
+  { session, project }: Context,
+  runId: string | undefined,
+  repository: string | undefined,
+): Promise<Task> {
   const runs = runsOf(session);
   const read = async (id: string): Promise<Task | undefined> => {
     const run = await runs.get(id, { program: true });
     const input = Input.safeParse(run.program?.input).data;
-    const place = input?.chosen?.project ?? project;
-    return input && run.name === WORKFLOW && (project ?? place) === place ? { run, input } : undefined;
+    if (input === undefined || run.name !== WORKFLOW) return undefined;
+    const place = input.chosen?.project ?? project;
+    const isHere =
+      input.repository === undefined
+        ? (project ?? place) === place
+        : isSameRepository(input.repository, repository ?? input.repository);
+    return isHere ? { run, input } : undefined;
   };
   if (runId !== undefined) {
     const task = await read(runId);
@@ -177,6 +192,7 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
   const ofCoder = coder === before.coder ? before : undefined;
   const ofReviewer = reviewer === before.reviewer ? before : undefined;
   return {
+    repository: input.repository ?? given.repository,
     coder,
     reviewer,
     model: given.model ?? ofCoder?.model,

@@ -1,5 +1,4 @@
 /** Prepares the run of a task, for `cotal do`, its triggers and the console: its workflow, agents and tests. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
@@ -13,12 +12,13 @@ import { coderChoice, isChosen, reviewerChoice } from "./models.ts";
 import { UsageError } from "../../core/exit.ts";
 import { checkDestination } from "./destination.ts";
 import { type Chosen, followUp } from "./earlier.ts";
+import { agentsIn, chooseRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
 import { chooseWorkflow } from "./workflow.ts";
 import { FEATURES, requireFeature } from "./workflow-features.ts";
 import { chooseTests } from "../setup/test-command.ts";
 
-type PreparedTask = {
+export type PreparedTask = {
   readonly args: StartArgs & BudgetOption;
   /** Pairs of a name and a value, which describe the choices to the user. */
   readonly plan: string[][];
@@ -53,7 +53,10 @@ export async function prepareTask(
   if (count > 1) requireFeature(workflow, FEATURES.attempts);
   if (files.length > 0) requireFeature(workflow, FEATURES.attach);
   if (given.isPartOfPlan === true) requireFeature(workflow, FEATURES.plan);
-  const { options = given, earlier, issue } = follows === undefined ? {} : await followUp(context, follows.run, given);
+  const followed = follows && (await followUp(context, follows.run, given));
+  const { options = given, earlier, issue } = followed ?? {};
+  const { name: repository, isOneOfSeveral } = (await chooseRepository(context, options.repository)) ?? {};
+  if (isOneOfSeveral === true) requireFeature(workflow, FEATURES.repository);
   if (options.follow === true) requireFeature(workflow, FEATURES.follow);
 
   const chosen = await chooseAgents(
@@ -62,7 +65,7 @@ export async function prepareTask(
     out,
   );
   const place = {
-    agents: agentsOf(session),
+    agents: agentsIn(session, repository),
     target,
     project: local,
     permissions: options.permissions,
@@ -90,7 +93,7 @@ export async function prepareTask(
   const coders = Array.from({ length: count }, (_, index) => programs[index % programs.length] ?? coder);
   if (coders.some(({ isSandboxed }) => isSandboxed !== coder.isSandboxed))
     throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
-  const destination = await checkDestination(context, options, coder.persona);
+  const destination = await checkDestination(context, { ...options, repository }, coder.persona);
   const { fallback, permissions, sandbox = false, budget } = options;
   // A follow-up that asks again does not take over the earlier task's command.
   const { reconfigure } = given;
@@ -127,6 +130,7 @@ export async function prepareTask(
   const author = local === undefined ? await signedInAuthor(target).catch(() => undefined) : undefined;
   const input = {
     task,
+    ...(repository !== undefined && { repository }),
     coder: coder.persona,
     coderName: coder.program,
     reviewer: reviewer.persona,
@@ -146,6 +150,7 @@ export async function prepareTask(
   if (local !== undefined) warnOfCheckout(out, local);
   const args = { source: workflow.source, name: WORKFLOW, input, budget };
   const plan = [
+    ...(repository === undefined ? [] : [["repository", repository]]),
     ...(earlier
       ? [["continues", `run ${earlier.run}${earlier.change ? ", with its work" : ""}: ${taskOf(earlier)}`]]
       : []),

@@ -13,6 +13,8 @@ import type { UploadedFile } from "../../../shared/agents/contract/uploads.ts";
 export type TaskOptions = AgentOptions &
   ModelOptions &
   BudgetOption & {
+    /** `owner/name` or a clone URL, for a space whose managers each have a repository. */
+    readonly repository?: string | undefined;
     readonly check?: string;
     readonly reconfigure?: boolean;
     readonly pr?: boolean;

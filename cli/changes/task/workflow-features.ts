@@ -33,6 +33,7 @@ export const FEATURES = {
   follow: { since: 2, name: "--follow", action: "follow a pull request", releasedField: "follow" },
   plan: { since: 2, name: "--plan", action: "run the tasks of a plan", releasedField: "partOfPlan" },
   quickChecks: { since: 3, name: "quick checks", action: "run the quick checks of cotal.yaml" },
+  repository: { since: 3, name: "--repository", action: "choose one of several repositories" },
 } as const satisfies Record<string, Feature>;
 
 const VERSION_EXPORT = "doVersion";

@@ -23,7 +23,7 @@ export type TaskWorkflow = {
   readonly missing: readonly Feature[];
 };
 
-const builtInWorkflow = (): TaskWorkflow => ({
+export const builtInWorkflow = (): TaskWorkflow => ({
   source: readWorkflow(shippedFile(TEMPLATE)).source,
   file: undefined,
   missing: [],

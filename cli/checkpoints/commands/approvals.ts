@@ -1,5 +1,7 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
+import { type Subject, describeSubject } from "../../../shared/changes/contract/subject.ts";
+import { createSubjectFinder } from "../subjects.ts";
 import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
@@ -70,10 +72,13 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
   const { out } = invocation;
   const found = await withApprovals(invocation, async (approvals, session) => {
     const items = id === undefined ? await approvals.list() : [await approvals.get(id)];
+    const subjects = createSubjectFinder();
     for (const item of items) {
+      // A workflow's question begins with its subject.
+      const subject = item.endpoint === EndpointName.Manager ? await subjects.ofApproval(session, item) : undefined;
       const { owner } = item.approval;
       const isOwn = owner === session.me.principal.owner;
-      print(out, item, isOwn ? undefined : ((await namesFor(session, [owner]))[owner] ?? owner));
+      print(out, item, isOwn ? undefined : ((await namesFor(session, [owner]))[owner] ?? owner), subject);
     }
     return items;
   });
@@ -84,10 +89,13 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
 }
 
 /** Nothing is shortened, because the person must see everything that they approve. */
-function print(out: Output, item: Approval, otherOwner: string | undefined): void {
+function print(out: Output, item: Approval, otherOwner: string | undefined, subject: Subject | undefined): void {
   const { id, endpoint, token, approval, schema, createdAt, deadline } = item;
   const { prompt, source, approver, details } = approval;
-  const from = source === undefined ? endpoint : `${endpoint} (${oneLine(source)})`;
+  const from =
+    source === undefined
+      ? endpoint
+      : `${endpoint} (${oneLine(source)}${subject ? `, ${describeSubject(subject)}` : ""})`;
   const field = (label: string, value: unknown): string[] =>
     value === undefined ? [] : [`  ${label}: ${oneLine(JSON.stringify(value))}`];
   // Any endpoint can write a prompt that looks like an agent's request, whose details only repeat its command.
@@ -95,7 +103,7 @@ function print(out: Output, item: Approval, otherOwner: string | undefined): voi
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
   const expiry = hasDeadline(deadline) ? `expires in ${formatAge(deadline - Date.now())}` : "no deadline";
   out.item(
-    { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
+    { kind: "approval", id, endpoint, token, ...approval, subject, schema, ...times },
     `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` for ${otherOwner}`}, ${expiry}`,
     `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
     ...field("details", isToolCall ? undefined : details),

@@ -4,6 +4,7 @@ import { basename, parse } from "node:path";
 import { Command, Option } from "commander";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -31,6 +32,8 @@ import type { Scheme } from "../signatures.ts";
 import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { EVENT_TYPE, isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { recordExistingLabel } from "../triggers/label-history.ts";
+import { storedRepositories } from "../triggers/repositories.ts";
+import { prepareForRepositories } from "../triggers/task-repositories.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { resolveTarget } from "../../core/connection/target.ts";
@@ -41,6 +44,7 @@ type TriggerOptions = {
   readonly event?: string[];
   readonly label?: string[];
   readonly sender?: string[];
+  readonly repository?: string[];
   readonly secretFile?: string;
   readonly actor: string;
   readonly rate: number;
@@ -68,7 +72,9 @@ export function registerTrigger(run: Command): void {
   const original = new Command();
   registerDo(original);
   for (const option of original.commands[0]?.options ?? [])
-    if (!["--detach", "--continue", ...planOptions().map(({ long }) => long)].includes(option.long ?? ""))
+    if (
+      !["--detach", "--continue", "--repository", ...planOptions().map(({ long }) => long)].includes(option.long ?? "")
+    )
       doCommand.addOption(option);
   handle(doCommand, setTask);
 
@@ -91,6 +97,11 @@ function withTerms(command: Command, defaultName: string): Command {
     )
     .option("--label <names>", "accept only issues with one of these labels, comma-separated", collectList)
     .option("--sender <logins>", "the GitHub or Gitea users whose events to accept, comma-separated", collectList)
+    .option(
+      "--repository <names>",
+      "the repositories whose events to accept, comma-separated, such as acme/shop (default for a task: those that the space serves)",
+      collectList,
+    )
     .option("--name <name>", `name of the trigger, and its path (default: ${defaultName})`)
     .addOption(
       new Option("--scheme <scheme>", "how deliveries are signed: by GitHub or Gitea, or as in Standard Webhooks")
@@ -124,7 +135,10 @@ function termsOf(options: TriggerOptions, defaultName: string): Terms {
   if (argument(() => principal(OPEN_OWNER, actor)).actor === OWN_ACTOR) {
     throw new UsageError("a trigger needs an actor of its own", { next: "omit --actor" });
   }
-  return { name, scheme, events, labels, senders, actor, runsPerHour };
+  const repositories = options.repository?.map((each) => ({ name: repositoryName(each) }));
+  if (repositories?.length === 0 || repositories?.some((each) => !each.name.includes("/")) === true)
+    throw new UsageError("--repository must list repositories with their owners", { next: "write it like acme/shop" });
+  return { name, scheme, events, labels, senders, repositories, actor, runsPerHour };
 }
 
 async function set(
@@ -134,6 +148,8 @@ async function set(
   const { options, out } = invocation;
   const { language, budget } = options;
   const terms = termsOf(options, sanitizeToken(parse(file).name));
+  if (terms.scheme === "standard" && terms.repositories !== undefined)
+    throw new UsageError("the events of --scheme standard name no repository", { next: "omit --repository" });
   if (options.input === "-" && options.secretFile === "-")
     throw new UsageError("only one option can read standard input");
   const input = options.input === undefined ? {} : await jsonArgument("--input", options.input);
@@ -158,10 +174,17 @@ async function renewIdentity({ options }: Invocation<TriggerOptions>): Promise<b
 
 async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, task = ""): Promise<Exit> {
   const terms = termsOf(invocation.options, "do");
-  const options = { ...invocation.options, ...((await renewIdentity(invocation)) && { as: terms.actor }) };
-  return doTask({ ...invocation, options }, task, async (start, plan, session) => {
+  const options = {
+    ...invocation.options,
+    repository: undefined,
+    ...((await renewIdentity(invocation)) && { as: terms.actor }),
+  };
+  return doTask({ ...invocation, options }, task, async (prepareIn, session) => {
+    const prepared = await prepareForRepositories(terms, prepareIn, session, invocation.out);
+    if (prepared === undefined) return Exit.Refused;
+    const { start, repositories, plan } = prepared;
     await recordLabelledIssues(invocation, terms, session);
-    return save(invocation, Trigger.parse({ ...terms, isTask: true, start }), plan);
+    return save(invocation, Trigger.parse({ ...terms, repositories, isTask: true, start }), plan);
   });
 }
 
@@ -188,8 +211,21 @@ async function recordLabelledIssues(
   }
 }
 
-function itemOf({ start, name, scheme, events, labels, senders, actor, runsPerHour }: Trigger): Item {
-  return { kind: "trigger", name, scheme, events, labels, senders, actor, runsPerHour, workflow: start.name };
+function itemOf(trigger: Trigger): Item {
+  const { start, name, scheme, events, labels, senders, actor, runsPerHour } = trigger;
+  const repositories = trigger.repositories?.map((each) => each.name);
+  return {
+    kind: "trigger",
+    name,
+    scheme,
+    events,
+    labels,
+    senders,
+    repositories,
+    actor,
+    runsPerHour,
+    workflow: start.name,
+  };
 }
 
 async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, plan: string[][] = []): Promise<Exit> {
@@ -203,7 +239,7 @@ async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, pl
   await assertMayStart(target, actor);
   writePrivate(paths.secret, secret);
   writePrivate(paths.settings, JSON.stringify(trigger));
-  rmSync(paths.failure, { force: true });
+  for (const path of [paths.failure, paths.repositories]) rmSync(path, { force: true });
   const rows = [...plan, ["path", `/${name}`], ["secret", `in ${paths.secret}`]];
   out.item(
     { ...itemOf(trigger), secretFile: paths.secret },
@@ -219,9 +255,12 @@ async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, pl
 }
 
 async function list({ out, target }: Invocation<object>): Promise<void> {
-  const triggers = readTriggers(target());
+  const triggers = readTriggers(target()).map((each) => ({
+    ...each,
+    repositories: storedRepositories(target(), each),
+  }));
   for (const trigger of triggers) out.item(itemOf(trigger));
-  const rows = triggers.map(({ name, start, scheme, events, senders, actor, labels }) =>
+  const rows = triggers.map(({ name, start, scheme, events, senders, actor, labels, repositories }) =>
     [
       name,
       start.name,
@@ -230,9 +269,12 @@ async function list({ out, target }: Invocation<object>): Promise<void> {
       senders.join(",") || "-",
       actor,
       labels?.join(",") ?? "-",
+      repositories === undefined ? "those of the space" : repositories.map((each) => each.name).join(",") || "any",
     ].map(oneLine),
   );
-  out.lines(...tableWithHeader(["trigger", "program", "scheme", "events", "senders", "actor", "labels"], rows));
+  out.lines(
+    ...tableWithHeader(["trigger", "program", "scheme", "events", "senders", "actor", "labels", "repositories"], rows),
+  );
   if (rows.length === 0)
     out.note("No triggers. Create one with: cotal run trigger set FILE --event TYPE --sender LOGIN");
 }

@@ -6,6 +6,7 @@
  */
 import { z } from "zod";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { type Subject, describeSubject } from "../../../shared/changes/contract/subject.ts";
 import { type Approval, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
@@ -35,7 +36,15 @@ export function plain(text: string): string {
   return keepStart(redactText(text).replaceAll(/[^\p{L}\p{M}\p{N} .,_()-]+/gu, "-"), MAX_NAME_LENGTH, "…");
 }
 
-export function approvalEvent(item: Approval): Event {
+/** A repository's name and a number are not free text, so they need no filter. */
+const about = (subject: Subject | undefined): string => (subject ? ` for ${describeSubject(subject)}` : "");
+const subjectData = (subject: Subject | undefined): Record<string, string> => ({
+  ...(subject && { repository: subject.repository }),
+  ...(subject?.number !== undefined && { number: String(subject.number) }),
+});
+
+/** `subject` is that of the run that asks, or whose agent does. */
+export function approvalEvent(item: Approval, subject?: Subject): Event {
   const { id, endpoint, token, createdAt, approval } = item;
   const choices = choicesOf(item)?.map(plain).join(", ");
   const answers = choices === undefined ? "" : ` Answers: ${choices}, send a note, stop.`;
@@ -52,10 +61,17 @@ export function approvalEvent(item: Approval): Event {
     type: "approval.requested",
     key: `approval/${endpoint}/${token}`,
     at: createdAt,
-    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}${answers}`,
+    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`}${about(subject)} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}${answers}`,
     command: `approvals ${id}`,
     path: "/approvals",
-    data: { approvalId: id, endpoint, owner: approval.owner, ...run, ...(agent !== undefined && { agent }) },
+    data: {
+      approvalId: id,
+      endpoint,
+      owner: approval.owner,
+      ...run,
+      ...(agent !== undefined && { agent }),
+      ...subjectData(subject),
+    },
   };
 }
 
@@ -63,7 +79,7 @@ export const pausedRunKey = (runId: string): string => `paused-run/${runId}`;
 
 /** A child run's end is left to its parent, and a run that has continued has not ended. */
 export function runEvent(run: RunSummary, now: number): Event | undefined {
-  const { runId, state, startedBy, error, endedAt = now } = run;
+  const { runId, state, startedBy, error, subject, endedAt = now } = run;
   const hasEnded = (state === "completed" || state === "failed") && (run.parent ?? run.continuedAs) === undefined;
   if (!hasEnded && state !== "paused") return undefined;
   const [workflow, code] = [plain(run.name), error && plain(error.code)];
@@ -72,16 +88,16 @@ export function runEvent(run: RunSummary, now: number): Event | undefined {
     type: `run.${state}`,
     key: hasEnded ? `ended-run/${runId}` : pausedRunKey(runId),
     at: endedAt,
-    summary: `A run of ${workflow} ${outcome[state]}${code ? ` (${code})` : ""}.`,
+    summary: `A run of ${workflow}${about(subject)} ${outcome[state]}${code ? ` (${code})` : ""}.`,
     command: `run show ${runId}`,
     path: `/runs/${runId}`,
-    data: { runId, workflow, startedBy, ...(code && { code }) },
+    data: { runId, workflow, startedBy, ...(code && { code }), ...subjectData(subject) },
   };
 }
 
 export const agentKey = ({ owner, name, spawnedAt }: AgentInfo): string => `agent/${owner}/${name}/${spawnedAt}`;
 
-export function agentEvent(agent: AgentInfo, now: number): Event {
+export function agentEvent(agent: AgentInfo, now: number, subject?: Subject): Event {
   const { name, owner, run, detail = "" } = agent;
   // What follows a colon is the provider's own message.
   const reason = plain(detail.split(/[:;]/)[0] ?? "");
@@ -89,10 +105,10 @@ export function agentEvent(agent: AgentInfo, now: number): Event {
     type: "agent.paused",
     key: agentKey(agent),
     at: now,
-    summary: `Agent ${name} is paused${reason === "" ? "" : `: ${reason}`}.`,
+    summary: `Agent ${name}${about(subject)} is paused${reason === "" ? "" : `: ${reason}`}.`,
     command: "ps",
     path: `/agents/${name}`,
-    data: { agent: name, owner, reason, ...(run !== undefined && { runId: run }) },
+    data: { agent: name, owner, reason, ...(run !== undefined && { runId: run }), ...subjectData(subject) },
   };
 }
 

@@ -8,6 +8,7 @@ import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { changesCursor, isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { createSubjectFinder } from "../../checkpoints/subjects.ts";
 import { agentEvent, agentKey, approvalEvent, pausedRunKey, runEvent } from "./events.ts";
 import type { Observation } from "./outbox.ts";
 
@@ -26,16 +27,21 @@ export type Source = {
 const PAGE = 200;
 
 export const createSources = (): Source[] => [
-  { name: "approvals", prefix: "approval.", daemon: "provisioner", capability: "approve", read: readApprovals },
+  { name: "approvals", prefix: "approval.", daemon: "provisioner", capability: "approve", read: approvalReader() },
   { name: "runs", prefix: "run.", daemon: "workflow", capability: "run", read: runReader() },
   { name: "agents", prefix: "agent.", daemon: "manager", capability: "spawn", read: agentReader() },
 ];
 
-const readApprovals: Source["read"] = async (client) => {
-  const events = (await approvalsOf(client).list()).map(approvalEvent);
-  const waiting = new Set(events.map(({ key }) => key));
-  return { events, isOver: (key) => key.startsWith("approval/") && !waiting.has(key), isBusy: false };
-};
+function approvalReader(): Source["read"] {
+  const subjects = createSubjectFinder();
+  return async (client) => {
+    const approvals = await approvalsOf(client).list();
+    const events = [];
+    for (const approval of approvals) events.push(approvalEvent(approval, await subjects.ofApproval(client, approval)));
+    const waiting = new Set(events.map(({ key }) => key));
+    return { events, isOver: (key) => key.startsWith("approval/") && !waiting.has(key), isBusy: false };
+  };
+}
 
 /** The runs that have changed since `from`, which is `changesCursor(0)` or the `cursor` of an earlier result. */
 export async function changedRuns(client: Client, from: string): Promise<{ runs: RunSummary[]; cursor: string }> {
@@ -74,6 +80,7 @@ export const hasRecovered = ({ state, detail = "" }: AgentInfo): boolean =>
   state === "idle" || state === "waiting" || (state === "working" && !detail.startsWith("retrying"));
 
 function agentReader(): Source["read"] {
+  const subjects = createSubjectFinder();
   const nonAdmins = new WeakSet<Client>();
   const list = async (client: Client) => {
     try {
@@ -87,8 +94,11 @@ function agentReader(): Source["read"] {
   return async (client) => {
     const { agents, unreachable } = await list(client);
     const byKey = new Map(agents.map((agent) => [agentKey(agent), agent]));
+    const events = [];
+    for (const agent of agents.filter(({ state }) => state === "paused"))
+      events.push(agentEvent(agent, Date.now(), await subjects.ofRun(client, agent.run)));
     return {
-      events: agents.filter(({ state }) => state === "paused").map((agent) => agentEvent(agent, Date.now())),
+      events,
       isOver: (key) => {
         const agent = byKey.get(key);
         return agent === undefined ? key.startsWith("agent/") && unreachable.length === 0 : hasRecovered(agent);

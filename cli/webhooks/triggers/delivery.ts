@@ -3,7 +3,7 @@ import { digestHex, digestOf, isBounded, MAX_DEPTH } from "../../../shared/core/
 import { isObject, parseJson, wellFormedJson } from "../../../shared/core/contract/json.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Headers, headerOf } from "../signatures.ts";
-import { ForgeEvent, addedLabels, hasLabel, isOwnComment, taskFields } from "./issue.ts";
+import { ForgeEvent, addedLabels, hasLabel, isOwnComment, subjectFields, taskFields } from "./issue.ts";
 import type { Trigger } from "./store.ts";
 
 export type Delivery = {
@@ -138,16 +138,18 @@ export function inputOf(trigger: Trigger, delivery: Delivery): Record<string, un
   const isShallow = isBounded(payload, MAX_DEPTH - MAX_PAYLOAD_DEPTH);
   const json = isShallow ? wellFormedJson(payload) : "(nested too deeply)";
   const text = quotedText(trigger, delivery, json);
+  const subject = subjectFields(delivery.forge);
   if (trigger.isTask) {
     const number = fieldOf(payload["issue"] ?? payload["pull_request"], "number");
     const reference = typeof number === "number" ? `\n\nRefs #${number}` : "";
     return {
       ...input,
       ...(delivery.forge && taskFields(delivery.forge)),
+      ...(subject && { event: subject }),
       task: `${String(input["task"])}\n\n${text}`,
       commitMessage: String(input["commitMessage"]) + reference,
     };
   }
   const untrusted = isShallow && Buffer.byteLength(json) <= MAX_PAYLOAD_BYTES ? parseJson(json) : null;
-  return { ...input, event: { trigger: trigger.name, type, sender, text, untrusted } };
+  return { ...input, event: { trigger: trigger.name, type, sender, ...subject, text, untrusted } };
 }

@@ -1,6 +1,7 @@
 /** What an event of GitHub or Gitea says about its issue, its labels and its sender. */
 import { z } from "zod";
 import { Author, IssueRef } from "../../../shared/changes/contract/forge.ts";
+import { Subject as RunSubject } from "../../../shared/changes/contract/subject.ts";
 import { MARKER } from "../../../shared/changes/forge/forge.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 
@@ -32,7 +33,7 @@ export const ForgeEvent = z.object({
   /** The label that GitHub added or removed. */
   label: optional(Label),
   changes: optional(z.object({ added_labels: optional(Labels) })),
-  repository: optional(z.object({ full_name: Text })),
+  repository: optional(z.object({ id: optional(z.int()), full_name: Text, html_url: Text })),
   sender: optional(z.object({ login: Text, id: optional(z.int()), full_name: Text, email: Text })),
 });
 export type ForgeEvent = z.infer<typeof ForgeEvent>;
@@ -63,6 +64,13 @@ export const isOwnComment = ({ comment }: ForgeEvent): boolean => comment?.body?
 export function issueKey(event: ForgeEvent): string | undefined {
   const subject = subjectOf(event);
   return subject && (subject.html_url ?? `${event.repository?.full_name ?? ""}#${subject.number}`);
+}
+
+/** The repository and the number that a run's questions and notifications name, as far as the event has them. */
+export function subjectFields(event: ForgeEvent | undefined): RunSubject | undefined {
+  const number = event && subjectOf(event)?.number;
+  return RunSubject.safeParse({ repository: event?.repository?.full_name, ...(number !== undefined && { number }) })
+    .data;
 }
 
 /** The fields `issue` and `author` of a task's input, as far as the event has them. */

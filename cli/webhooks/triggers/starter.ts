@@ -23,6 +23,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { shareConnections } from "./connections.ts";
 import { type Delivery, type Refusal, inputOf } from "./delivery.ts";
 import { activeRun, issueFile, startForIssue } from "./issue-runs.ts";
+import { triggerForEvent } from "./repositories.ts";
 import { type Trigger, triggerPaths } from "./store.ts";
 
 /** `cause` is for the log, and not for the sender. */
@@ -125,7 +126,9 @@ export function createStarter(target: Target): (trigger: Trigger, delivery: Deli
     if (waiting >= MAX_WAITING) return unavailable("too many deliveries are waiting");
     waiting += 1;
     try {
-      return knownAnswer(job) ?? (await withRuns(job.trigger.actor, (runs) => startInTurn(runs, job)));
+      const trigger = await triggerForEvent(target, job.trigger, job.delivery);
+      if ("status" in trigger) return trigger;
+      return knownAnswer(job) ?? (await withRuns(trigger.actor, (runs) => startInTurn(runs, { ...job, trigger })));
     } catch (thrown) {
       if (!isCode(thrown, ErrorCode.Conflict)) return unavailable(toCotalError(thrown).message);
       repeats.set(job.key, USED);

@@ -2,9 +2,17 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { type SpaceLocation, webhookPaths } from "../../../launcher/stack/notifier.ts";
+import { RepositoryIdentity } from "../../../shared/changes/contract/repositories.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { listIfThere } from "../../../shared/core/files.ts";
 import { readStored } from "../files.ts";
+
+/** A repository whose events a trigger accepts. `input` replaces fields of the trigger's own. */
+export const TriggerRepository = RepositoryIdentity.partial().extend({
+  name: z.string(),
+  input: z.record(z.string(), z.unknown()).optional(),
+});
+export type TriggerRepository = z.infer<typeof TriggerRepository>;
 
 export const Trigger = z.object({
   name: z.string(),
@@ -14,6 +22,8 @@ export const Trigger = z.object({
   /** GitHub logins. A Standard Webhooks trigger has one sender, the holder of its secret. */
   senders: z.array(z.string()),
   labels: z.array(z.string()).optional(),
+  /** Read it with `repositoriesOf`, because earlier releases did not store it. */
+  repositories: z.array(TriggerRepository).optional(),
   actor: z.string(),
   runsPerHour: z.number(),
   /** True if the program is that of `cotal do`, whose task gains the event's text. */
@@ -33,6 +43,8 @@ export function triggerPaths(location: SpaceLocation, name: string) {
     settings: join(folder, "trigger.json"),
     secret: join(folder, "secret"),
     failure: join(folder, "failure.json"),
+    /** The repositories of a trigger that an earlier release stored. */
+    repositories: join(folder, "repositories.json"),
     /** One file for each GitHub delivery that started a run. */
     deliveries: join(folder, "deliveries"),
     /** One file for each issue on Gitea, with its last known labels. */

@@ -3,6 +3,7 @@ import { agentLabel, personaLabel } from "../../../shared/agents/contract/person
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
+import { describeSubject } from "../../../shared/changes/contract/subject.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
@@ -181,6 +182,7 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
     continuedAs === undefined
       ? `Run ${runId} ${verb[state]}${took}.`
       : `Run ${runId} continued as run ${continuedAs}. The latest run ${verb[state]}${took}.`,
+    ...(run.subject === undefined ? [] : [`  It is about ${describeSubject(run.subject)}.`]),
     ...(parent === undefined ? [] : [`  It is a child of run ${parent.run}.`]),
     ...(continuedFrom === undefined ? [] : [`  It continues run ${continuedFrom}.`]),
     ...errorLines(run).map((line) => `  ${line}`),

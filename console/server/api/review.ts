@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { agentsOf } from "../../../shared/agents/client/index.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
+import { describeSubject, withSubject } from "../../../shared/changes/contract/subject.ts";
 import { ChangeRef } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -22,7 +23,7 @@ export const REVIEW = {
     if (endpoint !== EndpointName.Workflow || !isObject(approval.details)) return null;
     const { runId, step: name } = approval.details;
     const runs = runsOf(session);
-    const [{ steps }, { usage, program }] = await Promise.all([
+    const [{ steps }, { usage, program, subject }] = await Promise.all([
       readAllSteps(runs, String(runId)),
       runs.get(String(runId), { program: true }),
     ]);
@@ -32,10 +33,18 @@ export const REVIEW = {
         step.state === "pending" && step.kind === "checkpoint" && step.name === name ? questionIn(step.input) : [],
       )
       .filter(({ change }) => change && approval.prompt.endsWith(describeChange(change).toWellFormed()));
-    const asked = open.find((each) => approval.prompt === each.prompt + questionSummary(each)) ?? open[0];
+    const asked =
+      open.find((each) => approval.prompt === withSubject(subject, each.prompt) + questionSummary(each)) ?? open[0];
     if (asked?.change === undefined) return null;
-    const { prompt: question, change, review } = asked;
-    return { question, change, usage, ...evidenceOf(steps, change, program?.input, review) };
+    const { change, review } = asked;
+    const question = withSubject(subject, asked.prompt);
+    return {
+      question,
+      subject: subject && describeSubject(subject),
+      change,
+      usage,
+      ...evidenceOf(steps, change, program?.input, review),
+    };
   }),
   patch: procedure(
     z.object({ change: ChangeRef, owner: z.string().optional() }),

@@ -28,7 +28,8 @@ export function runOf({ endpoint, approval: { details } }: Approval): { runId: s
 export const choicesOf = (item: Approval): string[] | undefined => runOf(item) && choicesIn(item.approval.details);
 
 /** The workflow host ends a question about a change with its summary. The review checks that against the run's steps. */
-const CHANGE_SUMMARY = /\n\n(\d+ files? changed, \+\d+ -\d+), on .*(?:\n.+)*\nRead it with: git diff \w+ \w+$/;
+const CHANGE_SUMMARY =
+  /\n\n(\d+ files? changed, \+\d+ -\d+), on .*(?:\n.+)*\nRead it with: (?:git diff \w+ \w+|cotal run diff [\w-]+)$/;
 
 /** A change is approved only in its review, which shows the diff. */
 export const isChange = (item: Approval): boolean =>
@@ -74,6 +75,12 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
 export const sourceOf = ({ endpoint, approval: { source = "" } }: Approval): string =>
   endpoint === "manager" ? agentLabel(source) : [endpoint, source].filter(Boolean).join(": ");
 
+/** A workflow's own question begins with its repository and issue, but an agent's request does not. */
+function AgentSubject({ item }: { item: Approval }): VNode | null {
+  const { data: subject } = useQuery("approvalSubject", { id: item.id }, []);
+  return subject ? <span> for {subject}</span> : null;
+}
+
 function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
   const { approval, createdAt, deadline } = item;
   const run = runOf(item);
@@ -86,6 +93,7 @@ function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
         ) : (
           <span title={approval.source}>{sourceOf(item)}</span>
         )}
+        {item.endpoint === "manager" && <AgentSubject item={item} />}
       </span>
       <small>
         Asked {clock(createdAt)} · {expiry(deadline)}
@@ -99,6 +107,7 @@ export function ChangeLine({ item }: { item: Approval }): VNode {
   const { data: review } = useQuery("review", { id: item.id }, []);
   const { prompt } = item.approval;
   const parts = [
+    review?.message && review.subject,
     (review?.message ?? prompt).split("\n", 1)[0],
     review && `Tests: ${review.tests.title.toLowerCase()}`,
     review && `Reviewer: ${review.verdict.title.toLowerCase()}`,

@@ -1,4 +1,4 @@
-/** Starts a task as `cotal do` does, in the project of the `cotal console` command. */
+/** Starts a task as `cotal do` does, in the project of the `cotal console` command or in a repository of the space. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useSaved } from "../conversations/saved.ts";
@@ -13,26 +13,44 @@ import { type Uploaded, uploadFiles } from "./upload.ts";
 export function TaskBox({ me }: { me: Me }): VNode | null {
   const { data: project, error } = useQuery("project", {}, []);
   if (me.auth !== "user") return null;
-  if (project !== null) return <TaskForm project={project} problem={project === undefined ? error : undefined} />;
+  if (project === null) return <RepositoryTaskBox />;
+  return <TaskForm project={project} problem={project === undefined ? error : undefined} />;
+}
+
+function RepositoryTaskBox(): VNode | null {
+  const { data: repositories, error } = useQuery("repositories", {}, []);
+  if (repositories === undefined && error === undefined) return null;
+  if (repositories !== undefined && repositories.length > 0) return <TaskForm repositories={repositories} />;
   return (
     <p class="card muted">
-      This console has no project, so it cannot start a task. Run <code>cotal console</code> in the project of a local
-      space, or use <code>cotal do "TASK"</code>. With Docker Compose, use{" "}
-      <code>docker compose run --rm --no-deps cli do "TASK"</code>. You can review the change here.
+      This console has no project, and finds no repository that you may work on, so it cannot start a task. Run{" "}
+      <code>cotal console</code> in the project of a local space, or use <code>cotal do "TASK"</code>. With Docker
+      Compose, use <code>docker compose run --rm --no-deps cli do "TASK"</code>. You can review the change here.
     </p>
   );
 }
 
-type Props = { project: NonNullable<Result<"project">> | undefined; problem: Error | undefined };
+type Props = {
+  project?: NonNullable<Result<"project">> | undefined;
+  /** Present if the console has no project. */
+  repositories?: readonly string[];
+  problem?: Error | undefined;
+};
+type Delivery = "follow" | "pr" | "push";
 
 type Draft = { task: string; key: string; files?: Uploaded[] };
 
-function TaskForm({ project, problem }: Props): VNode {
+function TaskForm({ project, repositories, problem }: Props): VNode {
   // The key stays with the text, so that starting it again after a lost reply finds the same run.
   const [{ task, key, files = [] }, setDraft] = useSaved<Draft>("draft task", { task: "", key: "" });
   const [wantsSandbox, setSandbox] = useSaved("task sandbox", false);
   const sandbox = wantsSandbox && project?.canSandbox !== false;
   const [mode, setMode] = useState<"task" | "each" | "end">("task");
+  const [savedRepository, setRepository] = useSaved("task repository", "");
+  const [result, setResult] = useSaved<Delivery>("task result", "follow");
+  // If the saved one is not offered now, the user must choose again.
+  const only = repositories?.length === 1 && savedRepository === "" ? repositories[0] : undefined;
+  const repository = repositories?.find((name) => name === savedRepository) ?? only ?? "";
   const [started, setStarted] = useState<Result<"startTask">>();
   const action = useAction();
   const setTask = (text: string, attached = files): void =>
@@ -50,14 +68,12 @@ function TaskForm({ project, problem }: Props): VNode {
     if (task.trim() === "" || isBusy) return;
     action.run(async () => {
       setStarted(undefined);
+      const draft = { task, key, ...(files.length > 0 && { files }) };
+      if (repositories !== undefined && repository === "") throw new Error("Choose a repository.");
       setStarted(
-        await call("startTask", {
-          task,
-          key,
-          sandbox,
-          ...(mode !== "task" && { approve: mode }),
-          ...(files.length > 0 && { files }),
-        }),
+        await (repositories === undefined
+          ? call("startTask", { ...draft, sandbox, ...(mode !== "task" && { approve: mode }) })
+          : call("startRepositoryTask", { ...draft, repository, result })),
       );
       setTask("", []);
     });
@@ -104,17 +120,43 @@ function TaskForm({ project, problem }: Props): VNode {
         <small class="grow">
           Agents code, test and review it{project && ` in ${project.directory}`}, and you decide whether it lands. Paste
           or drop a screenshot or log file to attach it.
-          {!sandbox && " The coder's code runs with your rights."}
+          {!sandbox && repositories === undefined && " The coder's code runs with your rights."}
         </small>
-        <select
-          aria-label="Kind of work"
-          value={mode}
-          onChange={(event) => setMode(event.currentTarget.value as typeof mode)}
-        >
-          <option value="task">One change</option>
-          <option value="each">Plan, review each change</option>
-          <option value="end">Plan, review at the end</option>
-        </select>
+        {repositories ? (
+          <>
+            <select
+              aria-label="Repository"
+              value={repository}
+              onChange={(event) => setRepository(event.currentTarget.value)}
+            >
+              {repository === "" && <option value="">Choose a repository</option>}
+              {repositories.map((name) => (
+                <option key={name} value={name}>
+                  {name}
+                </option>
+              ))}
+            </select>
+            <select
+              aria-label="Result"
+              value={result}
+              onChange={(event) => setResult(event.currentTarget.value as Delivery)}
+            >
+              <option value="follow">Pull request, followed until merged</option>
+              <option value="pr">Pull request</option>
+              <option value="push">Push to the branch</option>
+            </select>
+          </>
+        ) : (
+          <select
+            aria-label="Kind of work"
+            value={mode}
+            onChange={(event) => setMode(event.currentTarget.value as typeof mode)}
+          >
+            <option value="task">One change</option>
+            <option value="each">Plan, review each change</option>
+            <option value="end">Plan, review at the end</option>
+          </select>
+        )}
         {project?.canSandbox && (
           <label title="Confine the agents and the tests to the task's worktree">
             <input type="checkbox" checked={sandbox} onChange={(event) => setSandbox(event.currentTarget.checked)} />

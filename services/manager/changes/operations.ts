@@ -7,6 +7,8 @@ import {
   type WorktreeInfo,
   type WorktreeRef,
 } from "../../../shared/changes/contract/workspace.ts";
+import { isIssueOf } from "../../../shared/changes/forge/forge.ts";
+import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
@@ -20,6 +22,7 @@ import { diff, readPatch } from "./worktrees/diff.ts";
 import { checkAccess, watchRepository } from "./forge/access.ts";
 import { awaitFeedback } from "./forge/feedback.ts";
 import { comment, listIssues } from "./forge/issues.ts";
+import { servedRepositories } from "./forge/served.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
 import { readProgress } from "./worktrees/progress.ts";
@@ -41,7 +44,15 @@ type Context = Pick<
 };
 type Operations = Pick<
   HostApi,
-  "offerJob" | "job" | "cancelJob" | "patch" | "progress" | "worktrees" | "removeWorktree" | "adoptWorktree"
+  | "offerJob"
+  | "repositories"
+  | "job"
+  | "cancelJob"
+  | "patch"
+  | "progress"
+  | "worktrees"
+  | "removeWorktree"
+  | "adoptWorktree"
 >;
 
 /** The steps that run on this machine. The others wait for a forge. */
@@ -74,13 +85,18 @@ export function workspaceOperations(
       if (step.kind === "diff" && step.args.check !== undefined) worktrees.tools.commands.require(step.args.check);
       if (ref !== undefined) await planWorktree(context, request, ref);
       if (step.kind !== "exec" && step.kind !== "diff") {
-        if (worktrees.tools.remotes.settings.repository !== undefined) return "has-run";
+        const { repository } = worktrees.tools.remotes.settings;
+        if (repository !== undefined) {
+          // A run of an earlier release has chosen no repository, so its issue's address decides.
+          return step.kind !== "comment" || isIssueOf(repositoryName(repository), step.args.issue) ? "has-run" : "able";
+        }
         await repositoryOf(context, request);
         return "able";
       }
       const { run } = step.args;
-      return run !== undefined && hasRun(run) ? "has-run" : "able";
+      return run !== undefined && (hasRun(run) || hasWorktreeOf(context, run)) ? "has-run" : "able";
     },
+    repositories: (args) => servedRepositories(worktrees.tools, executor.instanceId, args),
     job: ({ jobId, ...request }) =>
       jobs.advance(
         jobId,
@@ -121,6 +137,9 @@ function resultLabel(outcome: JobOutcome): "ok" | "rejected" | "error" {
   if (refusal !== undefined || (tests !== undefined && !hasPassed(tests.after ?? tests.before))) return "rejected";
   return isObject(outcome.data) && (outcome.data["ok"] ?? outcome.data["landed"]) === false ? "rejected" : "ok";
 }
+
+const hasWorktreeOf = ({ worktrees }: Context, run: string): boolean =>
+  worktrees.records.all().some((record) => record.run === run || record.forks.includes(run));
 
 function findRecord({ worktrees }: Context, owner: string, ref: WorktreeRef): WorktreeRecord | undefined {
   const all = worktrees.records.find(ref);
@@ -214,7 +233,8 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
         // No agent will come whose end would remove the directory.
         if (change.files.length === 0 && change.evidence?.tests?.before.status === "cannot-run")
           await worktrees.tryRelease(record);
-        return change;
+        const isOutOfReach = isolatesAgents || worktrees.tools.remotes.isShared(record.repository);
+        return isOutOfReach && step.args.run !== undefined ? { ...change, shownByRun: step.args.run } : change;
       });
     case "land": {
       const host = {

@@ -1,5 +1,6 @@
 /** Implements `host-api.ts` for the agents on this manager. */
 import type { AgentInfo, LogEntry, LogsAnswer, ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
 import { channelPattern } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
@@ -194,6 +195,7 @@ function summarise(
   }
   const { remotes, teardowns, commands } = worktrees.tools;
   const problems = [...rootProblems(worktrees.tools), ...teardowns.problems(), ...commands.problems()];
+  const { repository } = remotes.settings;
   const forgeProblems = [...remotes.problems.values()].flat();
   return {
     instanceId: executor.instanceId,
@@ -203,7 +205,7 @@ function summarise(
     knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
     ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),
-    ...(remotes.settings.repository !== undefined && { pushes: true }),
+    ...(repository !== undefined && { pushes: true, repository: repositoryName(repository) }),
     ...(forgeProblems.length > 0 && { forgeProblems }),
   };
 }

@@ -27,6 +27,7 @@ import { parseDefinedPersona } from "../../../shared/agents/files/defined-person
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { poll, spawn, turn } from "./goals.ts";
+import { managersOfRepository } from "./repositories.ts";
 import { workspaceHandlers } from "./workspace.ts";
 import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
@@ -87,7 +88,7 @@ function agentHandlers(context: RoutingContext): HandlerTable {
       return fleet.call(info.manager, "steer", { agentId, ...message, from });
     },
     despawn: (args, { caller }) => despawn(context, caller, args),
-    personas: ({ name }, { caller }) => listPersonas(context, caller, name),
+    personas: ({ name, repository }, { caller }) => listPersonas(context, caller, name, repository),
     "persona-set": ({ name, text }, { caller }) => setPersona(context, caller, name, text),
     "resolve-agent": ({ name }, { caller }) => listPersonas(context, caller, name),
     status,
@@ -203,8 +204,15 @@ export async function despawnChildren(
   await Promise.all(children.map(({ manager, agentId }) => fleet.call(manager, "despawn", { agentId, ...cause })));
 }
 
-async function listPersonas(context: RoutingContext, caller: Caller, name?: string): Promise<shape.PersonasAnswer> {
-  const gathered = await context.fleet.gather("personas", { owner: caller.principal.owner, name }, caller.principal);
+async function listPersonas(
+  context: RoutingContext,
+  caller: Caller,
+  name?: string,
+  repository?: string,
+): Promise<shape.PersonasAnswer> {
+  const { owner } = caller.principal;
+  const only = repository === undefined ? undefined : await managersOfRepository(context, owner, repository);
+  const gathered = await context.fleet.gather("personas", { owner, name }, { owner, only });
   const all = gathered.answers.flatMap(({ result }) => result);
   const distinct = new Map<string, shape.PersonaInfo>();
   for (const persona of all) {

@@ -33,7 +33,7 @@ export type Gathered<T> = {
 export const ALL_OWNERS = "*";
 
 /** Which managers to ask: the space's own and the remote ones of `owner` (or `ALL_OWNERS`), or else just `only`. */
-type Audience = { readonly owner: string; readonly only?: string | undefined };
+type Audience = { readonly owner: string; readonly only?: string | readonly string[] | undefined };
 
 export type Fleet = {
   readonly call: <N extends Operation>(manager: string, operation: N, args: HostArgs<N>) => Promise<HostResult<N>>;
@@ -105,7 +105,7 @@ async function selectManagers(
   operation: Operation,
   { owner, only }: Audience,
 ): Promise<{ managers: string[]; required: string[] }> {
-  if (only !== undefined) return { managers: [only], required: [only] };
+  if (only !== undefined) return { managers: [only].flat(), required: [only].flat() };
   const [registered, names, remotes] = await Promise.all([state.managers(), state.heldNames(), state.remotes()]);
   const isAsked = (remote: AuthorityRow): boolean => {
     const { agents } = AUTHORITIES[remote.family];

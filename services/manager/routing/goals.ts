@@ -32,6 +32,7 @@ import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
 import { place, placedWorktree, readPlacement } from "./placement.ts";
 import { noManagerError, resolveManager } from "./remotes.ts";
+import { assertOneRepository, managersOfRun } from "./repositories.ts";
 import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 
 const RETRY_MS = 250;
@@ -149,11 +150,18 @@ async function chooseManager(
   context: RoutingContext,
   goal: SpawnGoal,
   acceptedAt: number,
-  only: string | undefined,
+  wanted: string | undefined,
 ): Promise<string> {
   const { owner } = goal.caller.principal;
+  const only = wanted ?? (await managersOfRun(context, goal.caller));
   const { answers: offers, failures } = await context.fleet.gather("offer", goal, { owner, only });
   const answers = await keepingSandbox(context, goal, offers);
+  if (only === undefined && goal.args.worktree !== undefined && !answers.some(({ result }) => result.hasRun))
+    await assertOneRepository(
+      context,
+      owner,
+      answers.map(({ manager }) => manager),
+    );
   const affinity = ({ hasRun }: HostResult<"offer">): number => Number(hasRun && goal.args.worktree !== undefined);
   const [best] = answers
     .filter(({ result }) => result.freeSlots > 0)

@@ -1,5 +1,5 @@
 /**
- * Assigns a job, or a run's worktree, to one manager for good. The assignment is a launch row (`goaleff`) that is
+ * Assigns a job, a run's worktree or a run's repository to one manager for good. The assignment is a launch row (`goaleff`) that is
  * already `settled`, so that no agent can be started for it.
  */
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
@@ -15,6 +15,9 @@ export const placedWorktree = ({ principal, uid }: Caller, name: string): Placed
   goalId: digestHex(digestOf(name)),
   gen: 1,
 });
+
+/** The manager of the repository that a run has chosen. No worktree's name has a space. */
+export const placedRun = (run: Caller): Placed => placedWorktree(run, "the repository");
 
 export async function readPlacement({ state }: RoutingContext, placed: Placed): Promise<string | undefined> {
   return (await state.placement(placed).read())?.executor.instanceId;

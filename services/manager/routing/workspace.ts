@@ -30,6 +30,7 @@ import type { Gathered } from "./fleet.ts";
 import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "./goals.ts";
 import { type Placed, place, placedWorktree, readPlacement } from "./placement.ts";
 import { resolveManager } from "./remotes.ts";
+import { assertOneRepository, managersOfRepository, managersOfRun, useRepository } from "./repositories.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const PREFERENCE: readonly HostResult<"offerJob">[] = ["has-worktree", "has-run", "able"];
@@ -45,6 +46,20 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     feedback: async (args, action) => Feedback.parse(await perform(context, { kind: "feedback", args }, action)),
     issues: async (args, action) => IssuesAnswer.parse(await perform(context, { kind: "issues", args }, action)),
     comment: async (args, action) => CommentAnswer.parse(await perform(context, { kind: "comment", args }, action)),
+    "use-repository": async (args, action) => {
+      await assertNotAgent(context, action.caller, "choose a repository");
+      await action.waitFor(useRepository(context, args, action));
+      return {};
+    },
+    repositories: async (args, { caller }) => {
+      await assertNotAgent(context, caller, "list the repositories");
+      const { answers, failures } = await fleet.gather("repositories", args, caller.principal);
+      // A manager of an earlier release has a repository too, but cannot name it.
+      return {
+        repositories: answers.flatMap(({ result }) => result),
+        unreachable: failures.map(({ manager }) => manager),
+      };
+    },
     patch: async (args, { caller }) => {
       await assertNotAgent(context, caller, "read the diff of a worktree");
       const owner = (args.change.run === undefined ? undefined : args.owner) ?? caller.principal.owner;
@@ -165,14 +180,26 @@ async function assertNotRemoved({ state, executor }: RoutingContext, manager: st
   throw new UncertainOutcome(`the manager ${remote.name} was removed before it reported the outcome of this step`);
 }
 
+/** Returns the managers that a step is limited to, if it is. */
+async function eligibleManagers(
+  context: RoutingContext,
+  { args }: Step,
+  caller: Caller,
+): Promise<string[] | undefined> {
+  const { owner } = caller.principal;
+  if ("on" in args && args.on !== undefined) return [await resolveManager(context, owner, args.on)];
+  if ("repository" in args && args.repository !== undefined)
+    return managersOfRepository(context, owner, args.repository);
+  return managersOfRun(context, caller);
+}
+
 async function chooseManager(
   context: RoutingContext,
   request: JobRequest,
-  { acceptedAt }: ActionContext,
+  { acceptedAt, caller }: ActionContext,
 ): Promise<string> {
   const { owner, step } = request;
-  const on = step.kind === "exec" ? step.args.on : undefined;
-  const only = on && (await resolveManager(context, owner, on));
+  const only = await eligibleManagers(context, step, caller);
   const { answers, failures } = await context.fleet.gather("offerJob", request, { owner, only });
   const [best] = answers.toSorted((a, b) => PREFERENCE.indexOf(a.result) - PREFERENCE.indexOf(b.result));
   if (best?.result === "has-worktree") return best.manager;
@@ -183,6 +210,8 @@ async function chooseManager(
   const silent = errors.find(isTransient);
   // A manager that timed out may only be slow, so throw its transient error to make `poll` ask again.
   if (silent?.outcome === Outcome.Unknown && Date.now() < acceptedAt + REMOTE_SILENCE_MS) throw silent;
+  const equals = answers.filter(({ result }) => result === best?.result).map(({ manager }) => manager);
+  if (only === undefined) await assertOneRepository(context, owner, equals);
   if (best !== undefined) return best.manager;
   const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
   if (specific !== undefined || silent === undefined) throw specific ?? errors[0] ?? refuseExecution();

@@ -6,6 +6,7 @@
  *    checkpoint's token. It is therefore asked once, however many hosts, branches and child runs reach the limit.
  * 2. One write removes an approved question and raises the limits. A denied question stays, so nothing goes on.
  */
+import { withSubject } from "../../../shared/changes/contract/subject.ts";
 import { approvalId } from "../../../shared/checkpoints/client/approvals.ts";
 import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../shared/checkpoints/contract/shapes.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
@@ -60,11 +61,11 @@ async function askIfNeeded(host: HostContext, ref: BudgetRef): Promise<StoredBud
   const stored = await readBudget(host, ref);
   const top = newQuestion(stored.value) && (await latestRun(host.table, ref.id));
   if (top === undefined) return stored;
-  const { runId, name, startedBy } = top;
+  const { runId, name, startedBy, subject } = top;
   const about = {
     owner: startedBy.slice(0, startedBy.indexOf(".")),
     source: `run ${runId}`,
-    details: { runId, workflow: name, step: BUDGET_STEP },
+    details: { runId, workflow: name, step: BUDGET_STEP, ...(subject && { subject }) },
   };
   const asked = await changeBudget(host, ref, (row) => {
     const question = newQuestion(row);
@@ -72,7 +73,8 @@ async function askIfNeeded(host: HostContext, ref: BudgetRef): Promise<StoredBud
     const { prompt, ...reasons } = question;
     row.asked += 1;
     // With very many personas, the end of the prompt matters most, because it says what the answers do.
-    row.question = { approval: { ...about, prompt: keepEnd(prompt, MAX_PROMPT_LENGTH) }, ...reasons };
+    const shortened = keepEnd(prompt, MAX_PROMPT_LENGTH - withSubject(subject, "").length);
+    row.question = { approval: { ...about, prompt: withSubject(subject, shortened) }, ...reasons };
   });
   const { hasChanged, value } = asked;
   if (hasChanged) host.telemetry.budgetAsked(ref.id, value.question?.reached[0] ?? "uncounted");

@@ -20,7 +20,7 @@ const CONCURRENT_JOURNALS = 4;
 
 export function workflowHandlers(host: HostContext): HandlerTable {
   const [reading, changing] = [pLimit(CONCURRENT_JOURNALS), pLimit(CONCURRENT_JOURNALS)];
-  // The operator may not read inputs.
+  // The operator may not read inputs. It does get the `subject`, which a deployment's notifications name.
   const shownTo = (caller: Caller, run: RunSummary): RunSummary =>
     isOperator(host, caller) ? { ...run, task: undefined } : run;
   return handlersOf(WORKFLOW_CLUSTER, {

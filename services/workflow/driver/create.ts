@@ -12,6 +12,7 @@ import { type JournalEntry, type Pins, resolvePins } from "../../../shared/workf
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeToken } from "../../../shared/core/contract/principals.ts";
 import type { LifecycleRef, RunCeiling } from "../../../shared/identity/rows/runs.ts";
+import { subjectOf } from "../../../shared/changes/contract/subject.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import {
@@ -61,6 +62,7 @@ export async function createRun(host: HostContext, row: RunRow, contents: Conten
   const spec: RunSpec = { v: 1, run: runId, pins, createdAt, forkedFrom };
   row.revision = revision;
   row.task = taskOf(program.input);
+  row.subject = subjectOf(program.input);
   [row.postsAfter] = await Promise.all([
     row.postsAfter ?? (forkedFrom === undefined ? lastPost(host.store) : undefined),
     admitRun(host, { runId, starter, ...(ceiling && { ceiling }) }),

@@ -1,4 +1,5 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
+import { withSubject } from "../../../shared/changes/contract/subject.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
@@ -58,10 +59,16 @@ export function approvalOf(
   choices?: readonly string[],
 ): ApprovalRequest {
   return {
-    prompt: fitPrompt(prompt, summary).toWellFormed() || step,
+    prompt: fitPrompt(withSubject(row.subject, prompt), summary).toWellFormed() || step,
     owner: admission.caller.owner,
     source: `run ${row.runId}`,
-    details: { runId: row.runId, workflow: row.name, step, ...(choices && { choices }) },
+    details: {
+      runId: row.runId,
+      workflow: row.name,
+      step,
+      ...(row.subject && { subject: row.subject }),
+      ...(choices && { choices }),
+    },
   };
 }
 

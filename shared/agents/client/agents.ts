@@ -7,6 +7,7 @@ import { AgentActivity, SteerAnswer, SteerArgs } from "../contract/activity.ts";
 import * as shape from "../contract/manager-shapes.ts";
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
 import * as forge from "../../changes/contract/forge.ts";
+import { RepositoriesAnswer, RepositoriesArgs } from "../../changes/contract/repositories.ts";
 import * as workspace from "../../changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
@@ -84,6 +85,8 @@ export type Agents = {
   readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
   /** Says where the manager would push a change. Throws if it could not push it, or open or follow its pull request. */
   readonly repository: (args: forge.RepositoryArgs, options?: AgentGoalOptions) => Promise<forge.RepositoryInfo>;
+  /** Lists the repositories that the running managers work on. */
+  readonly repositories: (args?: RepositoriesArgs) => Promise<RepositoriesAnswer>;
   /** Waits until a worktree's pull request has a new failed check, conflict or comment, or is merged or closed. */
   readonly feedback: (args: workspace.FeedbackArgs, options?: AgentGoalOptions) => Promise<forge.Feedback>;
   /** Lists the open issues of the workspace's repository that have a label. */
@@ -96,8 +99,8 @@ export type Agents = {
   readonly removeWorktree: (worktree: workspace.WorktreeRef) => Promise<workspace.RemovedWorktree>;
   /** Cancels a `spawn`, `turn`, `ask`, `exec`, `diff` or `land`. Does nothing if it has finished. */
   readonly cancel: (goalId: string) => Promise<void>;
-  /** Lists the personas that you can spawn, or only the named one. */
-  readonly personas: (name?: string) => Promise<shape.PersonasAnswer>;
+  /** Lists the personas that you can spawn, or only the named one. With `repository`, asks only its managers. */
+  readonly personas: (name?: string, repository?: string) => Promise<shape.PersonasAnswer>;
   /** Creates or replaces one of your personas from the text of a persona file. */
   readonly definePersona: (name: string, text: string) => Promise<shape.PersonaSetAnswer>;
   /** Removes a persona that you defined. Its agents keep running. */
@@ -162,6 +165,7 @@ export function agentsOf(session: Transport): Agents {
       workspace.LandResult.parse(await runAction("land", checked(workspace.LandArgs, args), options)),
     repository: async (args, options) =>
       forge.RepositoryInfo.parse(await runAction("repository", checked(forge.RepositoryArgs, args), options)),
+    repositories: async (args = {}) => request("repositories", checked(RepositoriesArgs, args), RepositoriesAnswer),
     feedback: async (args, options) =>
       forge.Feedback.parse(await runAction("feedback", checked(workspace.FeedbackArgs, args), options)),
     issues: async (args, options) =>
@@ -199,7 +203,8 @@ export function agentsOf(session: Transport): Agents {
     logs: (agent, options = {}) => readLog(request, () => get(agent), options),
     activity: async (agent) => request("activity", { agent: refOf(agent) }, AgentActivity),
     steer: async (args) => request("steer", checked(SteerArgs, withRef(args)), SteerAnswer),
-    personas: async (name) => request("personas", checked(shape.PersonasArgs, { name }), shape.PersonasAnswer),
+    personas: async (name, repository) =>
+      request("personas", checked(shape.PersonasArgs, { name, repository }), shape.PersonasAnswer),
     definePersona: (name, text) => setPersona(request, name, text),
     removePersona: (name) => setPersona(request, name, null),
     managers: () => request("status", {}, shape.StatusAnswer),

@@ -62,6 +62,12 @@ export type {
   RepositoryArgs,
   RepositoryInfo,
 } from "../../changes/contract/forge.ts";
+export type {
+  RepositoriesAnswer,
+  RepositoriesArgs,
+  RepositoryIdentity,
+  ServedRepository,
+} from "../../changes/contract/repositories.ts";
 export type { AgentActivity, SteerAnswer, SteerArgs, ToolActivity } from "../contract/activity.ts";
 export type { UploadedFile } from "../contract/uploads.ts";
 export type { Usage } from "../contract/usage.ts";

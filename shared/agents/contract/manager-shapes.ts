@@ -7,10 +7,11 @@ import {
   PRINCIPAL_TOKEN,
   ROLE_TOKEN,
 } from "../../core/contract/grammar.ts";
+import { RepositoryName } from "../../changes/contract/repositories.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { AgentQuestion } from "./questions.ts";
 import { Usage } from "./usage.ts";
-import { added } from "../../endpoints/contract/schema/added.ts";
 import { TurnFiles } from "./uploads.ts";
 
 export const MAX_PERSONA_CHARACTERS = 65_536;
@@ -293,7 +294,7 @@ export const PersonaInfo = z.object({
   checks: unlisted(z.array(LaunchCheck)),
 });
 export type PersonaInfo = z.infer<typeof PersonaInfo>;
-export const PersonasArgs = z.strictObject({ name: id.optional() });
+export const PersonasArgs = z.strictObject({ name: id.optional(), repository: added(4, RepositoryName) });
 export const ResolveAgentArgs = z.strictObject({ name: id });
 export const PersonasAnswer = z.object({ personas: z.array(PersonaInfo), unreachable });
 export type PersonasAnswer = z.infer<typeof PersonasAnswer>;
@@ -315,6 +316,8 @@ export const ManagerInfo = z.object({
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
   /** Present if the manager pushes what lands, because `COTAL_MANAGER_REPOSITORY` is set. */
   pushes: unlisted(z.literal(true)),
+  /** The name of `COTAL_MANAGER_REPOSITORY`, such as `acme/shop`. Managers of earlier releases do not report it. */
+  repository: unlisted(z.string()),
   /** What is wrong with its repository or forge. Absent if there is no problem. */
   forgeProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** Present if the manager obeys a persona's `sandbox`. Those of earlier releases ignore that field. */

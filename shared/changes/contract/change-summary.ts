@@ -7,7 +7,7 @@ const MAX_FILES = 20;
 const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 export function describeChange(change: Change): string {
-  const { base, commit, branch, files, moreFiles, added, removed, behind, ignored = [] } = change;
+  const { base, commit, branch, files, moreFiles, added, removed, behind, shownByRun, ignored = [] } = change;
   const total = files.length + moreFiles;
   const listed = files.slice(0, MAX_FILES);
   const caveat = change.evidence?.tests === undefined ? ", although tests in the worktree can use them" : "";
@@ -19,6 +19,6 @@ export function describeChange(change: Change): string {
     ...ignored.slice(0, MAX_FILES).map((file) => `  ${printable(file)}`),
     ...(ignored.length > MAX_FILES ? ["  and more"] : []),
     ...(behind > 0 ? [`It is ${plural(behind, "commit")} behind the branch that it started from.`] : []),
-    `Read it with: git diff ${base} ${commit}`,
+    `Read it with: ${shownByRun === undefined ? `git diff ${base} ${commit}` : `cotal run diff ${shownByRun}`}`,
   ].join("\n");
 }

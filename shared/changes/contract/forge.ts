@@ -1,7 +1,9 @@
 /** The shapes of the `manager` commands that use a forge: the server, such as GitHub or Gitea, that hosts a repository. */
 import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { RepositoryName } from "./repositories.ts";
 
 const number = z.int().min(1);
 
@@ -35,6 +37,8 @@ export const RepositoryArgs = z.strictObject({
   follow: z.boolean().optional(),
   /** Checks the repository that this persona works in, instead of the workspace. */
   persona: z.string().regex(ID_TOKEN).optional(),
+  /** Which repository, if the space serves several. */
+  repository: added(4, RepositoryName),
 });
 export type RepositoryArgs = z.infer<typeof RepositoryArgs>;
 
@@ -53,6 +57,8 @@ export const IssuesArgs = z.strictObject({
     .string()
     .max(100)
     .regex(/^[^,]+$/, "must be one label"),
+  /** Which repository, if the space serves several. */
+  repository: added(4, RepositoryName),
 });
 export type IssuesArgs = z.infer<typeof IssuesArgs>;
 

@@ -10,6 +10,7 @@ import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
 import * as forge from "./forge.ts";
+import { RepositoriesAnswer, RepositoriesArgs, UseRepositoryArgs } from "./repositories.ts";
 
 const count = z.number().int().min(0);
 const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
@@ -101,6 +102,8 @@ export const Change = ChangeRef.extend({
   evidence: unlisted(Evidence),
   /** Commits with the edits that were discarded from the worktree since the last result with `evidence`, if any were. */
   saved: unlisted(z.array(commit)),
+  /** Present if the commits are in no checkout of the user's: the run whose `cotal run diff` prints the change. */
+  shownByRun: unlisted(id),
 });
 export type Change = z.infer<typeof Change>;
 
@@ -259,6 +262,8 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "feedback", ...action, input: FeedbackArgs, output: forge.Feedback, callers: ["cap:spawn"] },
     { name: "issues", ...action, input: forge.IssuesArgs, output: forge.IssuesAnswer, callers: ["cap:spawn"] },
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
+    { name: "use-repository", ...action, input: UseRepositoryArgs, output: z.object({}), callers: ["cap:spawn"] },
+    read("repositories", RepositoriesArgs, RepositoriesAnswer, { callers: ["cap:spawn"] }),
     read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn", "cap:review"] }),
     read("progress", ProgressArgs, WorktreeProgress, { callers: ["cap:spawn"] }),
     read("worktrees", z.strictObject({}), WorktreesAnswer, { callers: ["cap:spawn"] }),

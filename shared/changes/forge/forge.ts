@@ -1,6 +1,7 @@
 /** The issues and pull requests of one repository on GitHub or Gitea. Every write is safe to repeat. */
 import { z } from "zod";
 import type { ForgeKind, Issue, IssueRef } from "../contract/forge.ts";
+import { parseIssueUrl } from "../contract/subject.ts";
 import type { Address } from "./address.ts";
 import { type Api, ForgeError, type Patience, unlessStatus } from "./http.ts";
 
@@ -60,6 +61,12 @@ export type Branches = {
 
 export const isSameName = (a: string | undefined, b: string): boolean => a?.toLowerCase() === b.toLowerCase();
 
+/** Compares no hosts, because the manager may know the forge by an internal name. */
+export function isIssueOf(repository: string, { number, url }: IssueRef): boolean {
+  const found = parseIssueUrl(url ?? "");
+  return url === undefined || (isSameName(found?.repository, repository) && found?.number === number);
+}
+
 export class Forge {
   readonly kind: ForgeKind;
   readonly address: Address;
@@ -103,11 +110,10 @@ export class Forge {
     return this.#api.call(this.#patience, "GET", `/repos/${owner}/${name}`, Repository);
   }
 
-  /** Compares no hosts, because the manager may know the forge by an internal name. */
-  has({ number, url }: IssueRef): boolean {
-    const [, repository, found] = /([^/]+\/[^/]+)\/(?:issues|pulls?)\/(\d+)$/.exec(url ?? "") ?? [];
+  /** The repository may have been renamed since its address was configured. */
+  async has(issue: IssueRef): Promise<boolean> {
     const { owner, name } = this.address;
-    return url === undefined || (isSameName(repository, `${owner}/${name}`) && Number(found) === number);
+    return isIssueOf(`${owner}/${name}`, issue) || isIssueOf((await this.repository()).full_name, issue);
   }
 
   /** Lists the open issues with a label, oldest first. */

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { Usage } from "../../agents/contract/usage.ts";
 import { ID_TOKEN, OWNER_TOKEN } from "../../core/contract/grammar.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
+import { Subject } from "../../changes/contract/subject.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Budget, BudgetStatus } from "./budget.ts";
 
@@ -38,6 +39,8 @@ export const RunSummary = z.object({
   name: z.string(),
   /** The first line of the input's `task`, or its `issue.title`. The operator does not get it. */
   task: unlisted(z.string()),
+  /** The repository and the issue or pull request that the input names. */
+  subject: unlisted(Subject),
   state: RunState,
   /** `owner.actor`. */
   startedBy: z.string(),

@@ -117,6 +117,7 @@ export function summariseRun(row: RunRow): RunSummary {
     runId,
     name,
     task: row.task,
+    subject: row.subject,
     startedBy,
     createdAt,
     programHash,

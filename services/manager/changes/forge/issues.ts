@@ -44,7 +44,7 @@ export function comment(tools: Tools, { issue, key, body }: CommentArgs, signal:
   return oneAtATime(`${tools.workspace} ${issue.number}`, async () => {
     const forge = await workspaceForge(tools, { signal });
     const { owner, name } = forge.address;
-    if (!forge.has(issue))
+    if (!(await forge.has(issue)))
       throw refusal(`${issue.url} is not issue ${issue.number} of ${owner}/${name}`, "check the manager's repository");
     return { url: await forge.comment(issue.number, key, publishable(body)) };
   });

@@ -234,7 +234,7 @@ async function describe(
     review:
       review &&
       `The reviewing agent ${review.approved ? "approved" : "ASKED FOR CHANGES"}.\n\n${quoteForForge(review.feedback)}`.trim(),
-    issue: issue && (forge?.has(issue) === false ? `See ${issue.url}` : `Closes #${issue.number}`),
+    issue: issue && ((await forge?.has(issue)) === false ? `See ${issue.url}` : `Closes #${issue.number}`),
   };
   return { title: titleOf(subject), parts };
 }

@@ -1,0 +1,104 @@
+/**
+ * Decides which repositories' events a trigger accepts. A webhook of an organisation sends those of all.
+ *
+ * Invariant: the list is stored, so an event is neither refused nor sent elsewhere because its manager is down.
+ */
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import type { RepositoriesAnswer, ServedRepository } from "../../../shared/changes/contract/repositories.ts";
+import { distinctRepositories, isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { keepStart } from "../../../shared/core/contract/shorten.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
+import { findServed, notServedError } from "../../changes/task/repository.ts";
+import { withSession } from "../../core/connection/session.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { createOutput } from "../../core/output/output.ts";
+import { actorCredentials } from "../../identity/actor-secret.ts";
+import { readStored } from "../files.ts";
+import type { Delivery, Refusal } from "./delivery.ts";
+import type { ForgeEvent } from "./issue.ts";
+import { type Trigger, TriggerRepository, triggerPaths } from "./store.ts";
+
+const MAX_NAME_LENGTH = 200;
+
+/** Without `wanted`, takes the space's configured repositories, or else what its workspace is a clone of. */
+export function selectRepositories(
+  { repositories, unreachable }: RepositoriesAnswer,
+  wanted?: readonly string[],
+): ServedRepository[] {
+  if (wanted !== undefined) {
+    const found = wanted.map((name) => {
+      const served = findServed(repositories, name);
+      if (served === undefined) throw notServedError(name, repositories);
+      return served;
+    });
+    return distinctRepositories(found);
+  }
+  const configured = repositories.filter(({ isConfigured }) => isConfigured);
+  if (configured.length === 0 && unreachable.length > 0) {
+    const message = `the manager ${unreachable.join(", ")} did not say which repository it works on`;
+    throw notExecuted(ErrorCode.Unavailable, message, "start or upgrade it");
+  }
+  return distinctRepositories(configured.length > 0 ? configured : repositories);
+}
+
+/** Returns `undefined` for a task's trigger of an earlier release that has not been used since. */
+export function storedRepositories(
+  target: Target,
+  { name, isTask, repositories }: Trigger,
+): TriggerRepository[] | undefined {
+  if (repositories !== undefined || !isTask) return repositories ?? [];
+  return readStored(triggerPaths(target, name).repositories, TriggerRepository.array());
+}
+
+/** An empty list accepts every repository. A task's trigger of an earlier release gets its list at its first use. */
+export async function repositoriesOf(target: Target, trigger: Trigger): Promise<TriggerRepository[]> {
+  const stored = storedRepositories(target, trigger);
+  if (stored !== undefined) return stored;
+  const credentials = actorCredentials(target, trigger.actor);
+  const served = await withSession({ target, credentials, out: createOutput(true), isLongRunning: false }, (session) =>
+    agentsOf(session).repositories({ identify: true }),
+  );
+  const entries = selectRepositories(served).map(({ name, identity, isConfigured }) => ({
+    name,
+    ...identity,
+    ...(isConfigured && { input: { repository: name } }),
+  }));
+  writePrivate(triggerPaths(target, trigger.name).repositories, JSON.stringify(entries));
+  return entries;
+}
+
+const siteOf = (url = ""): string | undefined => (URL.canParse(url) ? new URL(url).origin : undefined);
+
+/**
+ * The id decides where both have one, because it survives a rename, and tells the repository from one that has taken
+ * its name or mirrors it. Small ids repeat between forges, so the name or the forge's own web address must agree too.
+ */
+export function isEventOf(entry: TriggerRepository, repository: ForgeEvent["repository"]): boolean {
+  const { id, full_name: name = "", html_url: url } = repository ?? {};
+  const hasName = isSameRepository(entry.name, name) || isSameRepository(entry.fullName ?? entry.name, name);
+  if (id === undefined || entry.id === undefined) return hasName;
+  return id === entry.id && (hasName || (siteOf(url) !== undefined && siteOf(url) === siteOf(entry.webUrl)));
+}
+
+/** Returns the trigger with the input for the event's repository, or else the refusal. */
+export async function triggerForEvent(
+  target: Target,
+  trigger: Trigger,
+  { forge }: Delivery,
+): Promise<Trigger | Refusal> {
+  if (forge === undefined) return trigger;
+  const entries = await repositoriesOf(target, trigger);
+  if (entries.length === 0) return trigger;
+  const entry = entries.find((each) => isEventOf(each, forge.repository));
+  if (entry !== undefined)
+    return { ...trigger, start: { ...trigger.start, input: { ...trigger.start.input, ...entry.input } } };
+  const name = forge.repository?.full_name;
+  const message =
+    name === undefined
+      ? "the event names no repository"
+      : entries.some((each) => isSameRepository(each.name, name))
+        ? `${name} is another repository than the listed one of that name; if it replaces that one, set the trigger again`
+        : `the repository ${keepStart(name, MAX_NAME_LENGTH, "…")} is not listed`;
+  return { status: 422, result: "unlisted-repository", message };
+}

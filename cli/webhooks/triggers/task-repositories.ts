@@ -1,0 +1,66 @@
+/** Prepares the task of `cotal run trigger do` once for each repository, because their personas and tests differ. */
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { PrepareIn } from "../../changes/commands/do.ts";
+import type { PreparedTask } from "../../changes/task/prepare.ts";
+import { warn } from "../../core/connection/project-notices.ts";
+import { UsageError } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { selectRepositories } from "./repositories.ts";
+import type { Trigger, TriggerRepository } from "./store.ts";
+
+type Prepared = {
+  readonly start: PreparedTask["args"];
+  readonly repositories: TriggerRepository[];
+  readonly plan: string[][];
+};
+
+/** `terms.repositories` has the names of `--repository`. Returns undefined if the workflow has errors. */
+export async function prepareForRepositories(
+  terms: Pick<Trigger, "scheme" | "repositories">,
+  prepareIn: PrepareIn,
+  session: Session,
+  out: Output,
+): Promise<Prepared | undefined> {
+  const wanted = terms.repositories?.map(({ name }) => name);
+  if (terms.scheme === "standard") {
+    if (wanted !== undefined && wanted.length > 1)
+      throw new UsageError("the events of --scheme standard name no repository", { next: "set a trigger for each" });
+    return prepareOnce(await prepareIn(wanted?.[0]), []);
+  }
+  const answer = await agentsOf(session).repositories({ identify: true });
+  if (answer.repositories.length === 0 && answer.unreachable.length === 0) {
+    if (wanted === undefined) {
+      const message = "the workspace has no remote on a forge, so the events of any repository start a task there";
+      warn(out, message, "limit them with --repository");
+    }
+    return prepareOnce(await prepareIn(undefined), terms.repositories ?? []);
+  }
+  const selected = selectRepositories(answer, wanted);
+  if (wanted === undefined && answer.unreachable.length > 0)
+    warn(out, `the manager ${answer.unreachable.join(", ")} did not answer`, "set the trigger again once it runs");
+  for (const { name, problem } of selected.filter((each) => each.problem !== undefined))
+    out.note(oneLine(`The trigger knows ${name} only by its name, so set it again after a rename: ${problem}`));
+  const entries = selected.map(({ name, identity }) => ({ name, ...identity }));
+  // A checkout and its fork are one workspace, so its tasks need not name a repository.
+  if (!answer.repositories.some(({ isConfigured }) => isConfigured))
+    return prepareOnce(await prepareIn(undefined), entries);
+
+  const tasks: PreparedTask[] = [];
+  const repositories: TriggerRepository[] = [];
+  for (const entry of entries) {
+    const task = await prepareIn(entry.name);
+    if (task === undefined) return undefined;
+    tasks.push(task);
+    repositories.push({ ...entry, input: isObject(task.args.input) ? task.args.input : {} });
+  }
+  const [first] = tasks;
+  return first && { start: first.args, repositories, plan: tasks.flatMap(({ plan }) => plan) };
+}
+
+function prepareOnce(task: PreparedTask | undefined, repositories: TriggerRepository[]): Prepared | undefined {
+  const rows = repositories.map(({ name }) => ["repository", name]);
+  return task && { start: task.args, repositories, plan: [...rows, ...task.plan] };
+}

@@ -1,0 +1,216 @@
+/** One space with a manager for each of two repositories, and a real Gitea's webhook for their organisation. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { resolveTarget } from "../../cli/core/connection/target.ts";
+import { signedIn } from "../../cli/signed-in.ts";
+import { createSources } from "../../cli/webhooks/notify/sources.ts";
+import { triggerPaths } from "../../cli/webhooks/triggers/store.ts";
+import { TASKS } from "../../console/server/api/tasks.ts";
+import { managerEnv } from "../../launcher/stack/managed-agents.ts";
+import { daemonEnv } from "../../launcher/stack/settings.ts";
+import { agentsOf } from "../../shared/agents/client/agents.ts";
+import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { runsOf } from "../../shared/workflows/client/runs.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type Gitea, type GiteaUser, TESTS_GITEA, startGitea } from "../support/changes/gitea.ts";
+import { createRepository, git, writeFiles } from "../support/changes/repository.ts";
+import { type Running, cli, withDaemons } from "../support/programs/cli.ts";
+import { spawnDaemon } from "../support/spaces/daemon-process.ts";
+import { type LocalSpace, createLocalSpace } from "../support/spaces/local-space.ts";
+
+const PATIENT = { timeout: 180_000, interval: 500 };
+const SECRET = "a secret of the webhook";
+
+let gitea: Gitea;
+let alice: GiteaUser;
+let space: LocalSpace;
+let session: Session;
+let listener: Running;
+let billing: ReturnType<typeof startManager>;
+
+/** Each repository's coder writes its own file, which only its own test command accepts. */
+async function configure(name: string): Promise<void> {
+  const bot = await gitea.addUser(`${name}-bot`, ["write:repository", "write:issue", "read:user"]);
+  await alice.api("PUT", `/repos/acme/${name}/collaborators/${name}-bot`, { permission: "write" });
+  const plan = JSON.stringify({ turns: [`date +%s%N > ${name}.txt`] });
+  const command = [process.execPath, join(import.meta.dirname, "../support/agents/coding-agent.mjs"), plan];
+  const persona = `---\n${JSON.stringify({ command })}\n---\n`;
+  writeFiles(join(space.root, name), {
+    token: bot.token,
+    "personas/coder.md": persona,
+    "personas/reviewer.md": persona,
+    "personas/cotal.yaml": `commands:\n  test: { command: [grep, -q, ., ${name}.txt] }\n  where: { command: [pwd] }\n`,
+  });
+}
+
+function startManager(name: string) {
+  const own = join(space.root, name);
+  const daemon = spawnDaemon("manager", {
+    ...daemonEnv("manager", space.state, space.url, { auth: "user", spaces: [] }),
+    ...managerEnv(space.state, join(own, "personas")),
+    COTAL_SPACES: "main",
+    COTAL_HEALTH_PORT: "0",
+    COTAL_MANAGER_PROJECT: "",
+    COTAL_MANAGER_DATA: join(own, "data"),
+    COTAL_MANAGER_WORKSPACE: join(own, "workspace"),
+    COTAL_MANAGER_WORKTREES: join(own, "worktrees"),
+    COTAL_MANAGER_REPOSITORY: `${gitea.url}/ACME/${name}.git`,
+    COTAL_MANAGER_FORGE_TOKEN_FILE: join(own, "token"),
+  });
+  space.defer(daemon.stop);
+  return daemon;
+}
+
+const cotal = (cwd: string, args: string[], input?: string) =>
+  cli([...args, "--state", space.state, "--server", space.url], { cwd, ...(input && { input }) });
+
+async function label(repository: string): Promise<void> {
+  const { number } = await alice.api("POST", `/repos/acme/${repository}/issues`, { title: `Fix ${repository}` });
+  await alice.api("POST", `/repos/acme/${repository}/issues/${number}/labels`, { labels: ["agent"] });
+}
+
+const questionAbout = (subject: string) =>
+  vi.waitFor(async () => {
+    const waiting = await approvalsOf(session).list();
+    const found = waiting.find(({ approval }) => approval.prompt.startsWith(`${subject}: `));
+    if (found === undefined) throw new Error(JSON.stringify([waiting, await runsOf(session).list()]));
+    return found;
+  }, PATIENT);
+
+/** Approves the question, and returns the run's pull request with the names of its files. */
+async function openPullRequest(subject: string, repository: string) {
+  const question = await questionAbout(subject);
+  await approvalsOf(session).approve(question.id);
+  const { output } = await runsOf(session).result(question.approval.details.runId);
+  const path = `/repos/acme/${repository}/pulls/${output.url.split("/").at(-1)}`;
+  const { user, body } = await alice.api("GET", path);
+  const files = (await alice.api("GET", `${path}/files`)).map(({ filename }) => filename);
+  return { by: user.login, body, files };
+}
+
+function cloneOf(name: string): string {
+  const directory = join(space.root, "clones", name);
+  createRepository(directory);
+  git(directory, "remote", "add", "origin", `git@ssh.example.com:acme/${name}.git`);
+  return directory;
+}
+
+describe.runIf(TESTS_GITEA)("a space with two repositories", { timeout: 400_000 }, () => {
+  beforeAll(async () => {
+    [gitea, space] = await Promise.all([startGitea(), createLocalSpace()]);
+    const up = space.up([withDaemons("workflow")]);
+    alice = await gitea.addUser("alice");
+    await alice.api("POST", "/orgs", { username: "acme" });
+    await alice.api("POST", "/orgs/acme/labels", { name: "agent", color: "#00aabb" });
+    for (const name of ["shop", "billing", "other"])
+      await alice.api("POST", "/orgs/acme/repos", { name, private: true, auto_init: true, default_branch: "main" });
+    for (const name of ["shop", "billing"]) await configure(name);
+    await up;
+    billing = startManager("billing");
+    await Promise.all([startManager("shop").ready, billing.ready]);
+    session = await space.sessions.own({ credentials: signedIn({ actor: "cli", state: space.state }) });
+
+    const terms = ["--pr", "--label", "agent", "--sender", "alice", "--secret-file", "-"];
+    const saved = await cotal(space.root, ["run", "trigger", "do", "Fix this issue", ...terms], SECRET);
+    if (saved.code !== 0) throw new Error(saved.out + saved.err);
+    const port = await freePort();
+    listener = space.start("run", "trigger", "serve", "--port", String(port));
+    await listener.waitForOutput("Ready");
+    const config = { url: `http://127.0.0.1:${port}/do`, content_type: "json", secret: SECRET };
+    await alice.api("POST", "/orgs/acme/hooks", { type: "gitea", active: true, events: ["issues"], config });
+  }, 300_000);
+  afterAll(async () => void (await Promise.all([space?.stop(), gitea?.stop()])));
+
+  test("a label starts a task in its own repository, also while that manager is down, and in no other", async () => {
+    await label("other");
+    await listener.waitForOutput("the repository acme/other is not listed");
+    await billing.stop();
+    await label("billing");
+    await label("shop");
+    const question = await questionAbout("acme/shop#1");
+    expect(question.approval.prompt).toContain(`Read it with: cotal run diff ${question.approval.details.runId}`);
+    const { events } = await createSources()[0].read(session);
+    expect(events).toMatchObject([
+      { summary: expect.stringContaining("for acme/shop#1"), data: { repository: "acme/shop", number: "1" } },
+    ]);
+    billing = startManager("billing");
+
+    for (const name of ["shop", "billing"]) {
+      const expected = { by: `${name}-bot`, body: expect.stringContaining("Closes #1"), files: [`${name}.txt`] };
+      expect(await openPullRequest(`acme/${name}#1`, name)).toEqual(expected);
+      expect(await alice.api("GET", `/repos/acme/${name}/issues/1/comments`)).toHaveLength(1);
+    }
+    expect((await runsOf(session).list()).runs).toHaveLength(2);
+  });
+
+  test("work that names no repository, or one that is not served, is refused", async () => {
+    expect((await cotal(space.root, ["do", "Fix it"])).err).toContain("serves several repositories");
+    expect((await cotal(cloneOf("other"), ["do", "Fix it"])).err).toContain("serves the repository acme/other");
+    await expect(agentsOf(session).exec({ command: "where" })).rejects.toThrow("names none of them");
+    await expect(agentsOf(session).spawn({ persona: "coder", worktree: "a" })).rejects.toThrow("names none of them");
+
+    const use = (name: string) =>
+      `await cotal.call("manager", "use-repository", { repository: "${name}" }, { name: "use" });`;
+    const finish = async (source: string) => runsOf(session).result((await runsOf(session).start({ source })).runId);
+    const { output } = await finish(
+      `${use("acme/Billing.git")} cotal.output(await cotal.exec("where", { name: "where" }));`,
+    );
+    expect(output.stdout).toContain("billing/workspace");
+    expect((await finish(use("acme/shop") + use("acme/billing"))).error.message).toContain(
+      "already works on ACME/shop",
+    );
+  });
+
+  test("a clone, a follow-up and the console choose their repository", { tags: "long" }, async () => {
+    const started = await cotal(cloneOf("billing"), ["do", "Fix it", "--pr", "--detach", "--json"]);
+    expect((await openPullRequest("ACME/billing", "billing")).files).toEqual(["billing.txt"]);
+
+    const [{ runId }] = started.items().filter(({ kind }) => kind === "run");
+    const shop = cloneOf("shop");
+    expect((await cotal(shop, ["do", "--continue", "More"])).err).toContain("you have no earlier task");
+    expect((await cotal(shop, ["do", "--continue", runId, "More", "--detach"])).out).toContain("ACME/billing");
+    expect((await openPullRequest("ACME/billing", "billing")).files).toEqual(["billing.txt"]);
+
+    const login = { session, author: async () => undefined };
+    expect(await TASKS.repositories(login, {})).toEqual(["ACME/billing", "ACME/shop"]);
+    await TASKS.startRepositoryTask(login, { task: "Fix it", repository: "ACME/shop", result: "push", key: "a" });
+    const question = await questionAbout("ACME/shop");
+    const shown = await cotal(shop, ["run", "diff", question.approval.details.runId]);
+    expect(shown.out).toContain("+++ b/shop.txt");
+    await approvalsOf(session).approve(question.id);
+    await runsOf(session).result(question.approval.details.runId);
+    expect(await alice.api("GET", "/repos/acme/shop/contents/shop.txt")).toMatchObject({ type: "file" });
+  });
+
+  test("a plan and its tasks stay in their repository", { tags: "long" }, async () => {
+    writeFiles(space.root, { "tasks.md": "- [ ] Write the file\n" });
+    const flags = ["--plan", "--file", "tasks.md", "--repository", "acme/billing", "--pr", "--detach"];
+    const started = await cotal(space.root, ["do", "A goal", ...flags]);
+    expect(started.out + started.err).toContain("Started run");
+    await approvalsOf(session).approve((await questionAbout("ACME/billing")).id);
+    expect((await openPullRequest("ACME/billing", "billing")).files).toEqual(["billing.txt"]);
+  });
+
+  test("a trigger of an earlier release checks events too, and follows a rename", { tags: "long" }, async () => {
+    const paths = triggerPaths(resolveTarget({ state: space.state, space: "main" }), "do");
+    const { repositories: _all, ...earlier } = JSON.parse(readFileSync(paths.settings, "utf8"));
+    delete earlier.start.input.repository;
+    writeFileSync(paths.settings, JSON.stringify(earlier));
+    await alice.api("PATCH", "/repos/acme/other", { name: "third" });
+    await label("third");
+    await listener.waitForOutput("the repository acme/third is not listed");
+    expect(existsSync(paths.repositories)).toBe(true);
+
+    await alice.api("PATCH", "/repos/acme/billing", { name: "invoices" });
+    await label("invoices");
+    const { number } = (await alice.api("GET", "/repos/acme/invoices/issues?type=issues"))[0];
+    expect(await openPullRequest(`acme/invoices#${number}`, "invoices")).toMatchObject({
+      body: expect.stringContaining(`Closes #${number}`),
+      files: ["billing.txt"],
+    });
+    expect(await alice.api("GET", `/repos/acme/invoices/issues/${number}/comments`)).toHaveLength(1);
+    expect((await cotal(cloneOf("invoices"), ["do", "Fix it", "--pr", "--detach"])).out).toContain("ACME/billing");
+  });
+});
