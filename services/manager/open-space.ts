@@ -26,6 +26,7 @@ import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
 import { hostContext } from "./host/context.ts";
 import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
+import { holdingSlots } from "./host/standby.ts";
 import { hostOperations } from "./host/operations.ts";
 import { instanceReads } from "./instance-reads.ts";
 import { type JoinedSpace, joinSpace } from "./join-space.ts";
@@ -129,7 +130,7 @@ function startHosting(
   void repeatMaintenance(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),
-      settings.capacity,
+      settings.capacity - holdingSlots(agents.all()).length,
     );
     return agents.settleLaunches();
   });

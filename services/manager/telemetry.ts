@@ -9,8 +9,8 @@ import type { RunnerEvent } from "./runner/control/protocol.ts";
 type AgentEvent = RunnerEvent | "fallback";
 
 export type Telemetry = {
-  /** Updates the gauges from this manager's current agents and the most that it may run. */
-  readonly sample: (agents: readonly AgentInfo[], capacity: number) => void;
+  /** Updates the gauges from this manager's current agents and how many more it may run. */
+  readonly sample: (agents: readonly AgentInfo[], freeSlots: number) => void;
   readonly spawned: (milliseconds: number) => void;
   /** An attach session ended. */
   readonly detached: (reason: string) => void;
@@ -128,8 +128,8 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     for (const counter of Object.values(events)) counter.inc({ space }, 0);
     teardowns.inc({ space, result: "failed" }, 0);
     return {
-      sample: (agents, capacity) => {
-        slots.set({ space }, Math.max(0, capacity - agents.length));
+      sample: (agents, freeSlots) => {
+        slots.set({ space }, Math.max(0, freeSlots));
         for (const state of AgentState.exclude(FinalState.options).options) {
           running.set({ space, state }, agents.filter((agent) => agent.state === state).length);
         }

@@ -51,6 +51,17 @@ async function tryToStart(spawnAgent: () => Promise<Cotal.Agent>): Promise<Spawn
   }
 }
 
+/** Stops the agents' processes until their next turns. If that fails, they only keep running. */
+export async function putAgentsOnStandby({ coder, reviewer }: Job): Promise<void> {
+  for (const { agent: name } of [coder, reviewer]) {
+    try {
+      await cotal.call("manager", "standby", { agent: { name } }, { name: "standby" });
+    } catch (error) {
+      log(`The agent ${name} may keep running while the pull request waits: ${asStepError(error).message}`);
+    }
+  }
+}
+
 /** The agents of a failed run would otherwise keep running. */
 export async function stopAgents(running: readonly Cotal.Agent[]): Promise<void> {
   for (const agent of running) await cotal.despawn(agent);

@@ -3,6 +3,7 @@ import { quoteForForge } from "../../shared/changes/contract/forge-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { endOf, firstLineOf, paragraphs } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
+import { putAgentsOnStandby } from "./agents.ts";
 import { type Feedback, PullRequestEnded, awaitFeedback, comment } from "./forge.ts";
 import { type IssueReport, reportPullRequest } from "./issue.ts";
 import {
@@ -35,6 +36,7 @@ export async function followPullRequest(
 ): Promise<Result> {
   const pullRequest: FollowedPullRequest = { pushed: opened, feedback: "", uneditedTree: opened.change.evidence.tree };
   job.pullRequest = pullRequest;
+  await putAgentsOnStandby(job);
   await reportPullRequest(issueReport, opened.result);
   const seen: string[] = [];
   while (true) {
@@ -106,8 +108,11 @@ async function address(
   const before = pullRequest.pushed.change;
   pullRequest.uneditedTree = before.evidence.tree;
   const afterRebase = news.needsRebase ? await rebase(job, before) : "";
-  const prompt = feedbackPrompt(job.task, feedback, afterRebase, note);
+  // Not every agent program can reopen its conversation after the standby.
+  const reminder = `As a reminder, the task that you have worked on was:\n${job.task.text}`;
+  const prompt = paragraphs(feedbackPrompt(job.task, feedback, afterRebase, note), reminder);
   pullRequest.pushed = await repeatRounds(job, { kind: "code", prompt });
+  await putAgentsOnStandby(job);
 
   const edit = editSince(before, pullRequest);
   const isRebasedCleanly = news.needsRebase && afterRebase === "";

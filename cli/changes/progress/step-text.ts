@@ -37,6 +37,7 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
   "call use-repository": "Waiting for the repository's manager",
   "call repository": "Checking that a pull request can be opened",
   "call feedback": "Following the pull request",
+  "call standby": "Stopping an agent until it is needed",
   "call end": "Watching the pull request",
   "call comment": "Writing a comment",
   "call remove": "Removing a worktree",

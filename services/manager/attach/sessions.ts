@@ -11,7 +11,7 @@ import { newKey } from "../../../shared/core/keys/keys.ts";
 import type { HostApi } from "../host-api.ts";
 import type { Agent } from "../host/agent.ts";
 import type { HostedAgents } from "../host/agents.ts";
-import { readyRunner, running } from "../host/operations.ts";
+import { needed, readyRunner } from "../host/operations.ts";
 import type { SessionGrants } from "./grants.ts";
 import { type Relay, runRelay } from "./relay.ts";
 
@@ -28,7 +28,7 @@ export function attachOperation(
 ): Pick<HostApi, "attach"> & { readonly closed: () => Promise<unknown> } {
   const streams = new Set<Relay["stream"]>();
   const attach: HostApi["attach"] = async ({ agentId, holder: viewer, userKey }) => {
-    const agent = running(agents, agentId);
+    const agent = needed(agents, agentId);
     const runner = await readyRunner(agent);
     const [sessionGrant, key] = [await sessionGrants.sign(viewer), newKey("user")];
     try {

@@ -54,6 +54,6 @@ function adjust(agent: Agent, all: readonly PoolInfo[], activity: WeakMap<Agent,
   const shouldChange = standby === "on" ? isNeeded : isIdle && now - last.at >= (persona.stopWhenIdle ?? Infinity);
   if (!shouldChange) return false;
   agent.context.log.info(isNeeded ? "Starting a worker on demand" : "Stopping an idle worker", { agent: name });
-  agent.save({ standby: isNeeded ? "ending" : "on" });
+  agent.save({ standby: isNeeded ? "ending" : "on", standsByForTurn: undefined });
   return true;
 }

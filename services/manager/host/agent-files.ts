@@ -82,8 +82,10 @@ const AgentRecord = z.object({
   approvals: z.array(z.string()),
   /** A requested restart that has not happened yet. A `fresh` one starts a new conversation. */
   restart: z.object({ fresh: z.boolean() }).optional(),
-  /** `on` while a pool worker is stopped for lack of work. `ending` from when work arrives until it runs again. */
+  /** `on` while the agent is stopped for lack of work. `ending` from when work arrives until it runs again. */
   standby: z.enum(["on", "ending"]).optional(),
+  /** Set if that work is its next turn, and not an item in a pool. */
+  standsByForTurn: z.boolean().optional(),
   /** Once set, the agent is only ever cleaned up. */
   end: End.optional(),
 });

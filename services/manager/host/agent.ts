@@ -9,6 +9,7 @@ import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
+import { describeStandby } from "./standby.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { unreportedCost } from "../../../shared/agents/contract/usage.ts";
 
@@ -22,6 +23,8 @@ export class Agent {
   process: AgentProcess | undefined;
   /** Why the supervisor's last step failed. */
   problem: string | undefined;
+  /** When it last could not leave its standby for lack of a slot, by `performance.now()`. */
+  slotWantedAt: number | undefined;
   /** True once the agent's processes, identity, name and files are gone. */
   isRemoved = false;
   readonly #waiters = new Set<() => void>();
@@ -35,7 +38,7 @@ export class Agent {
   /** The runner, if the agent can take commands now. */
   get readyRunner(): Runner | undefined {
     const { process, record } = this;
-    // `standby` is `on` while a pool worker is stopped for lack of work.
+    // `standby` is `on` while the agent is stopped for lack of work.
     const isStopping = record.end !== undefined || record.restart !== undefined || record.standby === "on";
     return process?.isReady === true && process.exit === undefined && !isStopping ? process.runner : undefined;
   }
@@ -89,7 +92,7 @@ export class Agent {
       state: this.#state(),
       detail:
         this.problem ??
-        (this.record.standby === "on" ? "stopped until its pools have work" : undefined) ??
+        describeStandby(this) ??
         (end === undefined
           ? [status.reason ?? status.failure?.message, status.warning, ...fallbackNotes(this.record)]
               .filter(Boolean)

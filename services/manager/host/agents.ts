@@ -10,6 +10,7 @@ import { advanceLaunch, advanceName, agentIdOf, claimLaunch, claimName } from ".
 import type { HostContext } from "./context.ts";
 import { stopProcess } from "./processes.ts";
 import { planSpawn } from "./spawn-plan.ts";
+import { holdingSlots } from "./standby.ts";
 import { supervise } from "./supervisor.ts";
 
 export type HostedAgents = {
@@ -45,7 +46,7 @@ export function hostAgents(context: HostContext): HostedAgents {
   const admit = async (goal: SpawnGoal): Promise<boolean> => {
     const agentId = agentIdOf(goal);
     if (agents.has(agentId) || hosted.ended(agentId) !== undefined) return true;
-    if (hosted.all().length >= context.capacity) return false;
+    if (holdingSlots(hosted.all()).length >= context.capacity) return false;
     const record = await planSpawn(context, goal);
     assertWorktreeFree(record, hosted.all());
     const phase = await claimLaunch(context, goal);

@@ -18,6 +18,7 @@ import type { HostContext } from "./context.ts";
 import { currentPersona, withoutSwitches } from "./fallback.ts";
 import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
 import { planSpawn } from "./spawn-plan.ts";
+import { endStandby, enterStandby, holdingSlots } from "./standby.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
 import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
@@ -40,7 +41,7 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
       const sandbox = sandboxOf((await planSpawn(context, goal)).persona) !== undefined;
       const { run } = goal.args;
       const hasRun = run !== undefined && hasAgentOf(run);
-      return { freeSlots: context.capacity - agents.all().length, hasRun, sandbox };
+      return { freeSlots: context.capacity - holdingSlots(agents.all()).length, hasRun, sandbox };
     },
     launch: (goal) => launch(agents, goal),
     find: ({ agentId, uid }) => {
@@ -55,11 +56,16 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     activity: ({ agentId }) => agents.get(agentId)?.readyRunner?.call("activity", {}) ?? { calls: [], text: "" },
     steer: ({ agentId, ...message }) =>
       running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
-    control: (args) => control(running(agents, args.agentId), args),
-    membership: (args) => changeMembership(running(agents, args.agentId), args),
+    control: (args) => control(needed(agents, args.agentId), args),
+    membership: (args) => changeMembership(needed(agents, args.agentId), args),
     suspend: async ({ agentId, reason, lift }) => {
-      const agent = running(agents, agentId);
+      const agent = needed(agents, agentId);
       await (await readyRunner(agent)).call("suspend", { reason, lift });
+      return agent.info();
+    },
+    standby: async ({ agentId }) => {
+      const agent = running(agents, agentId);
+      await enterStandby(agent);
       return agent.info();
     },
     despawn: async ({ agentId, by, reason }) => {
@@ -68,15 +74,15 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
       await agent?.until(() => agent.isRemoved, WAIT_MS);
       return find(agents, agentId)?.info ?? throwEnded(agents, agentId);
     },
-    turn: (args) => runTurn(running(agents, args.agentId), args),
-    turnWithFiles: (args) => runTurn(running(agents, args.agentId), args),
+    turn: (args) => runTurn(needed(agents, args.agentId), args),
+    turnWithFiles: (args) => runTurn(needed(agents, args.agentId), args),
     upload: ({ owner, sha256: hex, ...piece }) => context.uploads.stage({ owner, hex, piece }),
     stage: context.transcripts.stage,
     cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),
     "turn-yield": async ({ agentId, ended }) =>
       (await readyRunner(running(agents, agentId))).call("turn-yield", { ended }),
     personas: ({ owner, name }) => context.catalog.list(owner, name),
-    status: () => summarise(context, agents.all().length, infos(true)),
+    status: () => summarise(context, holdingSlots(agents.all()).length, infos(true)),
   };
 }
 
@@ -100,9 +106,16 @@ function find(agents: HostedAgents, agentId: string): Found | null {
   return info === undefined ? null : { agentId, info };
 }
 
-export function running(agents: HostedAgents, agentId: string): Agent {
+function running(agents: HostedAgents, agentId: string): Agent {
   const agent = agents.get(agentId);
   return agent !== undefined && agent.record.end === undefined ? agent : throwEnded(agents, agentId);
+}
+
+/** Like `running`, for a request that needs the agent's process. It ends the agent's standby. */
+export function needed(agents: HostedAgents, agentId: string): Agent {
+  const agent = running(agents, agentId);
+  endStandby(agent, agents.all());
+  return agent;
 }
 
 function throwEnded(agents: HostedAgents, agentId: string): never {

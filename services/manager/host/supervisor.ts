@@ -102,7 +102,7 @@ async function run(agent: Agent): Promise<void> {
   await monitor(agent);
 }
 
-/** Keeps an idle pool worker stopped. When work arrives, `standby` is `ending` until the worker runs again. */
+/** Keeps an idle agent stopped. When work arrives, `standby` is `ending` until the agent runs again. */
 async function standBy(agent: Agent): Promise<void> {
   await stopProcess(agent, false);
   agent.problem = undefined;
@@ -146,7 +146,7 @@ async function launch(agent: Agent): Promise<void> {
   if (worktree !== undefined) await agent.context.worktrees.ensure(worktree, agent.record.goal, sandboxOf(persona));
   checkLaunch(currentPersona(agent.record), cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
-  // That takes seconds, so it is skipped for a worker that was only stopped while idle.
+  // That takes seconds, so it is skipped for an agent that was only stopped while idle.
   if (launches > 0 && agent.record.standby === undefined)
     await agent.context.identities.takeOver(credentialOf(agent.record));
   if (agent.record.end === undefined) await startProcess(agent);

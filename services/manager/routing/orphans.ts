@@ -10,6 +10,7 @@ import type { HostedAgents } from "../host/agents.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
+import { holdingSlots } from "../host/standby.ts";
 import type { RoutingContext } from "./access.ts";
 
 type RunningRow = Extract<NameRow, { state: "live" | "preserved" | "relaunching" }>;
@@ -37,7 +38,7 @@ export function orphanRepair(
 
   /** The auth service accepts only the first new secret for a restored agent, so at most one manager starts it. */
   const recreate = async ({ claimant, name, lifecycleUid }: RunningRow): Promise<void> => {
-    if (agents.all().length >= context.capacity) return;
+    if (holdingSlots(agents.all()).length >= context.capacity) return;
     agents.add({ ...(await planSpawn(context, claimant)), name, uids: [lifecycleUid], hasBeenReady: true });
   };
 

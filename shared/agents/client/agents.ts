@@ -54,6 +54,8 @@ export type Agents = {
   readonly control: (agent: AgentAddress, action: shape.ControlAction) => Promise<shape.AgentInfo>;
   /** Makes an agent join or leave a channel that it may read. */
   readonly membership: (agent: AgentAddress, action: "join" | "leave", channel: string) => Promise<shape.AgentInfo>;
+  /** Stops an idle agent's processes and frees its slot. Its next `turn` or `ask` starts it again, in its conversation. */
+  readonly standby: (agent: AgentAddress) => Promise<shape.AgentInfo>;
   /** Stops an agent and retires its identity. Resolves once its name is free. Safe to repeat. */
   readonly despawn: (agent: AgentAddress, options?: Omit<shape.DespawnArgs, "agent">) => Promise<shape.AgentInfo>;
   /** Resolves when the agent has ended for good, with the cause if still known. A restart does not count. */
@@ -198,6 +200,7 @@ export function agentsOf(session: Transport): Agents {
       });
     },
     membership: (agent, action, channel) => callOnAgent("membership", agent, { action, channel }),
+    standby: (agent) => callOnAgent("standby", agent),
     despawn: async (agent, options) => waitWhile("stopping", await callOnAgent("despawn", agent, options), get),
     waitUntilDown: (agent, signal = NEVER) => waitUntilDown(get, agent, signal),
     logs: (agent, options = {}) => readLog(request, () => get(agent), options),

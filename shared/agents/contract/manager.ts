@@ -58,6 +58,7 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     write("control", shape.ControlArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
     write("membership", shape.MembershipArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
     write("suspend", shape.SuspendArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
+    write("standby", shape.InspectArgs, shape.AgentInfo, { callers: ["cap:spawn"], onAgent }),
     write("despawn", shape.DespawnArgs, shape.AgentInfo, { callers: ["cap:spawn"] }),
     read("personas", shape.PersonasArgs, shape.PersonasAnswer, { callers: ["cap:spawn"] }),
     write("persona-set", shape.PersonaSetArgs, shape.PersonaSetAnswer, { callers: ["cap:spawn"] }),
