@@ -12,7 +12,9 @@ import { activeDestinations } from "./notify/destinations.ts";
 import { Problems } from "./notify/notifier.ts";
 import { DAY_MS, readOutbox } from "./notify/outbox.ts";
 import { assertMayStart } from "./triggers/actor.ts";
-import { Failure, readTriggers, triggerPaths } from "./triggers/store.ts";
+import { readPosition, watchesLabels } from "./triggers/catch-up-state.ts";
+import { storedRepositories } from "./triggers/repositories.ts";
+import { Failure, type Trigger, readTriggers, triggerPaths } from "./triggers/store.ts";
 
 /** Shorter outages of the space or the receiver are not reported. */
 const GRACE_MS = pollInterval(30_000);
@@ -68,7 +70,8 @@ export async function triggerFindings(target: Target): Promise<Finding[] | undef
         : "keep cotal run trigger serve running";
     findings.push(error("triggers", "nothing listens for the triggers' webhooks", next));
   }
-  for (const { name, actor, scheme } of triggers) {
+  for (const trigger of triggers) {
+    const { name, actor, scheme } = trigger;
     const paths = triggerPaths(target, name);
     try {
       readSecret(paths.secret, scheme);
@@ -77,10 +80,23 @@ export async function triggerFindings(target: Target): Promise<Finding[] | undef
       const { message, next = "set the trigger again" } = toCotalError(thrown);
       findings.push(error("triggers", `the trigger ${name} cannot start runs: ${message}`, next));
     }
+    findings.push(...unreadLabelFindings(target, trigger));
     const failure = readStored(paths.failure, Failure);
     if (failure === undefined) continue;
     const message = `the trigger ${name} turned a delivery away ${formatAge(Date.now() - failure.at)} ago: ${failure.message}`;
     findings.push({ check: "triggers", level: "warning", message, next: "have the sender deliver it again" });
   }
   return findings;
+}
+
+function unreadLabelFindings(target: Target, trigger: Trigger): Finding[] {
+  const repositories = watchesLabels(trigger) ? (storedRepositories(target, trigger) ?? []) : [];
+  return repositories.flatMap(({ name }): Finding[] => {
+    const { problem } = readPosition(target, trigger, name) ?? {};
+    if (problem === undefined) return [];
+    const message = `the trigger ${trigger.name} cannot read the labels of ${name}, so new ones may wait: ${problem}`;
+    return [
+      { check: "triggers", level: "warning", message, next: "fix the cause; their runs then start by themselves" },
+    ];
+  });
 }

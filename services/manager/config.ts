@@ -3,6 +3,7 @@ import { type SettingValues, setting } from "../../shared/daemon/process/config.
 import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
+import { DEFAULT_MIN_FREE_MIB } from "./changes/waits/disk.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
@@ -73,6 +74,13 @@ const SETTINGS = {
     default: 64,
     doc: "Maximum number of agents per space on this manager. Lowering it stops no agent.",
     example: "8",
+  }),
+  minFreeMib: setting({
+    env: "COTAL_MANAGER_MIN_FREE_MIB",
+    schema: wholeNumber(0, 100_000_000),
+    default: DEFAULT_MIN_FREE_MIB,
+    doc: "While a volume with the manager's data, workspace or worktrees has less free space than this, new tasks [wait](forge.md#waiting-for-a-token-or-disk-space).",
+    example: "4096",
   }),
   keepAwake: setting({
     env: "COTAL_MANAGER_KEEP_AWAKE",

@@ -6,6 +6,7 @@
  */
 import { z } from "zod";
 import { CommentArgs, IssuesArgs, RepositoryArgs } from "../../shared/changes/contract/forge.ts";
+import { LabelsArgs } from "../../shared/changes/contract/labels.ts";
 import { RepositoriesArgs, ServedRepository } from "../../shared/changes/contract/repositories.ts";
 import { SteerAnswer, SteerArgs } from "../../shared/agents/contract/activity.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
@@ -37,11 +38,15 @@ const Step = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("feedback"), args: workspace.FeedbackArgs }),
   z.object({ kind: z.literal("repository"), args: RepositoryArgs }),
   z.object({ kind: z.literal("issues"), args: IssuesArgs }),
+  z.object({ kind: z.literal("labels"), args: LabelsArgs }),
   z.object({ kind: z.literal("comment"), args: CommentArgs }),
 ]);
 export type Step = z.infer<typeof Step>;
-/** A job performs one step in a manager's workspace. Without `mayCreate`, the step's worktree must exist. */
-const JobRequest = z.object({ owner: text, step: Step, mayCreate: z.boolean() });
+/**
+ * A job performs one step in a manager's workspace. Without `mayCreate`, the step's worktree must exist. `runActor` is
+ * the caller, if that is a workflow run.
+ */
+const JobRequest = z.object({ owner: text, step: Step, mayCreate: z.boolean(), runActor: text.optional() });
 export type JobRequest = z.infer<typeof JobRequest>;
 const Job = z.object({ jobId: z.string().regex(/^[0-9a-f]{64}$/) });
 
@@ -55,7 +60,8 @@ export const JobOutcome = z.union([
 export type JobOutcome = z.infer<typeof JobOutcome>;
 
 export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
-  if (step.kind === "repository" || step.kind === "issues" || step.kind === "comment") return undefined;
+  if (step.kind === "repository" || step.kind === "issues" || step.kind === "labels" || step.kind === "comment")
+    return undefined;
   const { worktree, run } = step.kind === "land" ? step.args.change : step.args;
   return worktree === undefined ? undefined : { worktree, run };
 }

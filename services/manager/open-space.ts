@@ -127,6 +127,7 @@ function startHosting(
     context.transcripts.removeIdle();
     context.uploads.removeIdle();
   });
+  void repeatMaintenance(context, SAMPLE_MS, async () => telemetry.sampleWaits(context.waits));
   void repeatMaintenance(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),

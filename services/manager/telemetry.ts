@@ -2,6 +2,7 @@
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
 import type { RequestResult } from "../../shared/changes/forge/http.ts";
+import type { Waits } from "./changes/waits/waits.ts";
 import type { Step } from "./host-api.ts";
 import { FinalState } from "./host/agent-files.ts";
 import type { RunnerEvent } from "./runner/control/protocol.ts";
@@ -22,7 +23,9 @@ export type Telemetry = {
   readonly stepEnded: (step: Step["kind"], result: "ok" | "rejected" | "error") => void;
   readonly tornDown: (result: "ok" | "failed") => void;
   readonly forgeAnswered: (result: RequestResult) => void;
-  readonly repositoryChecked: (isUsable: boolean) => void;
+  readonly repositoryChecked: (repository: string, isUsable: boolean) => void;
+  /** Updates the gauges of the disk, and of the steps that wait for an operator. */
+  readonly sampleWaits: (waits: Pick<Waits, "disk" | "count">) => void;
 };
 
 const ignore = (): void => undefined;
@@ -40,6 +43,7 @@ export const NO_TELEMETRY: Telemetry = {
   tornDown: ignore,
   forgeAnswered: ignore,
   repositoryChecked: ignore,
+  sampleWaits: ignore,
 };
 
 export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
@@ -120,7 +124,17 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   const repository = metrics.gauge({
     name: `${prefix}repository_usable`,
     help: "1 if the manager could fetch from and push to `COTAL_MANAGER_REPOSITORY` at its last check.",
+    labels: ["space", "repository"],
+  });
+  const disk = metrics.gauge({
+    name: `${prefix}disk_ratio`,
+    help: "The used fraction of the manager's fullest volume, leaving out `COTAL_MANAGER_MIN_FREE_MIB`. At 1, new tasks wait.",
     labels: ["space"],
+  });
+  const waiting = metrics.gauge({
+    name: `${prefix}waiting_steps`,
+    help: "Steps of workflow runs that wait for a valid `token` or for `disk` space.",
+    labels: ["space", "reason"],
   });
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
@@ -143,7 +157,11 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       stepEnded: (command, result) => steps.inc({ space, command, result }),
       tornDown: (result) => teardowns.inc({ space, result }),
       forgeAnswered: (result) => forgeRequests.inc({ space, result }),
-      repositoryChecked: (isUsable) => repository.set({ space }, Number(isUsable)),
+      repositoryChecked: (name, isUsable) => repository.set({ space, repository: name }, Number(isUsable)),
+      sampleWaits: (waits) => {
+        disk.set({ space }, waits.disk().ratio);
+        for (const reason of ["token", "disk"] as const) waiting.set({ space, reason }, waits.count(reason));
+      },
     };
   };
 }

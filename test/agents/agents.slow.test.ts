@@ -54,6 +54,18 @@ function openAs(agent: AgentInfo): Promise<Session> {
   return space.openSession(credentials);
 }
 
+test("an agent on standby has no process and no slot, and its next turn starts it", async () => {
+  const agent = await agents.spawn({ persona: "helper", name: "resting" });
+  onTestFinished(async () => void (await agents.despawn(agent)));
+  const usedSlots = async (): Promise<number | undefined> => (await agents.managers()).managers[0]?.agents;
+  const before = await usedSlots();
+  await agents.standby(agent);
+  await untilAgent(agents, "resting", { state: "idle", detail: "stopped until its next turn", pid: undefined });
+  expect(await usedSlots()).toBe(Number(before) - 1);
+  expect(await agents.turn({ agent, prompt: "good morning" })).toMatchObject({ status: "done" });
+  expect([await usedSlots(), await agents.get(agent)]).toMatchObject([before, { uid: agent.uid, restarts: 0 }]);
+});
+
 describe("a running agent", () => {
   test("A.10 answers a message, and appears in ps and logs", async () => {
     await space.json("dm", "team_lead", "good morning");

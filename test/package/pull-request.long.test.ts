@@ -48,7 +48,11 @@ test.runIf(TESTS_GITEA)(
     expect([await first.exitCode(), (await pull()).title]).toEqual([0, "Add a"]);
 
     const messages = ["Add a and b", "feat: add a and b"];
-    const second = start({ turns: [{ "b.md": "two" }, ":"], messages }, "--follow", "--continue");
+    const second = start(
+      { turns: [{ "b.md": "two" }, ":"], messages, memory: join(root, "memory") },
+      "--follow",
+      "--continue",
+    );
     expect(await second.answer("y")).toContain("Update the pull request");
     await expect.poll(async () => (await pull()).title, PATIENT).toBe(messages[0]);
 

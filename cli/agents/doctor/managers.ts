@@ -93,6 +93,11 @@ function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents)
   for (const problem of managers.flatMap(({ forgeProblems = [] }) => forgeProblems)) {
     findings.push({ check: "forge", level: "warning", ...problem });
   }
+  for (const { repository, diskProblems = [] } of managers) {
+    const tasks = repository === undefined ? "new tasks" : `new tasks in ${repository}`;
+    for (const { message, next } of diskProblems)
+      findings.push({ check: "manager disk", level: "error", message: `${tasks} wait, because ${message}`, next });
+  }
   // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");
   if (hosts.length > 0 && hosts.every(({ agents, capacity }) => agents >= capacity)) {

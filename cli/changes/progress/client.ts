@@ -14,7 +14,7 @@ import { type Run, type RunStep, isActive } from "../../../shared/workflows/cont
 import { waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { MESSAGE_TOPIC, type SentMessage, isCoding, obstacleToMessages } from "./messages.ts";
 import type { TaskProgress } from "./stage.ts";
-import { type LiveFacts, NOTHING_LIVE, stagesOf } from "./stages.ts";
+import { type LiveFacts, NOTHING_LIVE, stagesOf, usesWorkspace } from "./stages.ts";
 
 /** The steps are read after the run, so those of an ended run are complete. They lack their inputs. */
 export type TaskState = { readonly run: Run; readonly steps: readonly RunStep[] };
@@ -162,12 +162,13 @@ export class TaskClient {
   async #askManagers(steps: readonly RunStep[]): Promise<LiveFacts> {
     const run = this.#runId;
     const working = steps.filter(waitsForAgent).flatMap(({ agent }) => agent ?? []);
-    const mayTest = steps.some(({ kind, state }) => kind === "diff" && state === "pending");
+    const isInWorkspace = steps.some((step) => usesWorkspace(step) && step.state === "pending");
     const [listed, progress, activities] = await Promise.all([
       working.length > 0 ? this.#agents.list({ run }) : undefined,
-      mayTest ? this.#agents.progress({ run }) : undefined,
+      isInWorkspace ? this.#agents.progress({ run }) : undefined,
       Promise.all(working.map(async (name) => [name, await this.#agents.activity({ name })] as const)),
     ]);
-    return { agents: listed?.agents ?? [], tests: progress?.tests ?? [], activities: new Map(activities) };
+    const { tests = [], waits } = progress ?? {};
+    return { agents: listed?.agents ?? [], tests, waits, activities: new Map(activities) };
   }
 }

@@ -15,6 +15,7 @@ export type LiveFacts = {
   /** By the agent's name. */
   readonly activities: ReadonlyMap<string, AgentActivity>;
   readonly tests: WorktreeProgress["tests"];
+  readonly waits?: WorktreeProgress["waits"];
 };
 
 export type RunFacts = {
@@ -43,8 +44,18 @@ export function stagesOf({ run, steps, sent = [], live = NOTHING_LIVE }: RunFact
   });
   // The workflow logs why it starts another round.
   const ofLog = run.log.map(({ id, at, text }): Stage => ({ key: `log ${id}`, state: "info", text, startedAt: at }));
+  const lastStart = steps.at(-1)?.startedAt ?? 0;
+  const ofWaits = (hasEnded ? [] : (live.waits ?? [])).map(({ message, next }): Stage => ({
+    key: `wait ${lastStart} ${message}`,
+    state: "warning",
+    text: `Waiting, because ${message}`,
+    detail: `To fix it, ${next}.`,
+    startedAt: lastStart,
+  }));
   // A log line has the time at which the previous step ended, which is often when the next one starts.
-  return [...ofLog, ...messageStages(steps, sent, hasEnded), ...ofSteps].toSorted((a, b) => a.startedAt - b.startedAt);
+  return [...ofLog, ...messageStages(steps, sent, hasEnded), ...ofSteps, ...ofWaits].toSorted(
+    (a, b) => a.startedAt - b.startedAt,
+  );
 }
 
 function timingOf({ key, startedAt, endedAt }: RunStep): Pick<Stage, "key" | "attempt" | "startedAt" | "endedAt"> {
@@ -61,13 +72,18 @@ function unfinishedStage(step: RunStep): Stage | undefined {
   return state === "running" ? { ...timingOf(step), state: "info", text: `${text}, but the run has ended` } : undefined;
 }
 
-function runningStage(step: RunStep, { agents, activities, tests }: LiveFacts): Stage | undefined {
+/** Whether a manager may be performing the step in its workspace. */
+export const usesWorkspace = ({ kind }: RunStep): boolean => ["diff", "land", "call"].includes(kind);
+
+function runningStage(step: RunStep, { agents, activities, tests, waits = [] }: LiveFacts): Stage | undefined {
   const agent = step.kind === "spawn" ? undefined : agents.find(({ name }) => name === step.agent);
   const program = agent && programName(agent.agent);
   const text = describeStep(step, program);
   if (text === undefined) return undefined;
   const stage = { ...timingOf(step), ...text };
   if (agent !== undefined) return withAgent(stage, agent, program ?? roleOf(step), agents, activities.get(agent.name));
+
+  if (waits.length > 0 && usesWorkspace(step)) return { ...stage, state: "waiting" };
 
   const running = step.kind === "diff" && tests.find(({ worktree }) => worktree === (stage.attempt ?? worktree));
   if (!running) return stage;

@@ -3,16 +3,14 @@ import { existsSync, rmSync } from "node:fs";
 import { basename, parse } from "node:path";
 import { Command, Option } from "commander";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
-import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
 import { enterProject } from "../../core/connection/project-space.ts";
 import { Exit, UsageError, argument, collectList, wholeNumber } from "../../core/exit.ts";
@@ -31,7 +29,7 @@ import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import type { Scheme } from "../signatures.ts";
 import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { EVENT_TYPE, isKnownGitHubEvent } from "../triggers/delivery.ts";
-import { recordExistingLabel } from "../triggers/label-history.ts";
+import { startCountingLabels } from "../triggers/catch-up-state.ts";
 import { storedRepositories } from "../triggers/repositories.ts";
 import { prepareForRepositories } from "../triggers/task-repositories.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
@@ -183,32 +181,8 @@ async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, ta
     const prepared = await prepareForRepositories(terms, prepareIn, session, invocation.out);
     if (prepared === undefined) return Exit.Refused;
     const { start, repositories, plan } = prepared;
-    await recordLabelledIssues(invocation, terms, session);
     return save(invocation, Trigger.parse({ ...terms, repositories, isTask: true, start }), plan);
   });
-}
-
-/** Gitea does not say which label has changed, so the listener must know which issues have a trigger's label already. */
-async function recordLabelledIssues(
-  { out, target }: Invocation<object>,
-  { name, labels = [] }: Terms,
-  session: Session,
-): Promise<void> {
-  try {
-    for (const label of labels) {
-      const { issues } = await agentsOf(session).issues({ label });
-      recordExistingLabel(
-        triggerPaths(target(), name).labels,
-        label,
-        issues.map(({ url }) => url),
-      );
-    }
-  } catch (thrown) {
-    out.note(
-      `Cannot list the issues that have the label already: ${oneLine(toCotalError(thrown).message)}`,
-      "On Gitea, the next change to the labels of such an issue starts a run.",
-    );
-  }
 }
 
 function itemOf(trigger: Trigger): Item {
@@ -239,6 +213,7 @@ async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, pl
   await assertMayStart(target, actor);
   writePrivate(paths.secret, secret);
   writePrivate(paths.settings, JSON.stringify(trigger));
+  startCountingLabels(target, trigger);
   for (const path of [paths.failure, paths.repositories]) rmSync(path, { force: true });
   const rows = [...plan, ["path", `/${name}`], ["secret", `in ${paths.secret}`]];
   out.item(

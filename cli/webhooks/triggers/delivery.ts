@@ -15,6 +15,8 @@ export type Delivery = {
   readonly payload: Record<string, unknown>;
   /** Absent for Standard Webhooks. */
   readonly forge?: ForgeEvent;
+  /** Present for a label in the forge's history: when it was added, by the forge's clock. */
+  readonly addedAt?: number;
 };
 
 /** An answer other than "started". `result` is also a metric's label. */

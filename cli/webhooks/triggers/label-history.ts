@@ -1,4 +1,7 @@
-/** Works out which labels an event of Gitea added. Gitea sends all of an issue's labels, whichever one changed. */
+/**
+ * Works out which labels an event of Gitea added, by comparing it with the previous one. Gitea sends all of an issue's
+ * labels, whichever one changed. This decides only where `catch-up.ts` cannot ask the forge.
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -9,9 +12,6 @@ import { type ForgeEvent, addedLabels, issueKey } from "./issue.ts";
 
 /** Each label, with the digest of the delivery that first had it. A repeat of that delivery thus still adds it. */
 const History = z.array(z.tuple([z.string(), z.string()]));
-
-/** Stands for the delivery of a label that the issue had before the trigger was saved. */
-const EARLIER = "earlier";
 
 const fileOf = (folder: string, issue: string): string => join(folder, digestHex(digestOf(issue)));
 
@@ -30,15 +30,6 @@ export function trackLabels(folder: string, event: ForgeEvent, digest: string): 
   const history = names.map((name) => [name, before.get(name) ?? digest] as const);
   writePrivate(file, JSON.stringify(history));
   return { ...event, changes: { added_labels: history.flatMap(([name, first]) => (first === digest ? name : [])) } };
-}
-
-/** Records that these issues already have a label, so that the next change of their other labels does not add it. */
-export function recordExistingLabel(folder: string, label: string, issueUrls: readonly string[]): void {
-  for (const file of issueUrls.map((url) => fileOf(folder, url))) {
-    const history = readHistory(file);
-    if (!history.has(label.toLowerCase()))
-      writePrivate(file, JSON.stringify([...history, [label.toLowerCase(), EARLIER]]));
-  }
 }
 
 function readHistory(file: string): Map<string, string> {

@@ -16,10 +16,13 @@ import { oneLine } from "../../core/output/text.ts";
 import { readSecret } from "../files.ts";
 import type { ClientProcess } from "../process.ts";
 import { isSigned } from "../signatures.ts";
+import type { Received } from "./added-labels.ts";
+import { CatchUp, isTemporary } from "./catch-up.ts";
 import { readDelivery } from "./delivery.ts";
+import type { ForgeEvent } from "./issue.ts";
 import { trackLabels } from "./label-history.ts";
-import { type Answer, createStarter } from "./starter.ts";
-import { readTrigger, triggerPaths } from "./store.ts";
+import { ANSWER_MS, type Answer, PENDING, createStarter } from "./starter.ts";
+import { type Trigger, readTrigger, triggerPaths } from "./store.ts";
 
 export type Listener = { readonly url: string; readonly close: () => Promise<void> };
 export type Address = { readonly host: string; readonly port: number };
@@ -36,11 +39,43 @@ export async function listen(target: Target, address: Address, host: ClientProce
   const { metrics } = host;
   const deliveries = metrics.counter({
     name: `${metrics.prefix}deliveries_total`,
-    help: "Requests by result, such as started, duplicate, unsigned, unlisted-sender, rate-limited or failed.",
+    help: "Requests by result, such as started, duplicate, unsigned, unlisted-sender, rate-limited or failed. `caught-up` counts the runs for labels that were found on the forge.",
     labels: ["space", "result"],
   });
   const start = createStarter(target);
   const unsigned = createBuckets(UNSIGNED_RATE, 10_000, () => performance.now());
+  // Prometheus sees no increase in a counter that first appears with the value 1.
+  for (const result of ["failed", "rate-limited"]) deliveries.inc({ space: target.space, result }, 0);
+
+  const print = ({ name }: Trigger, id: string | undefined, answer: Answer): void => {
+    const { result, runId, cause: message = answer.message } = answer;
+    out.item(
+      { kind: "delivery", trigger: name, id, result, runId, message },
+      oneLine(`${name}: ${message}${runId === undefined ? "" : `: ${runId}`}`),
+    );
+  };
+  const catchUp = new CatchUp(target, host, {
+    start,
+    onStarted: (trigger, { label, issue }, answer) => {
+      deliveries.inc({ space: target.space, result: "caught-up" });
+      print(trigger, undefined, { ...answer, message: `found the label ${label} on ${issue.url}, and started a run` });
+    },
+  });
+
+  const handle = async (trigger: Trigger, received: Received): Promise<{ answer: Answer; id: string | undefined }> => {
+    let event: ForgeEvent | undefined;
+    const delivery = readDelivery(trigger, received.headers, received.body, (read, digest) => {
+      event = read;
+      return trackLabels(triggerPaths(target, trigger.name).labels, read, digest);
+    });
+    const decide = async (): Promise<Answer> =>
+      (event && (await catchUp.answer(trigger, event, received))) ??
+      ("status" in delivery ? delivery : start(trigger, delivery));
+    return {
+      answer: (await waitAtMost(decide(), ANSWER_MS)) ?? PENDING,
+      id: "id" in delivery ? delivery.id : undefined,
+    };
+  };
 
   const receive = async (request: IncomingMessage): Promise<Answer> => {
     if (request.method !== "POST") return { status: 405, result: "invalid", message: "use POST" };
@@ -58,15 +93,9 @@ export async function listen(target: Target, address: Address, host: ClientProce
       unsigned.take(from);
       return { status: 401, result: "unsigned", message: "the signature is missing, wrong or too old" };
     }
-    const delivery = readDelivery(trigger, request.headers, body, (event, digest) =>
-      trackLabels(triggerPaths(target, name).labels, event, digest),
-    );
-    const answer: Answer = "status" in delivery ? delivery : await start(trigger, delivery);
-    const { result, runId, cause: message = answer.message } = answer;
-    out.item(
-      { kind: "delivery", trigger: name, id: "id" in delivery ? delivery.id : undefined, result, runId, message },
-      oneLine(`${name}: ${message}${runId === undefined ? "" : `: ${runId}`}`),
-    );
+    const { answer, id } = await handle(trigger, { headers: request.headers, body });
+    if (isTemporary(answer)) catchUp.checkSoon();
+    print(trigger, id, answer);
     return answer;
   };
 
@@ -98,6 +127,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
     throw notExecuted(ErrorCode.FailedPrecondition, message, "choose another address with --host and --port");
   });
   const { port } = server.address() as AddressInfo;
+  void catchUp.run();
   const close = async (): Promise<void> => {
     await waitAtMost(once(server.close(), "close"), DRAIN_MS);
     forceClose();

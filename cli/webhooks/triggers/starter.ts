@@ -20,9 +20,9 @@ import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import { withCurrentBuiltIn } from "../../changes/task/workflow.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { shareConnections } from "./connections.ts";
+import { type WithRuns, shareConnections } from "./connections.ts";
 import { type Delivery, type Refusal, inputOf } from "./delivery.ts";
-import { activeRun, issueFile, startForIssue } from "./issue-runs.ts";
+import { earlierRun, issueFile, startForIssue } from "./issue-runs.ts";
 import { triggerForEvent } from "./repositories.ts";
 import { type Trigger, triggerPaths } from "./store.ts";
 
@@ -42,14 +42,14 @@ const HOUR_MS = 3_600_000;
 const KEEP_DELIVERIES_MS = 30 * 24 * HOUR_MS;
 const MAX_WAITING = 100;
 /** GitHub waits for 10 seconds. */
-const ANSWER_MS = 9000;
+export const ANSWER_MS = 9000;
 const USED: Answer = {
   status: 409,
   result: "conflict",
   message: "this delivery was received before, with another body or for an earlier version of the trigger",
 };
 
-const PENDING: Answer = {
+export const PENDING: Answer = {
   status: 503,
   result: "pending",
   message: "the run is not stored yet, but may still start; deliver the event again to find out",
@@ -68,8 +68,10 @@ async function withProgramOf<T>({ isTask, start }: Trigger, startRun: (source: s
   }
 }
 
-export function createStarter(target: Target): (trigger: Trigger, delivery: Delivery) => Promise<Answer> {
-  const withRuns = shareConnections(target);
+export function createStarter(
+  target: Target,
+  withRuns: WithRuns = shareConnections(target),
+): (trigger: Trigger, delivery: Delivery) => Promise<Answer> {
   const repeats = new LRUCache<string, Answer>({ max: 10_000, ttl: 60_000 });
   const running = new Map<Job, Promise<Answer>>();
   let waiting = 0;
@@ -83,11 +85,15 @@ export function createStarter(target: Target): (trigger: Trigger, delivery: Deli
 
   const start = async (runs: Runs, { trigger, delivery, key, record, issue }: Job): Promise<Answer> => {
     const isNew = readIfThere(record) === undefined;
-    const active = isNew && issue !== undefined ? await activeRun(runs, issue, key) : undefined;
-    if (active !== undefined) {
+    const mayRepeatLabel = isNew || delivery.addedAt !== undefined;
+    const earlier = mayRepeatLabel && issue !== undefined ? await earlierRun(runs, issue, key, delivery) : undefined;
+    if (earlier !== undefined) {
+      const { result, runId, created } = earlier;
       // The run is that of an earlier delivery, which failed and so was not counted.
-      if (active.created) writePrivate(`${record}.earlier`, active.runId);
-      return { status: 200, result: "active", message: "the issue already has an active run", runId: active.runId };
+      if (created) writePrivate(`${record}.earlier`, runId);
+      const message =
+        result === "active" ? "the issue already has an active run" : "the issue has had its run for this label";
+      return { status: 200, result, message, runId };
     }
     const retryAfter = isNew ? secondsUntil(trigger) : 0;
     if (retryAfter > 0) {
@@ -96,7 +102,7 @@ export function createStarter(target: Target): (trigger: Trigger, delivery: Deli
     }
     const { runId, created } = await withProgramOf(trigger, (source) => {
       const args = { ...trigger.start, source, input: inputOf(trigger, delivery), key };
-      return isNew && issue !== undefined ? startForIssue(runs, issue, args) : runs.start(args);
+      return isNew && issue !== undefined ? startForIssue(runs, issue, args, delivery) : runs.start(args);
     });
     const duplicate = { status: 200, result: "duplicate", message: "this delivery has already started a run", runId };
     repeats.set(key, duplicate);

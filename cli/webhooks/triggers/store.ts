@@ -47,6 +47,8 @@ export function triggerPaths(location: SpaceLocation, name: string) {
     repositories: join(folder, "repositories.json"),
     /** One file for each GitHub delivery that started a run. */
     deliveries: join(folder, "deliveries"),
+    /** See `catch-up-state.ts`. */
+    catchUp: join(folder, "catch-up"),
     /** One file for each issue on Gitea, with its last known labels. */
     labels: join(folder, "labels"),
   } as const;

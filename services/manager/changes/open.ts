@@ -12,6 +12,7 @@ import { Git } from "./processes/git.ts";
 import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes/processes.ts";
 import { readShell } from "../../../shared/changes/setup/shell.ts";
+import { Waits } from "./waits/waits.ts";
 import { worktreeRecords } from "./worktrees/records.ts";
 import { giveUp } from "./worktrees/resources/give-up.ts";
 import { Reservations } from "./worktrees/resources/reservations.ts";
@@ -26,13 +27,18 @@ export type WorkspaceSettings = ForgeSettings & {
   readonly personas: string;
   /** The directory for worktrees. */
   readonly worktreeRoot: string;
+  readonly minFreeMib?: number | undefined;
   readonly users: AgentUsers | undefined;
   readonly closing: AbortSignal;
   readonly log: Log;
   readonly telemetry?: Telemetry;
 };
 
-export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees: Worktrees; readonly jobs: Jobs } {
+export function openWorkspace(settings: WorkspaceSettings): {
+  readonly worktrees: Worktrees;
+  readonly jobs: Jobs;
+  readonly waits: Waits;
+} {
   const { data, workspace, users, closing, log } = settings;
   const records = worktreeRecords(join(data, "worktrees"), closing, log);
   const copies = new Set<Copy>();
@@ -55,5 +61,6 @@ export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees
   return {
     worktrees: new Worktrees(tools, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),
+    waits: new Waits(settings),
   };
 }

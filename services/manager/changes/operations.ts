@@ -21,7 +21,7 @@ import { commandDirectory } from "./worktrees/checkouts.ts";
 import { diff, readPatch } from "./worktrees/diff.ts";
 import { checkAccess, watchRepository } from "./forge/access.ts";
 import { awaitFeedback } from "./forge/feedback.ts";
-import { comment, listIssues } from "./forge/issues.ts";
+import { comment, listAddedLabels, listIssues } from "./forge/issues.ts";
 import { servedRepositories } from "./forge/served.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
@@ -37,7 +37,7 @@ import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts"
 
 type Context = Pick<
   HostContext,
-  "worktrees" | "jobs" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
+  "worktrees" | "jobs" | "waits" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
 > & {
   readonly catalog: Pick<HostContext["catalog"], "load">;
   readonly state: Pick<HostContext["state"], "hasRunEnded">;
@@ -67,7 +67,7 @@ export function workspaceOperations(
   hasRun: (run: string) => boolean,
   sandboxFor?: SandboxFor,
 ): Operations {
-  const { worktrees, jobs, executor } = context;
+  const { worktrees, jobs, waits, executor } = context;
   const sweep = teardownSweep(worktrees, context.state.hasRunEnded);
   const measureSizes = sizeMeter(worktrees.tools.git);
   const recovered = worktrees.recover();
@@ -100,10 +100,11 @@ export function workspaceOperations(
     job: ({ jobId, ...request }) =>
       jobs.advance(
         jobId,
-        (job) => {
-          const work = perform(context, request, job, sandboxFor);
-          return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work) : work;
-        },
+        async (job) =>
+          waits.perform(request, startsWork(context, request), job.signal, () => {
+            const work = perform(context, request, job, sandboxFor);
+            return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work) : work;
+          }),
         (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
       ),
     cancelJob: ({ jobId }) => jobs.cancel(jobId),
@@ -111,7 +112,10 @@ export function workspaceOperations(
       const record = findRecord(context, owner, args.change);
       return record === undefined ? null : readPatch(worktrees.tools.git, record.repository, args);
     },
-    progress: (args) => readProgress(worktrees, args),
+    progress: async (args) => {
+      const current = waits.ofRun(args.owner, args.run);
+      return { ...(await readProgress(worktrees, args)), ...(current.length > 0 && { waits: current }) };
+    },
     worktrees: async ({ owner }) => {
       const own = worktrees.records.all().filter((record) => record.owner === owner && record.state !== "deleted");
       const sizes = await measureSizes(own);
@@ -129,6 +133,11 @@ export function workspaceOperations(
       return record !== undefined;
     },
   };
+}
+
+/** Whether a step is the first of a task to write much: it fetches the repository, or creates a worktree. */
+function startsWork(context: Context, { owner, step }: JobRequest): boolean {
+  return step.kind === "repository" || (step.kind === "diff" && findRecord(context, owner, step.args) === undefined);
 }
 
 function resultLabel(outcome: JobOutcome): "ok" | "rejected" | "error" {
@@ -219,6 +228,8 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
       return awaitFeedback(worktrees, requireRecord(context, owner, step.args), step.args, untilClosed());
     case "issues":
       return listIssues(worktrees.tools, step.args, untilClosed());
+    case "labels":
+      return listAddedLabels(worktrees.tools, step.args, untilClosed());
     case "comment":
       return comment(worktrees.tools, step.args, untilClosed());
     case "exec": {

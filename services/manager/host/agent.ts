@@ -3,13 +3,13 @@ import { timerDelay } from "../../../shared/core/async/wait.ts";
 import type { AgentInfo, AgentState } from "../../../shared/agents/contract/manager-shapes.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { shuttingDownError } from "../errors.ts";
+import { WAIT_MS } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import type { RunnerStatus } from "../runner/control/protocol.ts";
 import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
-import { describeStandby } from "./standby.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { unreportedCost } from "../../../shared/agents/contract/usage.ts";
 
@@ -92,7 +92,7 @@ export class Agent {
       state: this.#state(),
       detail:
         this.problem ??
-        describeStandby(this) ??
+        this.#standbyDetail() ??
         (end === undefined
           ? [status.reason ?? status.failure?.message, status.warning, ...fallbackNotes(this.record)]
               .filter(Boolean)
@@ -121,6 +121,14 @@ export class Agent {
       worktree: worktree && { name: worktree.name, branch: worktree.branch, path: worktree.path },
       ended: end && { at: end.at, by: end.by, reason: end.reason },
     };
+  }
+
+  #standbyDetail(): string | undefined {
+    if (this.record.standby !== "on") return undefined;
+    if (this.record.standsByForTurn !== true) return "stopped until its pools have work";
+    // A caller that still wants the agent asks again after `WAIT_MS`.
+    const isWanted = performance.now() - (this.slotWantedAt ?? -Infinity) < 3 * WAIT_MS;
+    return isWanted ? "waiting for a free slot on its manager" : "stopped until its next turn";
   }
 
   #usageLimit(): AgentInfo["usageLimit"] {

@@ -19,6 +19,7 @@ import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
 import type { ForgeSettings } from "../changes/forge/settings.ts";
 import type { Jobs } from "../changes/jobs.ts";
 import { openWorkspace } from "../changes/open.ts";
+import type { Waits } from "../changes/waits/waits.ts";
 import type { Worktrees } from "../changes/worktrees/worktrees.ts";
 import type { SandboxPlace } from "../sandbox/place.ts";
 
@@ -46,6 +47,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly place: SandboxPlace;
   readonly worktrees: Worktrees;
   readonly jobs: Jobs;
+  readonly waits: Waits;
   readonly usageLimits: UsageLimits;
   readonly state: HostState;
   /** Finds personas. */
@@ -71,6 +73,7 @@ export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacit
     readonly personas: string;
     readonly homes?: string | undefined;
     readonly worktreeRoot?: string | undefined;
+    readonly minFreeMib?: number | undefined;
   };
 
 /** The dependencies that the store and the other daemons provide. */
@@ -89,6 +92,7 @@ export function hostContext(
     | "place"
     | "worktrees"
     | "jobs"
+    | "waits"
     | "catalog"
   >,
 ): HostContext {

@@ -198,7 +198,7 @@ function logPage(log: readonly LogEntry[], { after, limit }: TranscriptRange): r
 }
 
 function summarise(
-  { executor, capacity, catalog, worktrees }: HostContext,
+  { executor, capacity, catalog, worktrees, waits }: HostContext,
   agents: number,
   infos: readonly AgentInfo[],
 ): ManagerInfo {
@@ -209,7 +209,8 @@ function summarise(
   const { remotes, teardowns, commands } = worktrees.tools;
   const problems = [...rootProblems(worktrees.tools), ...teardowns.problems(), ...commands.problems()];
   const { repository } = remotes.settings;
-  const forgeProblems = [...remotes.problems.values()].flat();
+  const forgeProblems = [...remotes.problems.values(), waits.tokenProblems()].flat();
+  const diskProblems = [...waits.disk().problems];
   return {
     instanceId: executor.instanceId,
     capacity,
@@ -220,5 +221,6 @@ function summarise(
     ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),
     ...(repository !== undefined && { pushes: true, repository: repositoryName(repository) }),
     ...(forgeProblems.length > 0 && { forgeProblems }),
+    ...(diskProblems.length > 0 && { diskProblems }),
   };
 }

@@ -10,7 +10,7 @@ import type { AgentRecord } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 
 /** False for a pool worker that `activator.ts` has stopped, which keeps its slot. */
-export const isOnStandby = ({ standby, standsByForTurn }: AgentRecord): boolean =>
+const isOnStandby = ({ standby, standsByForTurn }: AgentRecord): boolean =>
   standby === "on" && standsByForTurn === true;
 
 export const holdingSlots = (agents: readonly Agent[]): Agent[] => agents.filter(({ record }) => !isOnStandby(record));
@@ -39,12 +39,4 @@ export function endStandby(agent: Agent, all: readonly Agent[]): void {
   if (others.length < agent.context.capacity || hasRunningPartner)
     agent.save({ standby: "ending", standsByForTurn: undefined });
   else agent.slotWantedAt = performance.now();
-}
-
-/** The `detail` of an agent on standby. */
-export function describeStandby({ record, slotWantedAt = -Infinity }: Agent): string | undefined {
-  if (record.standby !== "on") return undefined;
-  if (!isOnStandby(record)) return "stopped until its pools have work";
-  const isWanted = performance.now() - slotWantedAt < 3 * WAIT_MS;
-  return isWanted ? "waiting for a free slot on its manager" : "stopped until its next turn";
 }

@@ -16,11 +16,12 @@ import {
   WORKSPACE_CLUSTER,
 } from "../../../shared/changes/contract/workspace.ts";
 import { CommentAnswer, Feedback, IssuesAnswer, RepositoryInfo } from "../../../shared/changes/contract/forge.ts";
+import { LabelsAnswer } from "../../../shared/changes/contract/labels.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { isInForce } from "../../../shared/identity/rows/authorities.ts";
-import { runActor } from "../../../shared/identity/rows/runs.ts";
+import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
 import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient, noWorktreeError } from "../errors.ts";
 import { type HostResult, type JobOutcome, type JobRequest, type Step, worktreeOf } from "../host-api.ts";
@@ -45,6 +46,7 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
       RepositoryInfo.parse(await perform(context, { kind: "repository", args }, action)),
     feedback: async (args, action) => Feedback.parse(await perform(context, { kind: "feedback", args }, action)),
     issues: async (args, action) => IssuesAnswer.parse(await perform(context, { kind: "issues", args }, action)),
+    labels: async (args, action) => LabelsAnswer.parse(await perform(context, { kind: "labels", args }, action)),
     comment: async (args, action) => CommentAnswer.parse(await perform(context, { kind: "comment", args }, action)),
     "use-repository": async (args, action) => {
       await assertNotAgent(context, action.caller, "choose a repository");
@@ -76,7 +78,9 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
       const diff = answers.find(({ result }) => result.diff !== undefined)?.result.diff;
       if (args.diffOf !== undefined && diff === undefined)
         throw relevant(failures)[0]?.error ?? noWorktreeError({ worktree: args.diffOf, run: args.run });
-      return { tests: answers.flatMap(({ result }) => result.tests), ...(diff && { diff }) };
+      const tests = answers.flatMap(({ result }) => result.tests);
+      const waits = answers.flatMap(({ result }) => result.waits ?? []);
+      return { tests, ...(diff && { diff }), ...(waits.length > 0 && { waits }) };
     },
     worktrees: async (_args, { caller: { principal } }) => {
       const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner }, principal);
@@ -137,6 +141,7 @@ async function perform(context: RoutingContext, step: Step, action: ActionContex
     owner: principal.owner,
     step,
     mayCreate: isForAgents && (run === undefined || isOwnRun),
+    ...(isRunActor(principal.actor) && { runActor: principal.actor }),
   };
   const goal: Placed = { caller: { principal, uid }, goalId, gen: seq };
   const jobId = digestHex(canonicalDigest([uid, goalId, seq]));

@@ -8,6 +8,7 @@ import * as shape from "../contract/manager-shapes.ts";
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
 import * as forge from "../../changes/contract/forge.ts";
 import { RepositoriesAnswer, RepositoriesArgs } from "../../changes/contract/repositories.ts";
+import { LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";
 import * as workspace from "../../changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
@@ -93,6 +94,8 @@ export type Agents = {
   readonly feedback: (args: workspace.FeedbackArgs, options?: AgentGoalOptions) => Promise<forge.Feedback>;
   /** Lists the open issues of the workspace's repository that have a label. */
   readonly issues: (args: forge.IssuesArgs, options?: AgentGoalOptions) => Promise<forge.IssuesAnswer>;
+  /** Says who gave the repository's open issues some labels, and when. */
+  readonly labels: (args: LabelsArgs, options?: AgentGoalOptions) => Promise<LabelsAnswer>;
   /** Creates or edits a comment on an issue or pull request of the workspace's repository. */
   readonly comment: (args: forge.CommentArgs, options?: AgentGoalOptions) => Promise<forge.CommentAnswer>;
   /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */
@@ -172,6 +175,7 @@ export function agentsOf(session: Transport): Agents {
       forge.Feedback.parse(await runAction("feedback", checked(workspace.FeedbackArgs, args), options)),
     issues: async (args, options) =>
       forge.IssuesAnswer.parse(await runAction("issues", checked(forge.IssuesArgs, args), options)),
+    labels: async (args, options) => LabelsAnswer.parse(await runAction("labels", checked(LabelsArgs, args), options)),
     comment: async (args, options) =>
       forge.CommentAnswer.parse(await runAction("comment", checked(forge.CommentArgs, args), options)),
     async *patch(change, owner) {

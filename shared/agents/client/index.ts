@@ -75,3 +75,4 @@ export { attach } from "./attach.ts";
 export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";
 export { type TransferOptions, transferTranscript } from "./transfer.ts";
 export { type TurnEnding, takeTurns } from "./turns.ts";
+export type { AddedLabel, LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";

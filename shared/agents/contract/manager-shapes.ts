@@ -320,6 +320,8 @@ export const ManagerInfo = z.object({
   repository: unlisted(z.string()),
   /** What is wrong with its repository or forge. Absent if there is no problem. */
   forgeProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
+  /** Its volumes that are full, so that new tasks wait. Absent if none is. */
+  diskProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** Present if the manager obeys a persona's `sandbox`. Those of earlier releases ignore that field. */
   knowsSandbox: unlisted(z.literal(true)),
   /** Present if the manager runs no agents itself. */

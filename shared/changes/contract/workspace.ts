@@ -10,6 +10,7 @@ import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
 import * as forge from "./forge.ts";
+import { LabelsAnswer, LabelsArgs } from "./labels.ts";
 import { RepositoriesAnswer, RepositoriesArgs, UseRepositoryArgs } from "./repositories.ts";
 
 const count = z.number().int().min(0);
@@ -142,6 +143,8 @@ export const WorktreeProgress = z.object({
   tests: z.array(z.object({ worktree: id, output: z.string() })),
   /** A unified diff, which includes uncommitted work. It `isCut` after 40,000 characters or 100 new files. */
   diff: z.object({ text: z.string(), isCut: z.boolean() }).optional(),
+  /** Why steps of the run are waiting, such as a revoked token or a full volume. Absent if none is. */
+  waits: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
 });
 export type WorktreeProgress = z.infer<typeof WorktreeProgress>;
 
@@ -261,6 +264,7 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     },
     { name: "feedback", ...action, input: FeedbackArgs, output: forge.Feedback, callers: ["cap:spawn"] },
     { name: "issues", ...action, input: forge.IssuesArgs, output: forge.IssuesAnswer, callers: ["cap:spawn"] },
+    { name: "labels", ...action, input: LabelsArgs, output: LabelsAnswer, callers: ["cap:spawn"] },
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
     { name: "use-repository", ...action, input: UseRepositoryArgs, output: z.object({}), callers: ["cap:spawn"] },
     read("repositories", RepositoriesArgs, RepositoriesAnswer, { callers: ["cap:spawn"] }),

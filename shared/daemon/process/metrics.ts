@@ -32,6 +32,7 @@ export const LABEL_NAMES = [
   "connection",
   "check",
   "loop",
+  "repository", // One that an operator has configured.
 ] as const;
 export type LabelName = (typeof LABEL_NAMES)[number];
 export type Labels<L extends LabelName> = Readonly<Record<L, string>>;
@@ -52,7 +53,11 @@ export type GaugeMetric<L extends LabelName> = {
   /** Deletes the series, for example when its space is removed. */
   readonly remove: (labels: Labels<L>) => void;
 };
-export type HistogramMetric<L extends LabelName> = { readonly observe: (labels: Labels<L>, value: number) => void };
+export type HistogramMetric<L extends LabelName> = {
+  readonly observe: (labels: Labels<L>, value: number) => void;
+  /** Adds a series without an observation. Call it before the first one. Further calls do nothing. */
+  readonly create: (labels: Labels<L>) => void;
+};
 
 export type Metrics = {
   /** `cotal_<daemon>_`. */
@@ -117,7 +122,15 @@ export function createMetrics(options: MetricsOptions): Metrics {
     histogram: (spec) => {
       const { config, limitLabels } = prepare("histogram", spec);
       const histogram = new Histogram({ ...config, buckets: [...(spec.buckets ?? SECONDS_BUCKETS)] });
-      return { observe: (labels, value) => histogram.observe(limitLabels(labels), value) };
+      const created = new Set<string>();
+      return {
+        observe: (labels, value) => histogram.observe(limitLabels(labels), value),
+        create: (labels) => {
+          const limited = limitLabels(labels);
+          if (!created.has(JSON.stringify(limited))) histogram.zero(limited);
+          created.add(JSON.stringify(limited));
+        },
+      };
     },
     text: () => {
       if (isProcessPending) addProcessMetrics(registry);

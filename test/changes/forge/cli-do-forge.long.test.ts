@@ -41,7 +41,7 @@ test(
     const bodies = (issue: number) => () => github.list(`/issues/${issue}/comments`).map(({ body }) => body);
     await cotal("up", "--detach", "--port", String(space.port), withDaemons("manager", "workflow"));
 
-    const task = plannedTask({ turns: [{ "a.txt": "one" }, { "a.txt": "two" }] });
+    const task = plannedTask({ turns: [{ "a.txt": "one" }, { "a.txt": "two" }], memory: join(root, "memory") });
     const followed = cli([...task, "--follow", "--budget", "1h"], { cwd, env, timeoutMs: 200_000 });
     await answer("approve");
     await expect.poll(() => github.list("/pulls"), PATIENCE).toHaveLength(1);

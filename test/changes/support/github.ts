@@ -64,7 +64,15 @@ export async function startGitHub(root = "/nonexistent", authority = newAuthorit
     const path = address.pathname.replace(/^\/api\/v3(?:\/repos\/acme\/shop)?/, "");
     if (path === "/user") return [200, { login: "cotal" }];
     if (path === "")
-      return [200, { full_name: "acme/shop", permissions: { admin: false, push: account.mayPush, pull: true } }];
+      return [
+        200,
+        {
+          id: 1,
+          html_url: `${url}/acme/shop`,
+          full_name: "acme/shop",
+          permissions: { admin: false, push: account.mayPush, pull: true },
+        },
+      ];
     if (path === "/repos/me/shop") return [200, { full_name: "me/shop", parent: { full_name: "acme/shop" } }];
     if (path === "/branches/main") return [200, { protected: false }];
     if (path.endsWith("/permission") && !account.mayPush)

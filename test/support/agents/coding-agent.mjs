@@ -4,9 +4,11 @@
 //   messages: the commit messages that it offers, in order
 //   reviews:  for each review, a shell script. It approves if that succeeds.
 //   commands: its answer when it is asked for the project's `setup` and `check`
+//   memory:   the start of the paths of files in which each conversation outlasts the process
 // The plan can instead be its argument. Scripts have the prompt in $PROMPT.
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { dirname } from "node:path";
 import { createInterface } from "node:readline";
@@ -27,7 +29,7 @@ async function answer(value) {
   socket.end();
 }
 
-async function takeTurn({ prompt }) {
+async function takeTurn({ sessionId, prompt }) {
   const { text, schema, attachedFiles = [] } = JSON.parse(prompt.at(-1).text.trim().split("\n").at(-1));
   // It does not announce that it takes images.
   if (prompt.length > 1) throw new Error("the prompt has an image");
@@ -35,6 +37,8 @@ async function takeTurn({ prompt }) {
   process.env.PROMPT = text;
   process.env.PROMPT = text;
   plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(process.argv[2] ?? /^PLAN (.*)/m.exec(text)[1]) };
+  const memory = plan.memory && `${plan.memory}-${sessionId}`;
+  if (memory && existsSync(memory)) plan = JSON.parse(readFileSync(memory, "utf8"));
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema?.check) await answer(JSON.parse(process.argv[2]).commands);
   else if (schema) await answer({ approved: run(plan.reviews.shift() ?? ":"), feedback: "Read." });
@@ -45,14 +49,15 @@ async function takeTurn({ prompt }) {
       writeFileSync(file, content);
     }
   }
+  if (memory) writeFileSync(memory, JSON.stringify(plan));
   const update = { sessionUpdate: "agent_message_chunk", content: { type: "text", text: "Done." } };
-  send(process.stdout, { method: "session/update", params: { sessionId: "test", update } });
+  send(process.stdout, { method: "session/update", params: { sessionId, update } });
   return { stopReason: "end_turn" };
 }
 
 const METHODS = {
   initialize: () => ({ protocolVersion: 1, agentCapabilities: {} }),
-  "session/new": () => ({ sessionId: "test" }),
+  "session/new": () => ({ sessionId: randomUUID() }),
   "session/prompt": takeTurn,
 };
 

@@ -1,4 +1,5 @@
 /** A real Gitea on loopback, from `GITEA_BIN` or `PATH`. `git-lfs` must be beside it or on `PATH`. */
+import { randomUUID } from "node:crypto";
 import { chownSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
@@ -80,4 +81,17 @@ export async function startGitea(settings = "", host?: string) {
     return { password, token, api };
   };
   return { url, certificate, addUser, stop };
+}
+
+/** Gives a user another token, with the scopes that a manager needs. Gitea manages tokens only for a password. */
+export async function addToken({ url }: Gitea, login: string, { password }: GiteaUser) {
+  const headers = { authorization: `Basic ${btoa(`${login}:${password}`)}`, "content-type": "application/json" };
+  const body = JSON.stringify({ name: randomUUID(), scopes: ["write:repository", "write:issue", "read:user"] });
+  const tokens = `${url}/api/v1/users/${login}/tokens`;
+  const { id, sha1: value } = await (await fetch(tokens, { method: "POST", headers, body })).json();
+  const revoke = async (): Promise<void> => {
+    const { ok, status } = await fetch(`${tokens}/${id}`, { method: "DELETE", headers });
+    if (!ok) throw new Error(`Gitea answered the token's deletion with ${status}`);
+  };
+  return { value: String(value), revoke };
 }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type Delivery, inputOf, readDelivery } from "../../../cli/webhooks/triggers/delivery.ts";
-import { recordExistingLabel, trackLabels } from "../../../cli/webhooks/triggers/label-history.ts";
+import { trackLabels } from "../../../cli/webhooks/triggers/label-history.ts";
 import type { Trigger } from "../../../cli/webhooks/triggers/store.ts";
 import { checkInput } from "../../../services/workflow/commands/start.ts";
 import { issueLabeled, issueOpened } from "../support/webhooks.ts";
@@ -117,10 +117,6 @@ test("of Gitea's events, which list all labels, only the one in which a listed s
   expect([accepts(7, []), accepts(8, ["cotal"], "bob"), accepts(9, ["bug", "cotal"])]).toEqual([false, false, false]);
   // The API has replaced the labels, and then another one is removed.
   expect([accepts(10, []), accepts(11, ["cotal"])]).toEqual([false, false]);
-  // The issue had the label before the trigger was saved.
-  accepts(12, [], "alice", "label_cleared");
-  recordExistingLabel(folder, "Cotal", ["URL"]);
-  expect([accepts(13, ["cotal"]), accepts(14, []), accepts(15, ["cotal"])]).toEqual([false, false, true]);
 });
 
 test("Gitea's comment on a pull request is accepted, but not under another event's name", () => {

@@ -3,11 +3,12 @@ import { z } from "zod";
 import type { RepositoryArgs, RepositoryInfo } from "../../../../shared/changes/contract/forge.ts";
 import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import { type Branches, type Forge, isSameName } from "../../../../shared/changes/forge/forge.ts";
+import { repositoryName } from "../../../../shared/changes/forge/repository-name.ts";
 import { HOW_TO_SHOW_TEAMS, hiddenReadingTeams } from "../../../../shared/changes/forge/writers.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
-import { pause } from "../../../../shared/core/async/wait.ts";
 import type { HostContext } from "../../host/context.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
+import { tokenVersion } from "../waits/token.ts";
 import { requireTip } from "./fetch.ts";
 import type { Problem } from "./remotes.ts";
 import { refusal } from "./settings.ts";
@@ -114,17 +115,18 @@ export function problemOf(what: string, thrown: unknown): Problem {
 
 export async function watchRepository(
   tools: Tools,
-  { closing, log, telemetry }: Pick<HostContext, "closing" | "log" | "telemetry">,
+  { closing, log, telemetry, waits }: Pick<HostContext, "closing" | "log" | "telemetry" | "waits">,
 ): Promise<void> {
   const { problems: known, settings } = tools.remotes;
   while (!closing.aborted) {
+    const token = tokenVersion(settings);
     const { isUsable, problems } = await diagnose(tools, closing);
     const isNew = problems[0]?.message !== known.get("settings")?.[0]?.message;
     known.set("settings", problems);
     if (settings.repository === undefined || closing.aborted) return;
     if (!isUsable && isNew) log.warn("Cannot use the repository; checking again soon", { problem: problems[0] });
-    telemetry.repositoryChecked(isUsable);
-    await pause(isUsable ? CHECK_MS.usable : CHECK_MS.unusable, closing);
+    telemetry.repositoryChecked(repositoryName(settings.repository), isUsable);
+    await waits.pauseWithToken(isUsable ? CHECK_MS.usable : CHECK_MS.unusable, token, closing, isUsable);
   }
 }
 

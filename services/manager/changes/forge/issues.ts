@@ -5,8 +5,10 @@ import type {
   IssuesAnswer,
   IssuesArgs,
 } from "../../../../shared/changes/contract/forge.ts";
+import type { LabelsAnswer, LabelsArgs } from "../../../../shared/changes/contract/labels.ts";
 import type { Forge } from "../../../../shared/changes/forge/forge.ts";
 import type { Patience } from "../../../../shared/changes/forge/http.ts";
+import { readAddedLabels } from "../../../../shared/changes/forge/label-events.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { noForgeError, requireTarget } from "./access.ts";
@@ -38,6 +40,10 @@ export async function listIssues(tools: Tools, { label }: IssuesArgs, signal: Ab
     `the ${issues.length} issues with the label ${label} have over ${MAX_ISSUES_BYTES} bytes of text`,
     "give the label to fewer issues",
   );
+}
+
+export async function listAddedLabels(tools: Tools, args: LabelsArgs, signal: AbortSignal): Promise<LabelsAnswer> {
+  return readAddedLabels(await workspaceForge(tools, { signal, failsIfLimited: true }), args);
 }
 
 export function comment(tools: Tools, { issue, key, body }: CommentArgs, signal: AbortSignal): Promise<CommentAnswer> {

@@ -20,7 +20,7 @@ import { type Git, type GitOptions, unlessGitFails } from "../processes/git.ts";
 import type { RunProcess } from "../processes/processes.ts";
 import { Mirror } from "./mirror.ts";
 import { ownUpstream } from "./own-remotes.ts";
-import { type ForgeSettings, readAuthorities, readToken, refusal } from "./settings.ts";
+import { type ForgeSettings, TokenFileError, readAuthorities, readToken, refusal } from "./settings.ts";
 import type { Upstream } from "./upstream.ts";
 
 /** Passed on only if agents run as the manager's user, because a repository's settings could reveal them to agents. */
@@ -128,7 +128,10 @@ export class Remotes {
     if (file === undefined) return;
     readToken(file);
     if (isolatesAgents && (await this.#git.program("/", ["test", "-r", file], { isQuery: true })) !== undefined)
-      throw refusal(`agents can read the forge's token in ${file}`, "give the file mode 600, and replace the token");
+      throw new TokenFileError(
+        `agents can read the forge's token in ${file}`,
+        "give the file mode 600, and replace the token",
+      );
   }
 
   async #ownCaFile(repository: string, site: string): Promise<string | undefined> {

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { isAbsolute } from "node:path";
 import { rootCertificates } from "node:tls";
 import { ForgeKind } from "../../../../shared/changes/contract/forge.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { tryReadFile } from "../../../../shared/core/files.ts";
 import { type SettingValues, setting } from "../../../../shared/daemon/process/config.ts";
 import { line, oneOf, urlOf, wholeNumber } from "../../../../shared/daemon/process/settings.ts";
@@ -66,11 +66,18 @@ export type ForgeSettings = Partial<SettingValues<typeof FORGE_SETTINGS>>;
 export const refusal = (message: string, next: string): Error =>
   notExecuted(ErrorCode.FailedPrecondition, message, next);
 
+/** The token's file cannot be used as it is. */
+export class TokenFileError extends CotalError {
+  constructor(message: string, next: string) {
+    super(ErrorCode.FailedPrecondition, message, { next, outcome: Outcome.NotExecuted });
+  }
+}
+
 export function readToken(path: string): string {
   const token = tryReadFile(path)?.trim();
   if (token !== undefined && /^[!-~]{1,4096}$/.test(token)) return token;
   const problem = token === undefined ? "cannot be read" : "must have the token and nothing else";
-  throw refusal(`the forge's token file ${path} ${problem}`, "fix it, or COTAL_MANAGER_FORGE_TOKEN_FILE");
+  throw new TokenFileError(`the forge's token file ${path} ${problem}`, "fix it, or COTAL_MANAGER_FORGE_TOKEN_FILE");
 }
 
 /** Adds the public authorities, because a forge can store LFS files and logs on other servers. */

@@ -6,6 +6,7 @@ import { updateBody, writeBody } from "../../../../services/manager/changes/forg
 import { FORGE_SETTINGS } from "../../../../services/manager/changes/forge/settings.ts";
 import { addressOf, apiUrl, detectForge } from "../../../../shared/changes/forge/address.ts";
 import { readChecks, removalFromMergeQueue } from "../../../../shared/changes/forge/checks.ts";
+import { readAddedLabels } from "../../../../shared/changes/forge/label-events.ts";
 import { remarksOn } from "../../../../shared/changes/forge/remarks.ts";
 import { writeAccessOf } from "../../../../shared/changes/forge/writers.ts";
 import { Forge } from "../../../../shared/changes/forge/forge.ts";
@@ -333,3 +334,22 @@ test.each(["repository", "feedback", "issues", "comment"])(
     await expect(call(true)).rejects.toThrow("runs no agents");
   },
 );
+
+test("on GitHub, each label's latest addition is read from the issue's events, in answers of limited size", async () => {
+  const { forge, add } = await connect();
+  const [at, labels] = ["2026-01-01T00:00:00Z", [{ name: "agent" }]];
+  const event = (issue: number, kind: string, login: string) =>
+    add(`/issues/${issue}/events`, { event: kind, created_at: at, label: labels[0], actor: { login, id: 7 } });
+  for (const number of [1, 2, 3, 4]) {
+    add("/issues", { number, state: "open", title: "Bug", body: "字".repeat(20_000), labels });
+    event(number, "labeled", "alice");
+  }
+  event(1, "unlabeled", "alice");
+  event(1, "labeled", "bob");
+  const read = (args: object = {}) => readAddedLabels(forge, { labels: ["Agent"], since: Date.parse(at), ...args });
+  const { added, next } = await read();
+  expect([added.map(({ sender }) => sender.login), next]).toEqual([["bob", "alice", "alice"], 4]);
+  expect(added[0].issue.body).toMatch(/is left out\.\]$/);
+  expect(await read({ from: next })).toMatchObject({ added: [{ issue: { number: 4 } }] });
+  expect((await read({ since: Date.parse(at) + 1000 })).added).toEqual([]);
+});

@@ -2,10 +2,18 @@
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { type Gitea, type GiteaUser, PATH_WITH_LFS, TESTS_GITEA, startGitea } from "../../../support/changes/gitea.ts";
+import {
+  type Gitea,
+  type GiteaUser,
+  PATH_WITH_LFS,
+  TESTS_GITEA,
+  addToken,
+  startGitea,
+} from "../../../support/changes/gitea.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { commitMessageOf } from "../../../../workflows/do/commit-message.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
+import { RUN, asStepOfRun } from "../../support/run-steps.ts";
 
 let gitea: Gitea;
 let alice: GiteaUser, bob: GiteaUser, bot: GiteaUser;
@@ -263,4 +271,54 @@ test.runIf(TESTS_GITEA)("a stacked pull request follows its new base", { tags: "
     (await alice.api("GET", `${repo}/branches/main`)).commit.id,
     ["a.txt", "b.txt"],
   ]);
+});
+
+test.runIf(TESTS_GITEA)("the history says who added a label last, however it was added", async () => {
+  const { root, repo, grant, settings } = await newRepository("alice", "labels");
+  const { perform } = openForgeWorkspace(root, settings);
+  await grant("bob", "write");
+  const { id } = await alice.api("POST", `${repo}/labels`, { name: "Agent", color: "#000000" });
+  await alice.api("POST", `${repo}/labels`, { name: "bug", color: "#000000" });
+  for (const labels of [[id], [], [id], [id], []]) await alice.api("POST", `${repo}/issues`, { title: "Bug", labels });
+  // A page has two entries.
+  for (const labels of [["Agent"], ["bug"]]) await alice.api("PUT", `${repo}/issues/2/labels`, { labels });
+  await bob.api("POST", `${repo}/issues/2/labels`, { labels: ["Agent"] });
+  await alice.api("DELETE", `${repo}/issues/3/labels/${id}`);
+  await alice.api("PATCH", `${repo}/issues/4`, { state: "closed" });
+  const read = async (args: object = {}) => {
+    const { added } = await perform({ kind: "labels", args: { labels: ["agent", "unknown"], since: 0, ...args } });
+    return added.map(({ issue, sender }) => `${issue.number} ${sender.login}`);
+  };
+  expect(await read()).toEqual(["1 alice", "2 bob"]);
+  expect([await read({ issue: 2 }), await read({ issue: 4 }), await read({ issue: 9 })]).toEqual([["2 bob"], [], []]);
+
+  const since = Math.ceil((Date.now() + 1) / 1000) * 1000;
+  await expect.poll(() => Date.now()).toBeGreaterThan(since);
+  await alice.api("POST", `${repo}/issues/1/labels`, { labels: ["bug"] });
+  await alice.api("PUT", `${repo}/issues/5/labels`, { labels: ["Agent"] });
+  expect(await read({ since })).toEqual(["5 alice"]);
+});
+
+test.runIf(TESTS_GITEA)("a run's steps wait while the token is revoked, and any other caller's fail", async () => {
+  const { root, repo, settings } = await newRepository("alice", "token");
+  const { context, operations, check, start, edit, land } = openForgeWorkspace(root, settings);
+  const token = await addToken(gitea, "bot", bot);
+  writeFiles(root, { token: token.value });
+  await start();
+  await land(await edit({ "a.txt": "two\n" }), { via: "pr" });
+  const followed = asStepOfRun(operations, { kind: "feedback", args: { worktree: "fix" } });
+
+  await token.revoke();
+  const started = asStepOfRun(operations, { kind: "diff", args: { worktree: "next", via: "pr" } });
+  await expect.poll(() => context.waits.count("token")).toBe(2);
+  await expect(check({ via: "pr" })).rejects.toThrow("Authentication failed");
+  const { waits } = await operations.progress({ owner: "owner", run: RUN });
+  expect(waits).toMatchObject(Array(2).fill({ next: expect.stringContaining(settings.forgeTokenFile) }));
+  expect(JSON.stringify([waits, context.waits.tokenProblems()])).not.toContain(token.value);
+
+  await alice.api("POST", `${repo}/issues/1/comments`, { body: "Written meanwhile" });
+  for (const content of ["", bot.token]) writeFiles(root, { token: content });
+  expect(await started).toMatchObject({ state: "succeeded" });
+  expect(await followed).toMatchObject({ data: { items: [{ text: "alice writes:\nWritten meanwhile" }] } });
+  expect(context.waits.tokenProblems()).toEqual([]);
 });

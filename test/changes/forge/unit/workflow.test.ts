@@ -109,6 +109,20 @@ test("the reply is true if a colleague pushes again during the round", async () 
   expect(inputsOf("comment")[0].args.body).toContain("The coder changed nothing");
 });
 
+test("no agent runs whenever the pull request waits, and the coder is reminded of its task", async () => {
+  const news = feedback({ items: [{ id: "a", kind: "comment", text: "Wrong" }] });
+  const { steps, inputsOf } = await simulate(FOLLOWED, { feedback: [news, MERGED] });
+  const order = steps.map(({ entry }) => entry.name).filter((name) => ["code", "standby", "feedback"].includes(name));
+  expect(order.join(" ")).toBe("code standby standby feedback code standby standby feedback");
+  expect(new Set(inputsOf("standby").map(({ args }) => args.agent.name)).size).toBe(2);
+  expect(inputsOf("code")[1].prompt).toMatch(/Wrong[^]*Fix it$/);
+});
+
+test("a pull request is followed even if its agents cannot be stopped", async () => {
+  const { result, logs } = await simulate(FOLLOWED, { standby: { error: "unknown command" }, feedback: MERGED });
+  expect([result.output.landed, JSON.stringify(logs)]).toEqual([true, expect.stringContaining("may keep running")]);
+});
+
 test("a notice is logged once, and costs no round", async () => {
   const notices = [{ id: "n", text: "The check unit waits for approval" }];
   const { inputsOf, logs } = await simulate(FOLLOWED, { feedback: [feedback({ notices }), MERGED] });

@@ -1,0 +1,133 @@
+/**
+ * Lets the steps of workflow runs wait for what only an operator can fix: a refused token, or a full volume.
+ *
+ * Invariants
+ * 1. Only a run's step waits. Any other caller is there to read the error.
+ * 2. A step is repeated as it would be after a crash, so `exec` never is.
+ * 3. Nothing is stored, because the volume may be full. A restarted manager performs the step again, and waits again.
+ */
+import { pollInterval } from "../../../../shared/core/async/timings.ts";
+import { pause } from "../../../../shared/core/async/wait.ts";
+import { CotalError, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { runActor } from "../../../../shared/identity/rows/runs.ts";
+import type { Log } from "../../../../shared/daemon/process/log.ts";
+import type { JobRequest } from "../../host-api.ts";
+import type { Problem } from "../forge/remotes.ts";
+import type { ForgeSettings } from "../forge/settings.ts";
+import { type DiskSettings, type DiskUse, measureDisk } from "./disk.ts";
+import { isTokenFailure, tokenFileOf, tokenVersion } from "./token.ts";
+
+/** How often a waiting step looks at the token's file or the volume. That sends no request. */
+const CHECK_MS = pollInterval(2000);
+/** A forge can also accept the same token again, as when its account is unblocked. */
+const SAME_TOKEN_MS = 300_000;
+
+export type WaitReason = "token" | "disk";
+type Obstacle = Problem & { readonly reason: WaitReason };
+type Wait = Obstacle & Pick<JobRequest, "owner" | "runActor">;
+type Settings = DiskSettings & ForgeSettings & { readonly closing: AbortSignal; readonly log: Log };
+
+export class Waits {
+  readonly #settings: Settings;
+  readonly #current = new Set<Wait>();
+  #hasTokenFailed = false;
+
+  constructor(settings: Settings) {
+    this.#settings = settings;
+  }
+
+  disk(): DiskUse {
+    return measureDisk(this.#settings);
+  }
+
+  count(reason: WaitReason): number {
+    return [...this.#current].filter((wait) => wait.reason === reason).length;
+  }
+
+  /** Says what the steps of a run are waiting for. */
+  ofRun(owner: string, run: string): Problem[] {
+    const own = [...this.#current].filter((wait) => wait.owner === owner && wait.runActor === runActor(run));
+    return own.map(({ message, next }) => ({ message, next }));
+  }
+
+  /** For `cotal doctor`. */
+  tokenProblems(): Problem[] {
+    const [first] = [...this.#current].filter(({ reason }) => reason === "token");
+    if (first === undefined) return [];
+    const count = this.count("token");
+    const steps = count === 1 ? "1 step of a run waits" : `${count} steps of runs wait`;
+    return [{ message: `${steps}, because ${first.message}`, next: first.next }];
+  }
+
+  /** Performs a step. If it `startsWork`, it does not begin while a volume is full. */
+  async perform<T>(
+    request: JobRequest,
+    startsWork: boolean,
+    cancelled: AbortSignal,
+    step: () => Promise<T>,
+  ): Promise<T> {
+    if (request.step.kind === "exec") return step();
+    const mayWait = request.runActor !== undefined;
+    const signal = AbortSignal.any([cancelled, this.#settings.closing]);
+    if (mayWait && startsWork) await this.#waitForSpace(request, signal);
+    for (;;) {
+      const version = tokenVersion(this.#settings);
+      try {
+        return await step();
+      } catch (thrown) {
+        if (signal.aborted) throw thrown;
+        const needsToken = tokenFileOf(this.#settings) !== undefined && isTokenFailure(thrown);
+        this.#hasTokenFailed ||= needsToken;
+        if (!mayWait) throw needsToken ? thrown : this.#withDiskProblem(thrown);
+        if (needsToken) await this.#waitForToken(request, thrown, version, signal);
+        else if (!(await this.#waitForSpace(request, signal))) throw thrown;
+      }
+    }
+  }
+
+  /** Like `pause`, but ends early if the token is replaced. With `untilFailure`, also if a step finds it refused. */
+  async pauseWithToken(ms: number, version: string, signal: AbortSignal, untilFailure = false): Promise<void> {
+    if (untilFailure) this.#hasTokenFailed = false;
+    const endsAt = performance.now() + ms;
+    const isOver = (): boolean =>
+      performance.now() >= endsAt || tokenVersion(this.#settings) !== version || (untilFailure && this.#hasTokenFailed);
+    while (!signal.aborted && !isOver()) await pause(CHECK_MS, signal);
+  }
+
+  #waitForToken(request: JobRequest, thrown: unknown, version: string, signal: AbortSignal): Promise<void> {
+    const { repository, forgeTokenFile } = this.#settings;
+    const obstacle: Obstacle = {
+      reason: "token",
+      message: `the token for ${repository} does not work: ${toCotalError(thrown).message}`,
+      next: `put a valid token in ${forgeTokenFile}, with mode 600; the work then continues by itself`,
+    };
+    return this.#wait(request, obstacle, signal, () => this.pauseWithToken(SAME_TOKEN_MS, version, signal));
+  }
+
+  /** Returns false at once if no volume is full. */
+  async #waitForSpace(request: JobRequest, signal: AbortSignal): Promise<boolean> {
+    const [problem] = this.disk().problems;
+    if (problem === undefined) return false;
+    await this.#wait(request, { ...problem, reason: "disk" }, signal, async () => {
+      while (!signal.aborted && this.disk().problems.length > 0) await pause(CHECK_MS, signal);
+    });
+    return true;
+  }
+
+  async #wait(request: JobRequest, obstacle: Obstacle, signal: AbortSignal, until: () => Promise<void>): Promise<void> {
+    const wait: Wait = { ...obstacle, owner: request.owner, runActor: request.runActor };
+    if (this.count(obstacle.reason) === 0)
+      this.#settings.log.warn("Steps of workflow runs are waiting", { problem: obstacle.message });
+    this.#current.add(wait);
+    await until().finally(() => this.#current.delete(wait));
+    signal.throwIfAborted();
+  }
+
+  /** Programs report a full volume in many ways, such as a bare `ENOSPC`. */
+  #withDiskProblem(thrown: unknown): unknown {
+    const [problem] = this.disk().problems;
+    if (problem === undefined) return thrown;
+    const { code, message } = toCotalError(thrown);
+    return new CotalError(code, `${message} (${problem.message})`, { next: problem.next });
+  }
+}
