@@ -27,5 +27,10 @@ scrape_configs:
     dns_sd_configs: [{ names: [workflow], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: proxy
     static_configs: [{ targets: ["proxy:9464"] }]
+  # These two have no targets in a deployment that does not use them.
+  - job_name: triggers
+    dns_sd_configs: [{ names: [triggers], type: A, port: 9464, refresh_interval: 10s }]
+  - job_name: notifier
+    dns_sd_configs: [{ names: [notifier], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: prometheus
     static_configs: [{ targets: ["localhost:9090"] }]

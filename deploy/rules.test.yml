@@ -729,3 +729,179 @@ tests:
             exp_annotations:
               summary: auth-edge a is close to its memory limit
               runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # Just under and over 14 days, which are 1,209,600 seconds.
+  - name: CotalBrokerCertificateEnds
+    interval: 15s
+    input_series:
+      - { series: 'cotal_proxy_broker_certificate_end_seconds{server="a"}', values: "1200000x4" }
+      - { series: 'cotal_proxy_broker_certificate_end_seconds{server="b"}', values: "1220000x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalBrokerCertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: warning, server: a }
+            exp_annotations:
+              summary: The certificate of the server a expires within 14 days
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # A revoked token, and a forge that restarts.
+  - name: CotalRepositoryUnusable
+    interval: 15s
+    input_series:
+      - { series: 'cotal_manager_repository_usable{space="main", repository="acme/shop"}', values: "1 0x14" }
+      - { series: 'cotal_manager_repository_usable{space="main", repository="acme/billing"}', values: "1 0x4 1x9" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: CotalRepositoryUnusable
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main, repository: acme/shop }
+            exp_annotations:
+              summary: The manager of acme/shop in main cannot use the forge; check its token
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # At and below the threshold.
+  - name: CotalManagerDisk
+    interval: 15s
+    input_series:
+      - { series: 'cotal_manager_disk_ratio{space="main", instance="a"}', values: "0.9x8" }
+      - { series: 'cotal_manager_disk_ratio{space="main", instance="b"}', values: "0.89x8" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalManagerDisk
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main, instance: a }
+            exp_annotations:
+              summary: The manager a of main is using 90% of a volume
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # A long wait and a short one.
+  - name: CotalTasksWait
+    interval: 15s
+    input_series:
+      - { series: 'cotal_manager_waiting_steps{space="main", reason="token"}', values: "0 2x14" }
+      - { series: 'cotal_manager_waiting_steps{space="main", reason="disk"}', values: "0 1x4 0x9" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: CotalTasksWait
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main, reason: token }
+            exp_annotations:
+              summary: Tasks in main wait for an operator to fix a manager's token
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # Three failures. Neither two, nor declined tasks, nor failures beside a success are enough.
+  - name: CotalTasksFail
+    interval: 15s
+    input_series:
+      - { series: 'cotal_workflow_tasks_total{space="main", repository="acme/shop", result="failed"}', values: "0x20 1 2 3x20" }
+      - { series: 'cotal_workflow_tasks_total{space="main", repository="acme/shop", result="landed"}', values: "4x42" }
+      - { series: 'cotal_workflow_tasks_total{space="main", repository="acme/two", result="failed"}', values: "0x20 1 2 2x20" }
+      - { series: 'cotal_workflow_tasks_total{space="main", repository="acme/two", result="declined"}', values: "0x20 1 2 3x20" }
+      - { series: 'cotal_workflow_tasks_total{space="main", repository="acme/busy", result="failed"}', values: "0x20 1 2 3x20" }
+      - { series: 'cotal_workflow_tasks_total{space="main", repository="acme/busy", result="landed"}', values: "0x20 1x21" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CotalTasksFail
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main, repository: acme/shop }
+            exp_annotations:
+              summary: Three or more tasks in main for acme/shop have failed in 6 hours, and none has succeeded
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # Just over and under a day.
+  - name: CotalQuestionUnanswered
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_oldest_approval_seconds{space="main"}', values: "86400+15x4" }
+      - { series: 'cotal_provisioner_oldest_approval_seconds{space="lab"}', values: "86000+15x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalQuestionUnanswered
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A question in main has waited over a day for an answer
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # The listener restarts at another address, and later stops answering. This deployment has no notifier.
+  - name: CotalTriggersDown
+    interval: 15s
+    input_series:
+      - { series: 'up{job="triggers", instance="a"}', values: "1x4 stale" }
+      - { series: 'up{job="triggers", instance="b"}', values: "_x7 1x8 0x8" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalTriggersDown
+      - eval_time: 3m
+        alertname: CotalTriggersDown
+      - eval_time: 6m
+        alertname: CotalTriggersDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: triggers }
+            exp_annotations:
+              summary: The trigger listener is down, so no event starts a run
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 6m
+        alertname: CotalDaemonDown
+      - eval_time: 6m
+        alertname: CotalNotifierDown
+
+  # Labels that cannot be read, and a delivery that failed. A short outage and strangers' requests do not count.
+  - name: CotalTriggersFail
+    interval: 15s
+    input_series:
+      - { series: 'cotal_triggers_unread_repositories{space="main"}', values: "1x50" }
+      - { series: 'cotal_triggers_unread_repositories{space="lab"}', values: "1x20 0x30" }
+      - { series: 'cotal_triggers_deliveries_total{space="ops", result="failed"}', values: "0 1x50" }
+      - { series: 'cotal_triggers_deliveries_total{space="lab", result="unsigned"}', values: "0+1x50" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: CotalTriggersFail
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: The trigger listener of main cannot start runs, or cannot read the forge's labels
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: warning, space: ops }
+            exp_annotations:
+              summary: The trigger listener of ops cannot start runs, or cannot read the forge's labels
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # The notifier's container stops, which removes its target. This deployment has no listener.
+  - name: CotalNotifierDown
+    interval: 15s
+    input_series:
+      - { series: 'up{job="notifier", instance="a"}', values: "1x8 stale" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalNotifierDown
+      - eval_time: 4m
+        alertname: CotalNotifierDown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: notifier }
+            exp_annotations:
+              summary: The notifier is down, so nobody is told of questions
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 4m
+        alertname: CotalTriggersDown
+
+  # A receiver that keeps failing, a notifier that cannot sign in, and a receiver that recovers.
+  - name: CotalNotifierFails
+    interval: 15s
+    input_series:
+      - { series: 'cotal_notifier_consecutive_failures{space="main", class="webhook"}', values: "3x26" }
+      - { series: 'cotal_notifier_current_problems{space="ops"}', values: "1x26" }
+      - { series: 'cotal_notifier_consecutive_failures{space="lab", class="webhook"}', values: "3x10 0x16" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CotalNotifierFails
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: The notifier of main cannot read events or send notifications
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: warning, space: ops }
+            exp_annotations:
+              summary: The notifier of ops cannot read events or send notifications
+              runbook: docs/operations/monitoring.md#respond-to-an-alert

@@ -12,7 +12,7 @@ groups:
           summary: "The broker is down: no daemon can connect to it"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonDown
-        expr: up == 0
+        expr: up{job!~"triggers|notifier"} == 0
         for: 45s
         labels: { severity: critical }
         annotations:
@@ -295,6 +295,80 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No manager of {{ $labels.space }} has room for another agent"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalBrokerCertificateEnds
+        expr: min by (server) (cotal_proxy_broker_certificate_end_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of the server {{ $labels.server }} expires within 14 days"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalRepositoryUnusable
+        expr: min by (space, repository) (cotal_manager_repository_usable) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The manager of {{ $labels.repository }} in {{ $labels.space }} cannot use the forge; check its token"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalManagerDisk
+        expr: max by (space, instance) (cotal_manager_disk_ratio) >= 0.9
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The manager {{ $labels.instance }} of {{ $labels.space }} is using {{ $value | humanizePercentage }} of a volume"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalTasksWait
+        expr: sum by (space, reason) (cotal_manager_waiting_steps) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Tasks in {{ $labels.space }} wait for an operator to fix a manager's {{ $labels.reason }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalTasksFail
+        # `increase` extrapolates, so two failures can count as a little more than 2.
+        expr: |
+          sum by (space, repository) (increase(cotal_workflow_tasks_total{result="failed"}[6h])) > 2.5
+          unless sum by (space, repository) (increase(cotal_workflow_tasks_total{result=~"landed|completed"}[6h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Three or more tasks in {{ $labels.space }}{{ with $labels.repository }} for {{ . }}{{ end }} have failed in 6 hours, and none has succeeded"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalQuestionUnanswered
+        expr: max by (space) (cotal_provisioner_oldest_approval_seconds) > 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A question in {{ $labels.space }} has waited over a day for an answer"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalTriggersDown
+        # The service is optional, so it is expected only if it has run in the last day.
+        expr: group by (job) (max_over_time(up{job="triggers"}[1d]) == 1) unless on (job) up == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The trigger listener is down, so no event starts a run"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalTriggersFail
+        expr: |
+          max by (space) (cotal_triggers_unread_repositories) > 0
+          or sum by (space) (increase(cotal_triggers_deliveries_total{result=~"failed|rate-limited"}[30m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The trigger listener of {{ $labels.space }} cannot start runs, or cannot read the forge's labels"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalNotifierDown
+        # See CotalTriggersDown.
+        expr: group by (job) (max_over_time(up{job="notifier"}[1d]) == 1) unless on (job) up == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The notifier is down, so nobody is told of questions"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalNotifierFails
+        expr: max by (space) (cotal_notifier_consecutive_failures) > 1 or max by (space) (cotal_notifier_current_problems) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The notifier of {{ $labels.space }} cannot read events or send notifications"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalSubmissionsStalled
         expr: max by (space) (cotal_provisioner_undecided_submissions) > 0 unless sum by (space) (rate(cotal_provisioner_submissions_total[2m])) > 0

@@ -14,8 +14,16 @@ import { z } from "zod";
 export const Status = z.object({
   /** `problem` completes a sentence about the service, and is absent if it works. */
   services: z.array(z.object({ service: z.string(), problem: z.string().optional() })),
-  /** Fractions of the limit. `memory` is absent if there is no limit. */
-  brokers: z.array(z.object({ server: z.string(), disk: z.number(), memory: z.number().optional() })),
+  brokers: z.array(
+    z.object({
+      server: z.string(),
+      /** Fractions of the limit. `memory` is absent if there is no limit. */
+      disk: z.number(),
+      memory: z.number().optional(),
+      /** When the certificate that it has loaded expires, in Unix seconds. Absent without TLS. */
+      certificateEnd: z.number().optional(),
+    }),
+  ),
 });
 export type Status = z.infer<typeof Status>;
 
@@ -43,6 +51,7 @@ const BrokerFile = z.object({
   varz: z.object({
     server_name: z.string(),
     mem: z.number(),
+    tls_cert_not_after: z.string().optional(),
     // Both are absent while JetStream is off, as it is after the disk has filled up.
     jetstream: z.object({
       config: z.object({ max_storage: z.number() }).optional(),
@@ -99,7 +108,10 @@ function brokerUse(path: string): Status["brokers"] {
   const { config, stats } = varz.jetstream;
   const store = config === undefined || config.max_storage <= 0 ? 0 : (stats?.storage ?? 0) / config.max_storage;
   const memory = Number(memoryLimit) > 0 ? { memory: varz.mem / Number(memoryLimit) } : {};
-  return [{ server: varz.server_name, disk: Math.max(store, diskUsed / (diskUsed + diskFree)), ...memory }];
+  // Without TLS, the time is absent or in the year 1.
+  const certificateEnd = Date.parse(varz.tls_cert_not_after ?? "") / 1000;
+  const disk = Math.max(store, diskUsed / (diskUsed + diskFree));
+  return [{ server: varz.server_name, disk, ...memory, ...(certificateEnd > 0 && { certificateEnd }) }];
 }
 
 export function metricsText({ services, brokers }: Status): string {
@@ -111,11 +123,18 @@ export function metricsText({ services, brokers }: Status): string {
     ),
   ];
   const states = services.map(({ service, problem }) => [service, Number(problem === undefined)] as const);
-  const use = (kind: "disk" | "memory") => brokers.map((broker) => [broker.server, broker[kind]] as const);
+  const use = (kind: "disk" | "memory" | "certificateEnd") =>
+    brokers.map((broker) => [broker.server, broker[kind]] as const);
   return [
     ...gauge("cotal_proxy_service_state", "1 if the service works, 0 if not.", "service", states),
     ...gauge("cotal_proxy_broker_disk_ratio", "The used fraction of a broker's disk.", "server", use("disk")),
     ...gauge("cotal_proxy_broker_memory_ratio", "The used fraction of a broker's memory.", "server", use("memory")),
+    ...gauge(
+      "cotal_proxy_broker_certificate_end_seconds",
+      "When a broker's certificate expires.",
+      "server",
+      use("certificateEnd"),
+    ),
     "",
   ].join("\n");
 }

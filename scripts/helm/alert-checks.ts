@@ -20,7 +20,11 @@ const rulesOf = ({ groups }: RuleFile): Rule[] => groups.flatMap(({ rules }) => 
 export function checkAlerts({ list, sandbox }: Cluster): void {
   const [{ spec } = assert.fail("no PrometheusRule")] = list<{ spec: RuleFile }>("prometheusrules");
   const names = (file: RuleFile): string[] => rulesOf(file).map(({ alert }) => alert);
-  assert.deepEqual(names(spec), names(parse(readFileSync("deploy/rules.yml", "utf8")) as RuleFile));
+  const ofCompose = names(parse(readFileSync("deploy/rules.yml", "utf8")) as RuleFile);
+  assert.deepEqual(
+    names(spec),
+    ofCompose.filter((name) => name !== "CotalBrokerCertificateEnds"),
+  );
   for (const { expr, annotations } of rulesOf(spec)) {
     assert(expr.includes(OWN) && !expr.replaceAll(`{${OWN},`, "").includes("{"), `not limited to the release: ${expr}`);
     assert.doesNotMatch(expr, /proxy/, "needs the proxy of Compose");

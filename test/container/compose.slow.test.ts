@@ -183,13 +183,15 @@ async function expectFigure(expression: string, wanted: readonly number[]): Prom
 test("A.02 Prometheus sees every daemon up, and knows each metric that an alert or the dashboard names", async () => {
   await expectScraped({});
   const metadata = await prometheusApi<{ readonly metric: string }[]>(project.prometheus, "targets/metadata");
-  const known = new Set(metadata.flatMap(({ metric }) => [metric, `${metric}_bucket`]));
+  const known = new Set(metadata.flatMap(({ metric }) => ["", "_bucket", "_sum", "_count"].map((end) => metric + end)));
   const text = ["rules.yml", "grafana/dashboard.json"]
     .map((file) => readFileSync(join(copy.root, "deploy", file), "utf8"))
     .join("\n");
   const named = [...new Set(text.match(/\b(?:cotal|process|nodejs)_[a-z0-9]+_[a-z0-9_]+/g) ?? [])];
   expect(named.length).toBeGreaterThan(15);
-  expect(named.filter((metric) => !known.has(metric))).toEqual([]);
+  // These two do not run here. test/deploy/unit/files.test.ts checks the names of their metrics.
+  const isOptional = (metric: string): boolean => /^cotal_(?:triggers|notifier)_/.test(metric);
+  expect(named.filter((metric) => !known.has(metric) && !isOptional(metric))).toEqual([]);
 });
 
 test("A.03 when scaled out, every edge enrols users and each member has one writer", async () => {

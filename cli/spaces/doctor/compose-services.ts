@@ -10,6 +10,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 const STATUS_MS = 10_000;
 const WARNING_RATIO = 0.8;
 const ERROR_RATIO = 0.95;
+const CERTIFICATE_WARNING_MS = 14 * 86_400_000;
 
 const ComposeFile = z.object({ status: z.string().optional() });
 
@@ -48,6 +49,7 @@ export function statusFindings({ state }: Pick<Target, "state">, { services, bro
     memory: "raise COTAL_BROKER_MEMORY and COTAL_BROKER_GOMEMLIMIT",
   };
   for (const broker of brokers) {
+    findings.push(...certificateFindings(broker));
     for (const kind of ["disk", "memory"] as const) {
       const ratio = broker[kind] ?? 0;
       if (ratio < WARNING_RATIO) continue;
@@ -57,4 +59,12 @@ export function statusFindings({ state }: Pick<Target, "state">, { services, bro
     }
   }
   return findings;
+}
+
+function certificateFindings({ server, certificateEnd = Infinity }: Status["brokers"][number]): Finding[] {
+  const endsAt = certificateEnd * 1000;
+  if (endsAt - Date.now() > CERTIFICATE_WARNING_MS) return [];
+  const message = `the certificate of server ${server} is valid until ${new Date(endsAt).toISOString()}`;
+  const next = "replace deploy/tls/broker.pem and broker.key, and run docker compose restart broker";
+  return [{ check: "broker certificate", level: endsAt > Date.now() ? "warning" : "error", message, next }];
 }

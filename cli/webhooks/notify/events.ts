@@ -15,7 +15,14 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
-export const EVENT_TYPES = ["approval.requested", "run.completed", "run.failed", "run.paused", "agent.paused"] as const;
+export const EVENT_TYPES = [
+  "approval.requested",
+  "run.completed",
+  "run.failed",
+  "run.declined",
+  "run.paused",
+  "agent.paused",
+] as const;
 
 export const Event = z.object({
   type: z.enum([...EVENT_TYPES, "test"]),
@@ -83,12 +90,19 @@ export function runEvent(run: RunSummary, now: number): Event | undefined {
   const hasEnded = (state === "completed" || state === "failed") && (run.parent ?? run.continuedAs) === undefined;
   if (!hasEnded && state !== "paused") return undefined;
   const [workflow, code] = [plain(run.name), error && plain(error.code)];
-  const outcome = { completed: code ? "completed with an error" : "completed", failed: "failed", paused: "is paused" };
+  const kind = run.declined === true ? "declined" : state;
+  const suffix = code ? ` (${code})` : "";
+  const outcome = {
+    completed: code ? `completed with an error${suffix}` : "completed",
+    failed: `failed${suffix}`,
+    declined: "was declined",
+    paused: `is paused${suffix}`,
+  };
   return {
-    type: `run.${state}`,
+    type: `run.${kind}`,
     key: hasEnded ? `ended-run/${runId}` : pausedRunKey(runId),
     at: endedAt,
-    summary: `A run of ${workflow}${about(subject)} ${outcome[state]}${code ? ` (${code})` : ""}.`,
+    summary: `A run of ${workflow}${about(subject)} ${outcome[kind]}.`,
     command: `run show ${runId}`,
     path: `/runs/${runId}`,
     data: { runId, workflow, startedBy, ...(code && { code }), ...subjectData(subject) },

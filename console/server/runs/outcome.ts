@@ -1,6 +1,6 @@
 /** Finds which task a run works on, and whether its changes landed. A run can complete although they did not. */
 import { LRUCache } from "lru-cache";
-import { mayBeDeclined, wasDeclined } from "../../../cli/changes/progress/declined.ts";
+import { mayBeDeclined, wasDeclined } from "../../../shared/workflows/contract/declined.ts";
 import { Feedback } from "../../../shared/changes/contract/forge.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";

@@ -19,6 +19,7 @@ export async function reconcile(context: CheckpointStore, waiting: WaitingList, 
   const repair = async (entry: WaitingEntry): Promise<void> => {
     const stored = await findCheckpoint(context, entry);
     if (stored === undefined) return;
+    if (stored.spec.approval !== undefined) entry.askedAt = stored.spec.createdAt;
     if (!isOverdue(stored.status.deadline)) {
       await arm(context, stored);
       entry.armed = true;
@@ -39,4 +40,7 @@ export async function reconcile(context: CheckpointStore, waiting: WaitingList, 
       hooks.onFault(thrown);
     }),
   );
+  const now = context.now();
+  const oldest = entries.reduce((earliest, { askedAt = now }) => Math.min(earliest, askedAt), now);
+  hooks.onOldestApproval(now - oldest);
 }

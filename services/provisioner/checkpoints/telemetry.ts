@@ -7,12 +7,15 @@ import type { TimerResult } from "./timers.ts";
 export type TimerHooks = {
   readonly onTimer: (result: TimerResult) => void;
   readonly onWaiting: (count: number) => void;
+  /** 0 if no approval is waiting. */
+  readonly onOldestApproval: (ageMs: number) => void;
   readonly onFault: (thrown: unknown) => void;
 };
 
 export const NO_TIMER_HOOKS: TimerHooks = {
   onTimer: () => undefined,
   onWaiting: () => undefined,
+  onOldestApproval: () => undefined,
   onFault: () => undefined,
 };
 
@@ -37,10 +40,16 @@ export function timerTelemetry({
     help: "Checkpoints that are waiting for an answer or a deadline.",
     labels: ["space"],
   });
+  const oldest = metrics.gauge({
+    name: `${metrics.prefix}oldest_approval_seconds`,
+    help: "How long the oldest unanswered question of a run, an agent or an endpoint has waited, or 0 if there is none.",
+    labels: ["space"],
+  });
   const limitLog = createLogLimiter(LOG_LINES_PER_MINUTE, () => performance.now());
   return (space) => ({
     onTimer: (result) => timers.inc({ space, result }),
     onWaiting: (count) => waiting.set({ space }, count),
+    onOldestApproval: (ageMs) => oldest.set({ space }, ageMs / 1000),
     onFault: (thrown) => {
       const err = toCotalError(thrown);
       faults.inc({ space, code: err.code });

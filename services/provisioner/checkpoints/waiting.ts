@@ -21,6 +21,8 @@ export type WaitingEntry = CheckpointRef & {
   armed?: true;
   /** Cached from the checkpoint's `spec` record. `null` if the checkpoint is not an approval. */
   approvers?: Approvers | null;
+  /** When it was created, if it is an approval and the reconciler has read it. */
+  askedAt?: number;
 };
 
 export type WaitingList = {

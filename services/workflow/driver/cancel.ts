@@ -4,6 +4,7 @@ import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { ignoreRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
+import { reportEnd } from "../task-outcome.ts";
 import { admitRun, assertNotRevoked, readAdmission } from "./admission.ts";
 
 /** Clears the fields of a run's row that delay it, so that a host loads the run at once. */
@@ -41,7 +42,7 @@ export async function cancelChain(
     );
     // Otherwise the run has just ended, perhaps by continuing.
     if (ended === undefined) continue;
-    host.telemetry.ended(ended, end);
+    reportEnd(host, ended, end);
     return ended;
   }
 }

@@ -14,6 +14,8 @@ import { type RunEnd, type RunRow, workflowKey } from "../../../shared/workflows
 import type { HostContext } from "../context.ts";
 import { endIfStopped } from "../effects/children.ts";
 import { RETRY_BACKOFF, runErrorOf } from "../effects/failures.ts";
+import { isTaskRun } from "../../../shared/changes/contract/task.ts";
+import { reportEnd, withDeclined } from "../task-outcome.ts";
 import { RunRevoked } from "./admission.ts";
 import { cleanUp, failedCleanUpsOf, finishMigration, runCleanUps } from "./clean-up.ts";
 import { MAX_QUEUES, MIN_RUN_MS, createNextRun, holdNextRun } from "./continue.ts";
@@ -55,6 +57,7 @@ async function advance(host: HostContext, row: RunRow, othersAreQueued: () => bo
     if (row.end !== undefined) return (await runCleanUps(run, othersAreQueued)) ?? (await cleanUp(run, row, row.end));
     const held = (await endIfStopped(host, row)) ? {} : await holdNextRun(host, row);
     if (held !== undefined) return held;
+    if (isTaskRun(row)) host.telemetry.tasks.loaded(row);
     await finishMigration(run);
     const executed = await executeRun(run, othersAreQueued);
     const { entries } = (await run.journal()).stored;
@@ -66,8 +69,11 @@ async function advance(host: HostContext, row: RunRow, othersAreQueued: () => bo
     // Only a caller cancels a run, and it has written the `end`.
     if (stop.end.state === "cancelled") return {};
     if (stop.output !== null) await storeOutput(run, stop.output);
-    const ended = await endRun(host, row, stop.end, failedCleanUpsOf(row, entries));
-    return ended === undefined ? {} : await cleanUp(run, ended, stop.end);
+    const end = withDeclined(row, stop.end, entries);
+    const ended = await endRun(host, row, end, failedCleanUpsOf(row, entries));
+    if (ended === undefined) return {};
+    reportEnd(host, ended, end, { output: stop.output, entries });
+    return await cleanUp(run, ended, end);
   } finally {
     await run.close();
   }
@@ -93,17 +99,15 @@ async function storeOutput({ host, row }: LoadedRun, output: unknown): Promise<v
   await host.store.workflow.tryCreate(workflowKey.output(row.runId, row.programHash), { output });
 }
 
-async function endRun(
+function endRun(
   host: HostContext,
   claimed: RunRow,
   end: RunEnd,
   failedCleanUps: RunRow["failedCleanUps"],
 ): Promise<RunRow | undefined> {
-  const ended = await host.table.update(claimed.runId, (row) =>
+  return host.table.update(claimed.runId, (row) =>
     row.fencingToken === claimed.fencingToken && row.end === undefined ? { end, failedCleanUps } : undefined,
   );
-  if (ended !== undefined) host.telemetry.ended(ended, end);
-  return ended;
 }
 
 async function afterFault(host: HostContext, row: RunRow, thrown: unknown): Promise<Partial<RunRow>> {

@@ -3,6 +3,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection, runErrorOf } from "../effects/failures.ts";
+import { reportEnd } from "../task-outcome.ts";
 import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./admission.ts";
 
 /** Once one run of a starter passes the check, that starter's other runs are skipped. */
@@ -34,5 +35,5 @@ export async function endAsRevoked(host: HostContext, { runId }: RunRow, error: 
   const ended = await host.table.update(runId, (row) =>
     row.end === undefined ? { end, wake: undefined, paused: undefined } : undefined,
   );
-  if (ended !== undefined) host.telemetry.ended(ended, end);
+  if (ended !== undefined) reportEnd(host, ended, end);
 }

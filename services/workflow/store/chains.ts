@@ -52,7 +52,7 @@ async function follow(table: RunTable, from: RunRow | undefined): Promise<RunRow
 export function summariseChain(table: RunTable, row: RunRow, latest: RunRow = row): RunSummary {
   const own = summariseRun(row);
   if (own.continuedAs === undefined) return own;
-  const { state, endedAt, error, cancelledBy } = summariseRun(latest);
+  const { state, endedAt, error, cancelledBy, declined } = summariseRun(latest);
   const continuedAs = table.cached(own.continuedAs) === undefined && latest !== row ? latest.runId : own.continuedAs;
-  return { ...own, state, endedAt, error, cancelledBy, continuedAs };
+  return { ...own, state, endedAt, error, cancelledBy, declined, continuedAs };
 }

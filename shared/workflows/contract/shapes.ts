@@ -49,6 +49,8 @@ export const RunSummary = z.object({
   programHash: z.string(),
   error: RunError.optional(),
   cancelledBy: z.string().optional(),
+  /** Present if a task or a plan has the state `failed` only because a person declined or stopped it. */
+  declined: unlisted(z.literal(true)),
   /** The name of the schedule that started the run. */
   schedule: z.string().optional(),
   forkedFrom: z.object({ run: runId, step: z.string() }).optional(),

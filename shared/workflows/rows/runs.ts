@@ -54,6 +54,8 @@ export const RunEnd = z.object({
   /** For a child run: the value that failed it. */
   thrown: z.object({ value: z.unknown(), incomplete: z.boolean() }).optional(),
   by: z.string().optional(),
+  /** Marks a task or a plan that a person declined or stopped. */
+  declined: z.literal(true).optional(),
   /** The run that continues this one. */
   continuedAs: z.string().optional(),
   /** Marks a run that was created to continue another, which then ended in a different way. */
@@ -63,7 +65,8 @@ export type RunEnd = z.infer<typeof RunEnd>;
 
 /** Decides who drives a run and how it ended. Every change is a compare-and-set. */
 export const RunRow = z.looseObject({
-  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true, continuedAs: true }).shape,
+  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true, declined: true, continuedAs: true })
+    .shape,
   /** 2 if the run has a budget. A host of an earlier release would ignore that, but leaves such a row alone. */
   v: z.literal([1, 2]),
   budget: BudgetRef.optional(),
@@ -127,8 +130,8 @@ export function summariseRun(row: RunRow): RunSummary {
     continuedFrom,
   };
   if (end !== undefined) {
-    const { state, at: endedAt, by: cancelledBy, continuedAs } = end;
-    return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, continuedAs };
+    const { state, at: endedAt, by: cancelledBy, declined, continuedAs } = end;
+    return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, declined, continuedAs };
   }
   if (paused !== undefined) return { ...fixed, state: "paused", error: paused };
   return { ...fixed, state: row.wake === undefined ? "running" : "waiting", error: row.retry?.error };

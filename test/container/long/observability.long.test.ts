@@ -116,8 +116,8 @@ const dashboard = JSON.parse(
   readFileSync(join(place.root, "deploy", "grafana", "dashboard.json"), "utf8"),
 ) as Dashboard;
 
-/** Queries that are empty in a healthy space. They must still be valid. */
-const FAULTS_ONLY = /_(?:faults|crashes|takeovers|failed_calls|restarts)_total|result!="ok"|== 0/;
+/** Queries that are empty in a healthy space without tasks. They must still be valid. */
+const FAULTS_ONLY = /_(?:faults|crashes|takeovers|failed_calls|restarts)_total|_workflow_task|result!="ok"|== 0/;
 /** Shows zero in place of "No data", which would also hide a wrong name or label. */
 const FALLBACK = " or on () vector(0)";
 

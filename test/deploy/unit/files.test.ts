@@ -199,6 +199,12 @@ describe("alerts", () => {
     expect(answered.toSorted()).toEqual(alerts.toSorted());
   });
 
+  test("those of the trigger listener and the notifier use metrics that exist", () => {
+    const named = found(/\b(cotal_(?:triggers|notifier)_\w+)/g, rules);
+    expect(named.length).toBeGreaterThan(3);
+    expect(named.filter((name) => !textOf("docs", "reference/metrics.md").includes(`\`${name}\``))).toEqual([]);
+  });
+
   test("A.02 each has a firing and a non-firing case in rules.test.yml", () => {
     const cases = textOf("deploy", "rules.test.yml")
       .split(/^ {2}- name: /m)
@@ -216,7 +222,7 @@ describe("alerts", () => {
 
   test("A.02 every daemon is scraped, with or without the overlay, and every alert job is a service", () => {
     const jobs = found(/job_name: ([a-z-]+)/g, textOf("deploy", "prometheus.yml"));
-    expect(jobs.toSorted()).toEqual([...DAEMONS, "manager", "proxy", "prometheus"].toSorted());
+    expect(jobs.toSorted()).toEqual([...DAEMONS, "manager", "proxy", "triggers", "notifier", "prometheus"].toSorted());
     for (const job of DAEMONS)
       expect(textOf("deploy", "prometheus.yml")).toContain(`names: [${job}], type: A, port: 9464`);
     // The overlay's file adds only the broker.

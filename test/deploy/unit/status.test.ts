@@ -52,6 +52,21 @@ test("a broker's disk is the fuller of its file system and its store, and a stop
   ]);
 });
 
+test("a broker's certificate is reported from two weeks before its end, and a broker without TLS has none", async () => {
+  const inDays = (days: number): string => new Date(Date.now() + days * 86_400_000).toISOString();
+  const ends = { expired: inDays(-1), late: inDays(15), plain: "0001-01-01T00:00:00Z", soon: inDays(13) };
+  for (const [name, end] of Object.entries(ends)) {
+    const varz = { server_name: name, mem: 1, jetstream: {}, tls_cert_not_after: end };
+    write(`brokers/${name}.json`, JSON.stringify({ diskUsed: 1, diskFree: 9, memoryLimit: "max", varz }));
+  }
+  const status = await readStatus([], root);
+  expect(statusFindings({ state: root }, status)).toMatchObject([
+    { level: "error", message: `the certificate of server expired is valid until ${ends.expired}` },
+    { level: "warning", message: expect.stringContaining("server soon") },
+  ]);
+  expect(metricsText(status).match(/(?<=certificate_end_seconds\{server=")\w+/g)).toEqual(["expired", "late", "soon"]);
+});
+
 test("hints fit the deployment", () => {
   const hints = () => [setupCommand(root), containerAdvice("delivery", root)];
   expect(hints()).toEqual(["cotal up or cotal space add", undefined]);

@@ -76,6 +76,7 @@ test("a run is reported when it pauses or its work has ended", () => {
   const runs = [
     {},
     { state: "failed" },
+    { state: "failed", declined: true },
     { state: "paused", parent },
     { parent },
     { continuedAs: "n" },
@@ -84,6 +85,7 @@ test("a run is reported when it pauses or its work has ended", () => {
   expect(runs.map((fields) => run(fields)?.type)).toEqual([
     "run.completed",
     "run.failed",
+    "run.declined",
     "run.paused",
     undefined,
     undefined,

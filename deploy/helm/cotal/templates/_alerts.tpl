@@ -31,6 +31,9 @@ CotalServiceDown: |-
   ) == 0
   and on () {{ $spaces }}}
 
+{{/* Kubernetes has no source for this. Use the alerts of what issues the certificate. */}}
+CotalBrokerCertificateEnds: ""
+
 {{- /* For nats-server, GB means GiB. */}}
 {{- $store := include "cotal.bytes" (.Values.broker.maxFileStore | replace "B" "i") }}
 {{- $claims := printf `{%s,persistentvolumeclaim=~"data-%s-broker-[0-9]"}` $namespace $release }}
