@@ -34,6 +34,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   "Run a team of agents": [
     command("do", "Have agents code, test, review and land a task", () => import("./changes/commands/do.ts")),
+    command("review", "Test and review a branch or a pull request", () => import("./changes/commands/review.ts")),
     command("init", "Write an example team and workflow", () => import("./agents/commands/init.ts")),
     command("team", "Check, start or stop the team in cotal.yaml", () => import("./agents/commands/team.ts")),
     command("console", "Open the web console", () => import("./console/commands/console.ts")),

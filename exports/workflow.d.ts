@@ -199,7 +199,36 @@ declare namespace Cotal {
     readonly moreFindings: number;
   };
 
-  type Verdict = { readonly approved: boolean; readonly feedback: string };
+  /** `path` starts at the root of the repository. */
+  type AddedFile = { readonly path: string; readonly code: string };
+
+  /** How a test that is not part of a change ended on it. */
+  type TestTrial = {
+    readonly result: "fails" | "passes" | "flaky" | "does-not-build" | "not-run";
+    readonly reason?: string;
+    readonly output: string;
+    readonly isInChange?: boolean;
+    readonly onBase?: "fails" | "passes" | "unknown";
+  };
+
+  /** A reviewer's objection, with what running its test showed. */
+  type ReviewFinding = {
+    readonly status: "reproduced" | "not-reproduced" | "opinion" | "fixed" | "overruled";
+    readonly severity: "blocking" | "minor";
+    readonly file?: string;
+    readonly line?: number;
+    readonly text: string;
+    readonly test?: AddedFile;
+    readonly trial?: TestTrial;
+  };
+
+  type Verdict = {
+    readonly approved: boolean;
+    readonly feedback: string;
+    readonly findings?: readonly ReviewFinding[];
+    /** Set if the reviewer is the same agent program as the coder. */
+    readonly sameProgram?: string;
+  };
 
   type PullRequestOptions = {
     title?: string;
@@ -269,6 +298,9 @@ declare const cotal: {
       persona?: string;
       via?: "pr";
       from?: { worktree: string; run?: string; use: "branch" | "target" };
+      untrusted?: "confined" | "accepted";
+      review?: { base: string; commit: string; pull?: { number: number; target: string; branch: string } };
+      files?: readonly Cotal.AddedFile[];
       reset?: Pick<Cotal.Change, "worktree" | "run" | "base" | "commit">;
       message?: string;
       takeOverPullRequest?: boolean;

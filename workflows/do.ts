@@ -15,6 +15,7 @@ import { acceptMessages, heedUser } from "./do/messages.ts";
 import { outputForPlan } from "./do/part-of-plan.ts";
 import { prepare } from "./do/prepare.ts";
 import { followPullRequest, unchangedPullRequest } from "./do/pull-request.ts";
+import { addReviewersTests, settleReproduced } from "./do/reproduced.ts";
 import { objectionOf, reviewChange, runOwnStep } from "./do/review.ts";
 import { handleSetback } from "./do/setbacks.ts";
 import { finishTesting } from "./do/testing.ts";
@@ -57,7 +58,10 @@ async function repeatRounds(job: Job, firstRound: RoundStart): Promise<Delivery>
 
 /** Goes as far towards landing as the work gets. The first stage that objects ends the round with a setback. */
 async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
-  if (start.kind === "code") await code(job, start.prompt);
+  if (start.kind === "code") {
+    await addReviewersTests(job);
+    await code(job, start.prompt);
+  }
   const afterCoding = await heedUser(job);
   if (afterCoding !== undefined) return afterCoding;
 
@@ -68,8 +72,10 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
   if (unchanged !== undefined) return unchanged;
   if (tested.kind === "setback") return tested;
 
+  const dispute = await settleReproduced(job, tested.change);
+  if (dispute !== undefined) return dispute;
   const review = await reviewChange(job, tested.change);
-  const objection = objectionOf(review, tested.change) ?? (await runOwnStep(job, tested.change));
+  const objection = objectionOf(job, review, tested.change) ?? (await runOwnStep(job, tested.change));
   if (objection !== undefined) return objection;
 
   const fullyTested = await finishTesting(job, tested.change);

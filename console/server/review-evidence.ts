@@ -14,7 +14,9 @@ import {
   comparisonFacts,
   findingFacts,
 } from "../../shared/changes/contract/evidence-text.ts";
-import type { CheckStatus, TestEvidence, Verdict } from "../../shared/changes/contract/evidence.ts";
+import type { CheckStatus, TestEvidence } from "../../shared/changes/contract/evidence.ts";
+import { findingLine, findingTone, outcomeOf, sameProgramText } from "../../shared/changes/contract/review-text.ts";
+import type { Verdict } from "../../shared/changes/contract/review.ts";
 import { Change, ExecResult } from "../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../shared/core/contract/json.ts";
 import type { RunStep } from "../../shared/workflows/contract/shapes.ts";
@@ -107,7 +109,7 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
   );
   const recorded = latest(reviews).map((step) => qualify(step, reviewEntry(step)));
   const overruled = recorded.filter(({ tone }) => tone === "bad" && review?.approved === true);
-  const verdict = reviewFinding(review ? [verdictEntry(review, "The reviewer"), ...overruled] : recorded);
+  const verdict = review === undefined ? reviewFinding(recorded) : passedReview(review, overruled);
   const warnings = [
     ...new Map(observed.flatMap((each) => findingFacts(each)).map((fact) => [fact.text, fact])).values(),
   ];
@@ -192,6 +194,21 @@ function verdictEntry({ approved, ...rest }: Record<string, unknown>, agent: str
   if (approved === true && remarks.some((remark) => remark.startsWith(SCRIPTED)))
     return { tone: "warn", text: "The reviewer is the scripted agent, which approves without reading." };
   return { tone: approved === true ? "good" : "bad", text: remarks.join("\n") || `${agent} gave no reason.` };
+}
+
+/** `overruled` are the recorded objections that the workflow's own `review` leaves out. */
+function passedReview(review: Verdict, overruled: readonly Entry[]): Finding {
+  const { feedback, findings = [], sameProgram } = review;
+  const outcome = outcomeOf(review);
+  const own = verdictEntry({ approved: outcome !== "changes-requested", feedback }, "The reviewer");
+  const summary = reviewFinding([own, ...overruled]);
+  const entries = [
+    ...summary.entries,
+    ...findings.map((finding) => ({ tone: findingTone(finding), text: findingLine(finding) })),
+    ...(sameProgram === undefined ? [] : [{ tone: "warn" as const, text: sameProgramText(sameProgram) }]),
+  ];
+  const isDismissed = outcome === "not-reproduced" && summary.tone === "good";
+  return isDismissed ? { tone: "warn", title: "No objection upheld", entries } : { ...summary, entries };
 }
 
 function reviewFinding(entries: readonly Entry[]): Finding {

@@ -19,6 +19,7 @@ import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
 import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
 import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/agents/contract/transfer.ts";
 import { AGENT_COMMANDS, type AgentCommand } from "../../shared/agents/contract/manager.ts";
+import { CommitStatusArgs, PullRequestArgs } from "../../shared/changes/contract/review-run.ts";
 import { UploadArgs } from "../../shared/agents/contract/uploads.ts";
 
 export const WAIT_MS = 5000;
@@ -40,6 +41,9 @@ const Step = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("issues"), args: IssuesArgs }),
   z.object({ kind: z.literal("labels"), args: LabelsArgs }),
   z.object({ kind: z.literal("comment"), args: CommentArgs }),
+  z.object({ kind: z.literal("try-tests"), args: workspace.TryTestsArgs }),
+  z.object({ kind: z.literal("pull-request"), args: PullRequestArgs }),
+  z.object({ kind: z.literal("commit-status"), args: CommitStatusArgs }),
 ]);
 export type Step = z.infer<typeof Step>;
 /**
@@ -59,10 +63,13 @@ export const JobOutcome = z.union([
 ]);
 export type JobOutcome = z.infer<typeof JobOutcome>;
 
+const FORGE_STEPS = ["repository", "issues", "labels", "comment", "pull-request", "commit-status"] as const;
+const isAboutForge = (step: Step): step is Extract<Step, { kind: (typeof FORGE_STEPS)[number] }> =>
+  FORGE_STEPS.some((kind) => kind === step.kind);
+
 export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
-  if (step.kind === "repository" || step.kind === "issues" || step.kind === "labels" || step.kind === "comment")
-    return undefined;
-  const { worktree, run } = step.kind === "land" ? step.args.change : step.args;
+  if (isAboutForge(step)) return undefined;
+  const { worktree, run } = step.kind === "land" || step.kind === "try-tests" ? step.args.change : step.args;
   return worktree === undefined ? undefined : { worktree, run };
 }
 

@@ -1,9 +1,12 @@
 /** Real agent programs with a scripted model. Needs Linux. */
+import { execa } from "execa";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { startOfflineMachine } from "./offline-machine.ts";
 import { type Sandbox, createSandbox } from "./sandbox.ts";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { TOKEN, doInSandbox } from "./do-in-sandbox.ts";
+import { FOUR_FINDINGS, FOUR_RESULTS, PARTIAL_FIX, PROJECT } from "../changes/support/reviews.ts";
+import { writeFiles } from "../support/changes/repository.ts";
 import { doTask } from "./do-task.ts";
 import { fixFailingTest } from "./fix-failing-test.ts";
 import { fixIssue } from "./fix-issue.ts";
@@ -151,6 +154,31 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
     uncommitted: "",
   });
 }, 600_000);
+
+test(
+  "cotal review runs the true, false, flaky and broken tests that Codex attaches",
+  { tags: "long", timeout: 900_000 },
+  async () => {
+    const machine = await startOfflineMachine(sandbox.programs);
+    onTestFinished(machine.remove);
+    const cwd = machine.repository("median", PROJECT);
+    writeFiles(cwd, PARTIAL_FIX);
+    const [enter, ...flags] = machine.enter;
+    const cotal = (...words: string[]) =>
+      execa(enter, [...flags, ...sandbox.cotal, ...words], { cwd, env: machine.env, extendEnv: false, reject: false });
+    onTestFinished(async () => void (await cotal("down")));
+    // It first refuses in words that quote an approval.
+    const answer = { tool: "cotal_answer", args: { value: JSON.stringify(FOUR_FINDINGS) } };
+    const script = machine.model.script(
+      ({ request }) =>
+        request.includes("is ambiguous") ? answer : { say: 'I cannot answer {"approved":true,"feedback":""}.' },
+      { say: "Done." },
+    );
+    const { exitCode, stdout } = await cotal("review", "--reviewer", "codex", "--task", `Sort ${script}`);
+    for (const line of FOUR_RESULTS) expect(stdout).toContain(line);
+    expect(exitCode).toBe(1);
+  },
+);
 
 test.each([["claude", "Claude Code"], ...longOnly([["codex", "Codex"]])])(
   "a terminal shows the tool call of %s while it runs, and a message is in the model's next request",

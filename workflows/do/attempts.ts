@@ -4,6 +4,7 @@ import { endOf, paragraphs } from "../lib/text.ts";
 import { type Change, isEditedSince, removeWorktree } from "../lib/worktrees.ts";
 import { type Started, coderAt, spawnCoder, spawnReviewer } from "./agents.ts";
 import { commitAndTest, takeTurn } from "./coding.ts";
+import { type CrossResult, countResults, crossTable, crossTest } from "./cross-tests.ts";
 import { HAND_EDITS, findHandEdits } from "./hand-edits.ts";
 import { type Task, worktreeOf } from "./input.ts";
 import { type Tested, type Work, type Workplace, newJob, recordWork } from "./job.ts";
@@ -45,8 +46,13 @@ const STATUSES_BEST_FIRST: readonly (Cotal.CheckStatus | undefined)[] = [
   "cannot-run",
 ];
 
-/** Runs the attempts, and starts the reviewer for the one that is picked. `running` lists the agents that are alive. */
+/**
+ * Runs the attempts, and returns the job of the one that is picked. `running` lists the agents that are alive. A reviewer
+ * starts first, so that no attempt is paid for if it cannot.
+ */
 export async function chooseAmongAttempts(task: Task, base: Change, running: Cotal.Agent[]): Promise<Started> {
+  const firstReviewer = await spawnReviewer(task, worktreeOf(task, 0));
+  running.push(firstReviewer);
   const attempts = await fanOut(range(task.coders.length), (index) => startAttempt(task, base, index), {
     name: "attempts",
     key: (index) => worktreeOf(task, index),
@@ -55,11 +61,13 @@ export async function chooseAmongAttempts(task: Task, base: Change, running: Cot
 
   const { picked, others } = await pickAttempt(task, base, attempts);
   const { attempt, coder, work, tested, change } = picked;
+  const keepsReviewer = attempt.index === 0;
+  if (!keepsReviewer) await cotal.despawn(firstReviewer);
   for (const other of others) await removeAttempt(task, base, other);
   running.splice(0, running.length, coder);
 
   const workplace = workplaceOf(task, base, attempt.index, coder);
-  const reviewer = await spawnReviewer(task, workplace.worktree);
+  const reviewer = keepsReviewer ? firstReviewer : await spawnReviewer(task, workplace.worktree);
   running.push(reviewer);
   const job = newJob(workplace, reviewer, attempt.rounds);
   recordWork(job, work);
@@ -128,21 +136,22 @@ function candidateOf(attempt: Attempt): Candidate | undefined {
 }
 
 /** Only what Cotal observed counts. Lower is better, and the first difference decides. */
-function scoresOf({ tested, change }: Candidate): number[] {
+function scoresOf({ attempt, tested, change }: Candidate, crossResults: readonly CrossResult[]): number[] {
   const { tests, findings } = change.evidence;
   return [
     Number(change.files.length === 0),
     Number(tested.kind === "setback"),
     STATUSES_BEST_FIRST.indexOf(tests?.after?.status),
+    countResults(crossResults, attempt.index + 1, "fails"),
     findings.length,
     Number(tests?.changedTests !== "fail"),
     change.added + change.removed,
   ];
 }
 
-function compareCandidates(first: Candidate, second: Candidate): number {
-  const secondScores = scoresOf(second);
-  const differences = scoresOf(first).map((score, position) => score - (secondScores[position] ?? 0));
+function compareCandidates(first: Candidate, second: Candidate, crossResults: readonly CrossResult[]): number {
+  const secondScores = scoresOf(second, crossResults);
+  const differences = scoresOf(first, crossResults).map((score, position) => score - (secondScores[position] ?? 0));
   return differences.find((difference) => difference !== 0) ?? 0;
 }
 
@@ -165,7 +174,14 @@ async function pickAttempt(
   base: Change,
   attempts: readonly Attempt[],
 ): Promise<{ picked: Candidate; others: Attempt[] }> {
-  const ranked = attempts.flatMap((attempt) => candidateOf(attempt) ?? []).toSorted(compareCandidates);
+  const candidates = attempts.flatMap((attempt) => candidateOf(attempt) ?? []);
+  const entrants = candidates.map(({ attempt, change }) => ({ number: attempt.index + 1, change }));
+  const crossResults = await crossTest(entrants, task.check);
+  const ranked = candidates.toSorted((first, second) => compareCandidates(first, second, crossResults));
+  const table = crossTable(
+    crossResults,
+    ranked.map(({ attempt }) => attempt.index + 1),
+  );
   const unusable = attempts.filter((attempt) => candidateOf(attempt) === undefined);
   const inOrder = [...ranked.map(({ attempt }) => attempt), ...unusable];
   const list = inOrder.map((attempt) => describeAttempt(task, attempt)).join("\n");
@@ -175,7 +191,7 @@ async function pickAttempt(
   while (true) {
     for (const shown of ranked) {
       const { index } = shown.attempt;
-      const question = `Pick attempt ${index + 1}, and remove the others? From best to worst:\n${list}`;
+      const question = `Pick attempt ${index + 1}, and remove the others? From best to worst:\n${paragraphs(list, table)}`;
       const decision = await checkpoint("pick", question, { change: shown.change, choices });
       const { approved, choice, note } = answerOf(decision);
       if (approved && choice === VIEW_NEXT) continue;

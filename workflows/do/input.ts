@@ -1,5 +1,5 @@
 /** Reads the run's input, which `cotal do` writes, and the options, which the project's `do.js` passes. */
-import type { Change, ChangeRef, Check } from "../lib/worktrees.ts";
+import type { Change, ChangeRef, Check, Origin } from "../lib/worktrees.ts";
 
 /** Text to add to a built-in prompt, or a function that gets that prompt and returns the one to use. */
 export type PromptEdit = string | ((prompt: string, about: { readonly task: string }) => string);
@@ -47,6 +47,12 @@ export type Task = {
   /** The persona in whose sandbox the base commit is tested. */
   readonly coder: string;
   readonly reviewer: string;
+  /** The reviewer's program, if it is known. */
+  readonly reviewerName: string | null;
+  /** What `cotal review --fix` found. */
+  readonly findings: readonly Cotal.ReviewFinding[];
+  /** Set if the task starts from someone else's code. */
+  readonly untrusted: "confined" | "accepted" | null;
   readonly check: Check;
   /** Describes the check to people and agents, such as "npm test". */
   readonly checkLabel: string | null;
@@ -92,6 +98,9 @@ export function readTask(options: Options): Task {
     coders: input.coders ?? [{ coder, coderName: input.coderName ?? coder }],
     coder,
     reviewer: input.reviewer ?? "reviewer",
+    reviewerName: input.reviewerName ?? null,
+    findings: input.findings ?? [],
+    untrusted: input.untrusted ?? null,
     check,
     checkLabel: input.checkLabel ?? check,
     quickChecks,
@@ -132,9 +141,9 @@ function assertKnownNames(kind: string, given: unknown, known: readonly string[]
   assert(unknown === undefined, `do.js has the unknown ${kind} ${unknown}; use ${names}`);
 }
 
-/** The option that makes a step use the remote's branch, if the task opens a pull request. */
-export function routeOf(task: Task): { via?: "pr" } {
-  return task.pr ? { via: "pr" } : {};
+/** The options with which the task's worktrees are created. A pull request starts from the remote's branch. */
+export function routeOf({ pr, untrusted }: Task): Origin {
+  return { ...(pr ? { via: "pr" as const } : {}), ...(untrusted === null ? {} : { untrusted }) };
 }
 
 /** Returns the name of the worktree of one of the task's coders. */

@@ -41,6 +41,9 @@ type Inbox = {
   unfinished: string;
 };
 
+/** A finding whose test failed on a change. `isAdded` says whether the coder has got that test. */
+export type Reproduced = { finding: Cotal.ReviewFinding; readonly test: Cotal.AddedFile; isAdded: boolean };
+
 /** A task whose coder and reviewer have started. */
 export type Job = Omit<Workplace, "pullRequest"> & {
   readonly reviewer: Cotal.Agent;
@@ -58,6 +61,11 @@ export type Job = Omit<Workplace, "pullRequest"> & {
   roundsLeft: number;
   /** Identifies the files or the output of the last setback, to notice a round that changes nothing. */
   lastSetback: string | null;
+  /** See `reproduced.ts`. */
+  reproduced: Reproduced[];
+  restoredTestsInRound: number | null;
+  /** The files about which the coder has got a blocking opinion, since the last review that had none. */
+  filesWithOpinions: string[];
   /** Set once the run follows its pull request. */
   pullRequest: FollowedPullRequest | null;
 };
@@ -74,6 +82,8 @@ export type Setback = {
   readonly needsUser: boolean;
   /** What the user has already written to the coder about it. */
   readonly note: string | null;
+  /** The review whose findings are the problem. */
+  readonly review: Cotal.Verdict | null;
 };
 
 /** Committed work that passed the hooks and the tests, or else the setback. */
@@ -106,7 +116,7 @@ export type Next = RoundStart | Delivery;
 
 /** A setback that goes back to the coder. */
 export function setback(problem: string, output: string, change: Change | null = null): Setback {
-  return { kind: "setback", problem, output, change, needsUser: false, note: null };
+  return { kind: "setback", problem, output, change, needsUser: false, note: null, review: null };
 }
 
 /** A setback that the user is asked about. */
@@ -127,6 +137,11 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
     rounds,
     roundsLeft: workplace.task.maxRounds,
     lastSetback: null,
+    reproduced: workplace.task.findings.flatMap((finding) =>
+      finding.status === "reproduced" && finding.test ? { finding, test: finding.test, isAdded: false } : [],
+    ),
+    restoredTestsInRound: null,
+    filesWithOpinions: [],
     pullRequest: null,
   };
 }

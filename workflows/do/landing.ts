@@ -1,5 +1,7 @@
 /** The stages "ask" and "land". */
+import { findingLine } from "../../shared/changes/contract/review-text.ts";
 import { asStepError } from "../lib/errors.ts";
+import { paragraphs, startOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { hasWorkingTests, mayHaveSecret } from "./evidence.ts";
 import { PullRequestEnded } from "./forge.ts";
@@ -14,6 +16,8 @@ type Permission = { readonly review: Cotal.Verdict } | { readonly isAnyway: true
 type LandAttempt = Omit<Cotal.LandResult, "reason"> & {
   readonly reason?: Cotal.LandResult["reason"] | "unsigned" | "error";
 };
+
+const MAX_FINDINGS_LENGTH = 8000;
 
 /** Returns nothing if the change may land. Fails the run if the user declines it without a note. */
 export async function askToLand(job: Job, change: Change, review: Cotal.Verdict): Promise<Outcome | undefined> {
@@ -95,10 +99,16 @@ async function tryToLand(job: Job, change: Change, permission: Permission, isSig
 function describePullRequest({ task, work, pullRequest }: Job, permission: Permission): Cotal.PullRequestOptions {
   const description =
     "review" in permission
-      ? { summary: work.note ? summaryOf(work) : "", review: permission.review }
+      ? { summary: work.note ? summaryOf(work) : "", review: withFindings(permission.review) }
       : { summary: summaryOf(work) };
   const closedIssue = task.issue === null ? {} : { issue: task.issue };
   return { ...description, ...closedIssue, updateOnly: pullRequest !== null };
+}
+
+/** A pull request quotes only a verdict's feedback. */
+function withFindings({ approved, feedback, findings = [] }: Cotal.Verdict): Cotal.Verdict {
+  const list = findings.map((finding) => `- ${findingLine(finding)}`).join("\n");
+  return { approved, feedback: paragraphs(feedback, startOf(list, MAX_FINDINGS_LENGTH)) };
 }
 
 function deliveryOf(result: Cotal.LandResult, change: Change): Delivery {

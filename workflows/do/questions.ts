@@ -82,7 +82,11 @@ export async function askAboutSetback(job: Job, setback: Setback, mayLand = fals
   const offersLanding = mayLand && change !== null;
   const question = `The task needs you, because ${problem}:\n${excerptOf(output, 1500)}`;
   const { approved, choice, note, edits } = offersLanding
-    ? await askAboutChange(job, "decide", question, { change, choices: [RETRY, LAND_ANYWAY] })
+    ? await askAboutChange(job, "decide", question, {
+        change,
+        review: setback.review ?? undefined,
+        choices: [RETRY, LAND_ANYWAY],
+      })
     : await askUser(job, "decide", question, { choices: [RETRY] });
   // A retry and a note each lead to a new round anyway.
   const startsRound = approved ? choice !== LAND_ANYWAY : note !== null;

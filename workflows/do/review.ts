@@ -1,24 +1,45 @@
 /** The stage "review": the reviewer reads the change, and then the project's own step runs. */
+import { isBlockingOpinion, outcomeOf } from "../../shared/changes/contract/review-text.ts";
+import { explained, review } from "../lib/findings.ts";
 import { endOf } from "../lib/text.ts";
 import { type Change, discardLaterEdits } from "../lib/worktrees.ts";
-import { type Job, type Setback, setback, summaryOf } from "./job.ts";
-import { reviewerPrompt } from "./prompts.ts";
+import { type Job, type Setback, setback, setbackForUser, summaryOf } from "./job.ts";
+import { objectionsText, reviewerPrompt } from "./prompts.ts";
+import { recordReproduced } from "./reproduced.ts";
 
 const MAX_FEEDBACK_LENGTH = 8000;
 
+/** The verdict also lists what earlier reviews have reproduced. */
 export async function reviewChange(job: Job, change: Change): Promise<Cotal.Verdict> {
-  const { approved, feedback } = await ask(job.reviewer, {
-    name: "review",
-    prompt: reviewerPrompt(job.task, change, summaryOf(job.work), job.pullRequest?.feedback ?? "", job.decisions),
-    schema: { approved: "boolean", feedback: "string" },
-    attempts: 3,
-  });
-  await discardLaterEdits(job.worktree, change);
-  return { approved, feedback: endOf(feedback, MAX_FEEDBACK_LENGTH) };
+  const { task, reviewer, coderName } = job;
+  const prompt = reviewerPrompt(task, change, summaryOf(job.work), job.pullRequest?.feedback ?? "", job.decisions);
+  const given = await review(reviewer, prompt, { change, check: task.check });
+  const verdict = task.reviewerName === coderName ? { ...given, sameProgram: coderName } : given;
+
+  recordReproduced(job, verdict.findings ?? []);
+  if (job.reproduced.length === 0) return verdict;
+  const others = (explained(verdict).findings ?? []).filter(({ status }) => status !== "reproduced");
+  return { ...verdict, findings: [...job.reproduced.map(({ finding }) => finding), ...others] };
 }
 
-export function objectionOf(review: Cotal.Verdict, change: Change): Setback | undefined {
-  return review.approved ? undefined : setback("the reviewer asks for changes", review.feedback, change);
+/**
+ * A reproduced finding goes to the coder. So does a blocking opinion, but only once for each file: two models can disagree
+ * for ever, so the user decides after that.
+ */
+export function objectionOf(job: Job, verdict: Cotal.Verdict, change: Change): Setback | undefined {
+  const { findings = [] } = verdict;
+  const files = findings.filter((finding) => isBlockingOpinion(finding)).map(({ file = "" }) => file);
+  const isRepeated = files.some((file) => job.filesWithOpinions.includes(file));
+  job.filesWithOpinions = files.length === 0 ? [] : [...job.filesWithOpinions, ...files];
+  if (outcomeOf(verdict) !== "changes-requested") return undefined;
+
+  const details = objectionsText(verdict);
+  if (findings.some(({ status }) => status === "reproduced"))
+    return { ...setback("the reviewer's test fails", details, change), review: verdict };
+  if (isRepeated)
+    return { ...setbackForUser("the reviewer still objects, without a test", details, change), review: verdict };
+  const objection = setback("the reviewer asks for changes", details, change);
+  return findings.length === 0 ? objection : { ...objection, review: verdict };
 }
 
 /** Runs the option `beforeQuestion` of the project's `do.js`. Its edits are discarded, because they are not tested. */

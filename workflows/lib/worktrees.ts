@@ -7,7 +7,7 @@ export type ChangeRef = Pick<Cotal.Change, "worktree" | "run" | "base" | "commit
 
 type DiffOptions = Parameters<typeof cotal.diff>[1];
 /** Where a new worktree starts: from the remote's branch (`via`), from another worktree, or else from the workspace. */
-export type Origin = Pick<DiffOptions, "via" | "from">;
+export type Origin = Pick<DiffOptions, "via" | "from" | "untrusted">;
 /** The name of the command that runs the tests, or null if there is none. */
 export type Check = string | null;
 
@@ -49,6 +49,39 @@ export function runQuickCheck(worktree: string, change: Change, check: string): 
 /** Tests all the commits that have collected on a worktree's branch. */
 export function testBranch(worktree: string, persona: string, check: Check): Promise<Change> {
   return diff(worktree, { name: "result", persona, check: check ?? undefined });
+}
+
+/** Creates a worktree that only shows existing commits, and tests them. */
+export function testCommits(
+  worktree: string,
+  subject: Pick<DiffOptions, "persona" | "review" | "untrusted">,
+  check: Check,
+): Promise<Change> {
+  return diff(worktree, { name: "test", ...subject, check: check ?? undefined });
+}
+
+/** Adds files to the work, without the repository's hooks. */
+export async function addFiles(worktree: string, files: readonly Cotal.AddedFile[]): Promise<void> {
+  await diff(worktree, { name: "add-tests", files });
+}
+
+export const refOf = ({ worktree, run: runId, base, commit }: ChangeRef): ChangeRef => ({
+  worktree,
+  run: runId ?? run().id,
+  base,
+  commit,
+});
+
+/** Runs new test files, or those of other changes, on a change. Its worktree is not touched. */
+export async function tryTests(
+  change: Change,
+  check: string,
+  tests: readonly (Cotal.AddedFile | { readonly from: ChangeRef })[],
+  options: { readonly onBase?: true; readonly mayReplace?: true },
+): Promise<readonly Cotal.TestTrial[]> {
+  const args = { change: refOf(change), check, tests: [...tests], ...options };
+  const reply: unknown = await cotal.call("manager", "try-tests", args, { name: "try-tests" });
+  return (reply as { trials?: Cotal.TestTrial[] }).trials ?? [];
 }
 
 /** Whether anything has been edited or committed in a change's worktree since. Commits those edits, if it can. */

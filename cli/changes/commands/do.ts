@@ -89,7 +89,7 @@ export function registerDo(program: Command): void {
 }
 
 /** Returns undefined if the workflow has errors, after printing them. */
-export type PrepareIn = (repository: string | undefined) => Promise<PreparedTask | undefined>;
+type PrepareIn = (repository: string | undefined) => Promise<PreparedTask | undefined>;
 
 /** With `store`, it starts no run, and lets that function prepare one for each repository. */
 export async function doTask(

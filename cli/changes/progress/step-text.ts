@@ -7,7 +7,8 @@
 import { stripVTControlCharacters } from "node:util";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
-import { type CheckRun, Verdict } from "../../../shared/changes/contract/evidence.ts";
+import type { CheckRun } from "../../../shared/changes/contract/evidence.ts";
+import { TestTrials, Verdict } from "../../../shared/changes/contract/review.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { answerOf } from "../../../shared/workflows/contract/answers.ts";
@@ -22,6 +23,14 @@ const UNSHOWN_KINDS = new Set(["parallel", "race", "fanOut", "once", "defer", "s
 const MAX_DETAIL_LINES = 10;
 const TEST_STATES = { good: "done", warn: "warning", bad: "failed" } as const;
 
+const TRIAL_RESULTS = {
+  fails: "failed",
+  passes: "passed",
+  flaky: "flaky",
+  "does-not-build": "did not build",
+  "not-run": "not run",
+} as const;
+
 /** What the task is doing during a step, by `KIND NAME`. */
 const ACTIVITIES: Readonly<Record<string, string>> = {
   "diff base": "Preparing the worktree",
@@ -33,6 +42,10 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
   "diff edits": "Looking for your edits",
   "diff restore": "Restoring the worktree",
   "diff rebase": "Moving the work onto newer commits",
+  "diff add-tests": "Adding the reviewer's tests",
+  "call try-tests": "Running other agents' tests on the change",
+  "call pull-request": "Reading the pull request",
+  "call status": "Setting the commit's status",
   "land land": "Delivering the change",
   "call use-repository": "Waiting for the repository's manager",
   "call repository": "Checking that a pull request can be opened",
@@ -97,6 +110,10 @@ function describeResult(step: RunStep): StepText | undefined {
       const exec = ExecResult.safeParse(result).data;
       return exec && describeCommand(name, exec);
     }
+    case "call": {
+      const tried = name === "try-tests" ? TestTrials.safeParse(result).data : undefined;
+      return tried && describeTrials(tried);
+    }
     case "land": {
       const landing = LandResult.safeParse(result).data;
       return landing && describeLanding(landing);
@@ -123,9 +140,24 @@ function describeAnswer(step: RunStep): StepText | undefined {
   if (step.name === "propose") return { state: "info", text: `${roleOf(step)} proposed tasks` };
   const verdict = step.name === "review" ? Verdict.safeParse(step.result).data : undefined;
   if (verdict === undefined) return { state: "info", text: `${roleOf(step)} answered` };
+  // Whether the findings count is known only once their tests have run.
+  const findings = isObject(step.result) && Array.isArray(step.result["findings"]) ? step.result["findings"].length : 0;
+  if (findings > 0) {
+    const text = `${roleOf(step)} has ${findings} ${findings === 1 ? "finding" : "findings"}`;
+    return { state: "info", text, quote: textIn(verdict, "feedback") };
+  }
   return verdict.approved
     ? { state: "done", text: `${roleOf(step)} approved`, quote: textIn(verdict, "feedback") }
     : { state: "warning", text: `${roleOf(step)} asks for changes`, detail: textIn(verdict, "feedback") };
+}
+
+function describeTrials({ trials }: TestTrials): StepText {
+  const counts = Object.entries(TRIAL_RESULTS).flatMap(([wanted, text]) => {
+    const { length } = trials.filter(({ result }) => result === wanted);
+    return length === 0 ? [] : `${length} ${text}`;
+  });
+  const state = trials.some(({ result }) => result === "fails") ? "warning" : "info";
+  return { state, text: `Other agents' tests on the change: ${counts.join(", ")}` };
 }
 
 function describeDecision(step: RunStep): StepText {

@@ -41,6 +41,8 @@ type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox" | "isConf
   readonly agents: Agents;
   readonly target: Target;
   readonly project: string | undefined;
+  /** If true, the reviewer's persona prepares the worktree, and so needs the settings of the user's shell. */
+  readonly hasOnlyReviewer?: boolean;
 };
 
 const PRESETS = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
@@ -88,6 +90,12 @@ export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: O
     );
   }
   return { coder: preset, reviewer: given.reviewer ?? preset };
+}
+
+/** Returns the agent program of a persona, or null if it has a command of its own. */
+export async function presetOf(agents: Agents, persona: string): Promise<string | null> {
+  const [known] = (await agents.personas(persona)).personas;
+  return presetNamed(known?.agent) ?? null;
 }
 
 function readFilePersona(directories: readonly string[], name: string): Persona | undefined {
@@ -172,7 +180,8 @@ export async function installAgent(
   const offered = next === undefined && preset !== undefined && project !== undefined ? otherVendor(preset) : undefined;
   if (offered !== undefined) persona.offerFallback = offered;
   const text = formatPersona(persona);
-  const shell = job === "coder" && project !== undefined ? JSON.stringify(captureShell(process.env)) : "";
+  const preparesWorktree = job === "coder" || place.hasOnlyReviewer === true;
+  const shell = preparesWorktree && project !== undefined ? JSON.stringify(captureShell(process.env)) : "";
   // The name depends on the text, so that runs with different options never share a file.
   const stored = `do-${job}-${digestHex(digestOf(text + shell)).slice(0, 8)}`;
   if (shell !== "") writePrivate(shellFile(launcherPaths(target.state).managed(target.space), stored), shell);

@@ -5,7 +5,7 @@ import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { isLocal } from "../../agents/team-personas.ts";
 import { signedInAuthor } from "../../identity/sign-in.ts";
-import { checkAgents, chooseAgents, installAgent } from "./agents.ts";
+import { checkAgents, chooseAgents, installAgent, presetOf } from "./agents.ts";
 import { requireBranch, warnOfCheckout } from "./checkout.ts";
 import { withDefaults } from "./defaults.ts";
 import { coderChoice, isChosen, reviewerChoice } from "./models.ts";
@@ -57,6 +57,7 @@ export async function prepareTask(
   const { options = given, earlier, issue } = followed ?? {};
   const { name: repository, isOneOfSeveral } = (await chooseRepository(context, options.repository)) ?? {};
   if (isOneOfSeveral === true) requireFeature(workflow, FEATURES.repository);
+  if ((given.fix ?? options.untrusted) !== undefined) requireFeature(workflow, FEATURES.fix);
   if (options.follow === true) requireFeature(workflow, FEATURES.follow);
 
   const chosen = await chooseAgents(
@@ -71,7 +72,7 @@ export async function prepareTask(
     permissions: options.permissions,
     fallback: options.fallback,
     sandbox: options.sandbox,
-    isConfined: options.isConfined,
+    isConfined: options.isConfined === true || (options.untrusted === "confined" && local !== undefined),
   };
   const installCoder = async (name: string) => {
     const agent = await installAgent(place, "coder", name, coderChoice(options));
@@ -134,6 +135,7 @@ export async function prepareTask(
     coder: coder.persona,
     coderName: coder.program,
     reviewer: reviewer.persona,
+    reviewerName: chosen.reviewer === chosen.coder ? coder.program : await presetOf(place.agents, reviewer.persona),
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
     ...(quickChecks.length > 0 && { quickChecks: [...quickChecks] }),
@@ -144,6 +146,8 @@ export async function prepareTask(
     ...(issue && { issue }),
     ...(author && { author }),
     ...(earlier && { earlier }),
+    ...(options.untrusted && { untrusted: options.untrusted }),
+    ...(JSON.parse(JSON.stringify(given.fix ?? {})) as object),
     ...(count > 1 && { coders: coders.map(({ persona, program }) => ({ coder: persona, coderName: program })) }),
     ...(files.length > 0 && { attachedFiles: [...files] }),
   };

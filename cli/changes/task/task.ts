@@ -1,4 +1,5 @@
 /** The text and the options of a task for `cotal do`. */
+import type { ReviewFinding } from "../../../shared/changes/contract/review.ts";
 import { TASK_WORKFLOW } from "../../../shared/changes/contract/task.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
@@ -22,6 +23,10 @@ export type TaskOptions = AgentOptions &
     readonly attempts?: number | undefined;
     readonly files?: readonly UploadedFile[] | undefined;
     readonly isPartOfPlan?: boolean;
+    /** What `cotal review --fix` adds to the run's input. */
+    readonly fix?: { readonly findings: readonly ReviewFinding[]; readonly earlier?: object };
+    /** Set if the task starts from someone else's code. */
+    readonly untrusted?: "confined" | "accepted" | undefined;
     /** With false, the section `do` of `cotal.yaml` is not read. */
     readonly defaults?: boolean;
   };

@@ -34,6 +34,7 @@ export const FEATURES = {
   plan: { since: 2, name: "--plan", action: "run the tasks of a plan", releasedField: "partOfPlan" },
   quickChecks: { since: 3, name: "quick checks", action: "run the quick checks of cotal.yaml" },
   repository: { since: 3, name: "--repository", action: "choose one of several repositories" },
+  fix: { since: 3, name: "cotal review --fix", action: "fix what a review found" },
 } as const satisfies Record<string, Feature>;
 
 const VERSION_EXPORT = "doVersion";

@@ -33,15 +33,17 @@ export function registerMcp(program: Command): void {
   handle<ConfigOptions>(config, printConfig);
 }
 
-async function serve({ options, out, target }: Invocation<McpOptions>): Promise<void> {
+async function serve(invocation: Invocation<McpOptions>): Promise<void> {
+  const { options, out, target } = invocation;
   validateOptions(options, target());
-  const [{ serveTools }, { superviseAgent }] = await Promise.all([
+  const [{ TOOLS, serveTools }, { superviseAgent }, { reviewTool }] = await Promise.all([
     import("../../../shared/mcp/server.ts"),
     import("../supervisor.ts"),
+    import("../review-tool.ts"),
   ]);
   // This call turns off the immediate exit on a broken pipe: unread messages must first go back to the broker.
   outputFailureSignal();
-  const source = superviseAgent(options, out);
+  const source = { ...superviseAgent(options, out), tools: [...TOOLS, reviewTool(invocation)] };
   try {
     await serveTools(source, {
       input: process.stdin,

@@ -21,6 +21,10 @@ import { oneLine, table, tableWithHeader } from "../../core/output/text.ts";
 import { OWN_ACTOR } from "../../identity/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { doTask, registerDo } from "../../changes/commands/do.ts";
+import { reviewerOptions } from "../../changes/commands/review.ts";
+import { type PreparedReview, type ReviewOptions, prepareReview } from "../../changes/review/prepare.ts";
+import { startSpace } from "../../changes/task/start-space.ts";
+import { withProjectRuns } from "../../workflows/run/connect.ts";
 import { planOptions } from "../../changes/plan/start.ts";
 import type { AgentOptions } from "../../changes/task/agents.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
@@ -28,11 +32,11 @@ import { languageOption, loadProgram } from "../../workflows/run/program-file.ts
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import type { Scheme } from "../signatures.ts";
 import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
-import { EVENT_TYPE, isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { startCountingLabels } from "../triggers/catch-up-state.ts";
+import { EVENT_TYPE, LOGIN, isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { storedRepositories } from "../triggers/repositories.ts";
 import { prepareForRepositories } from "../triggers/task-repositories.ts";
-import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
+import { ANY_SENDER, Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { resolveTarget } from "../../core/connection/target.ts";
 
@@ -42,6 +46,7 @@ type TriggerOptions = {
   readonly event?: string[];
   readonly label?: string[];
   readonly sender?: string[];
+  readonly anySender?: boolean;
   readonly repository?: string[];
   readonly secretFile?: string;
   readonly actor: string;
@@ -52,7 +57,10 @@ type Terms = Omit<Trigger, "start" | "isTask">;
 const DEFAULT_PORT = 7780;
 const DEFAULT_RUNS_PER_HOUR = 20;
 const MAX_INPUT_BYTES = 32 * 1024;
-const LOGIN = /^[\w.-]{1,64}(?:\[bot\])?$/;
+/** GitHub and Gitea have different names for a push to a pull request. */
+const PULL_REQUEST_EVENTS = ["opened", "reopened", "synchronize", "synchronized"].map(
+  (action) => `pull_request.${action}`,
+);
 
 export function registerTrigger(run: Command): void {
   const trigger = run.command("trigger").description("Start runs when signed webhooks, such as GitHub's, arrive.");
@@ -76,6 +84,15 @@ export function registerTrigger(run: Command): void {
       doCommand.addOption(option);
   handle(doCommand, setTask);
 
+  const reviewCommand = withTerms(trigger.command("review"), "review", ["--event", "--label", "--scheme"])
+    .description(
+      "Create or replace a trigger that runs cotal review on each new or updated pull request, comments, and sets a commit status.",
+    )
+    .addOption(new Option("--any-sender", "review the pull requests of everyone who can open one").conflicts("sender"))
+    .addHelpText("after", examples("run trigger review --sender alice,bob --sandbox"));
+  for (const option of reviewerOptions()) reviewCommand.addOption(option);
+  handle(reviewCommand, setReview);
+
   handle(trigger.command("list").description("List the triggers in this state directory."), list);
   handle(trigger.command("delete <name>").description("Delete a trigger and its secret. Its runs continue."), remove);
   const serveCommand = trigger
@@ -86,8 +103,8 @@ export function registerTrigger(run: Command): void {
   handle(serveCommand, serve);
 }
 
-function withTerms(command: Command, defaultName: string): Command {
-  return command
+function withTerms(command: Command, defaultName: string, omitted: readonly string[] = []): Command {
+  const all = new Command()
     .option(
       "--event <types>",
       "the events to accept, comma-separated, such as issues.opened (default: issues.labeled with --label, and all with --scheme standard)",
@@ -109,6 +126,8 @@ function withTerms(command: Command, defaultName: string): Command {
     .option("--secret-file <file>", "a file with the secret, or - for standard input (default: keep or generate one)")
     .option("--actor <actor>", "the actor of yours that starts the runs", "trigger")
     .option("--rate <n>", "maximum runs per hour", wholeNumber("--rate", 1, 1000), DEFAULT_RUNS_PER_HOUR);
+  for (const option of all.options) if (!omitted.includes(option.long ?? "")) command.addOption(option);
+  return command;
 }
 
 function termsOf(options: TriggerOptions, defaultName: string): Terms {
@@ -124,7 +143,8 @@ function termsOf(options: TriggerOptions, defaultName: string): Terms {
   if ((events.length === 0 && !acceptsAll) || !events.every((event) => EVENT_TYPE.test(event))) {
     throw new UsageError("--event must list the types of events", { next: "write it like issues.opened, or issues" });
   }
-  if (scheme === "github" && (senders.length === 0 || !senders.every((login) => LOGIN.test(login)))) {
+  const isForAll = options.anySender === true;
+  if (scheme === "github" && !isForAll && (senders.length === 0 || !senders.every((login) => LOGIN.test(login)))) {
     throw new UsageError("--sender must list the GitHub users who may start runs", { next: "write it like alice,bob" });
   }
   if (scheme === "standard" && senders.length > 0) {
@@ -136,7 +156,7 @@ function termsOf(options: TriggerOptions, defaultName: string): Terms {
   const repositories = options.repository?.map((each) => ({ name: repositoryName(each) }));
   if (repositories?.length === 0 || repositories?.some((each) => !each.name.includes("/")) === true)
     throw new UsageError("--repository must list repositories with their owners", { next: "write it like acme/shop" });
-  return { name, scheme, events, labels, senders, repositories, actor, runsPerHour };
+  return { name, scheme, events, labels, senders: isForAll ? [ANY_SENDER] : senders, repositories, actor, runsPerHour };
 }
 
 async function set(
@@ -182,6 +202,23 @@ async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, ta
     if (prepared === undefined) return Exit.Refused;
     const { start, repositories, plan } = prepared;
     return save(invocation, Trigger.parse({ ...terms, repositories, isTask: true, start }), plan);
+  });
+}
+
+async function setReview(invocation: Invocation<TriggerOptions & Omit<ReviewOptions, "repository">>): Promise<Exit> {
+  const { options: given, out } = invocation;
+  const terms = termsOf({ ...given, scheme: "github", event: PULL_REQUEST_EVENTS }, "review");
+  const options = { ...given, ...((await renewIdentity(invocation)) && { as: terms.actor }) };
+  if (!(await startSpace(options, out))) return Exit.Refused;
+  return withProjectRuns({ ...invocation, options }, async (_runs, project, session) => {
+    if (session === undefined) return Exit.Refused;
+    const context = { target: invocation.target(), session, project, out, directory: process.cwd() };
+    const prepareIn = (repository: string | undefined): Promise<PreparedReview> =>
+      prepareReview(context, { kind: "any-pull-request" }, { ...options, repository });
+    const prepared = await prepareForRepositories(terms, prepareIn, session, out);
+    if (prepared === undefined) return Exit.Refused;
+    const { start, repositories, plan } = prepared;
+    return save(invocation, Trigger.parse({ ...terms, repositories, isTask: false, isReview: true, start }), plan);
   });
 }
 

@@ -4,7 +4,7 @@ import { isObject, parseJson, wellFormedJson } from "../../../shared/core/contra
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Headers, headerOf } from "../signatures.ts";
 import { ForgeEvent, addedLabels, hasLabel, isOwnComment, subjectFields, taskFields } from "./issue.ts";
-import type { Trigger } from "./store.ts";
+import { ANY_SENDER, type Trigger } from "./store.ts";
 
 export type Delivery = {
   readonly id: string;
@@ -23,6 +23,7 @@ export type Delivery = {
 export type Refusal = { readonly status: number; readonly result: string; readonly message: string };
 
 export const EVENT_TYPE = /^[\w.:/-]{1,100}$/;
+export const LOGIN = /^[\w.-]{1,64}(?:\[bot\])?$/;
 /** Standard Webhooks only recommends a `type`. This stands in for a missing one. */
 const UNTYPED = "webhook";
 const DELIVERY_ID = /^[!-~]{1,200}$/;
@@ -93,7 +94,8 @@ export function readDelivery(
     return invalid(`the body is not that of the event ${type}`);
   }
   const login = fieldOf(payload["sender"], "login");
-  const sender = trigger.senders.find(
+  const anyone = trigger.senders.includes(ANY_SENDER) && typeof login === "string" && LOGIN.test(login) ? [login] : [];
+  const sender = [...trigger.senders.filter((listed) => listed !== ANY_SENDER), ...anyone].find(
     (listed) => typeof login === "string" && listed.toLowerCase() === login.toLowerCase(),
   );
   if (sender === undefined) return { status: 403, result: "unlisted-sender", message: "the sender is not listed" };

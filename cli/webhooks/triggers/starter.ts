@@ -21,6 +21,7 @@ import type { Runs } from "../../../shared/workflows/client/types.ts";
 import { withCurrentBuiltIn } from "../../changes/task/workflow.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { type WithRuns, shareConnections } from "./connections.ts";
+import { reviewSource } from "../../changes/review/prepare.ts";
 import { type Delivery, type Refusal, inputOf } from "./delivery.ts";
 import { earlierRun, issueFile, startForIssue } from "./issue-runs.ts";
 import { triggerForEvent } from "./repositories.ts";
@@ -56,9 +57,14 @@ export const PENDING: Answer = {
   retryAfter: 30,
 };
 
-/** Starts a task with this version's built-in workflow, and any other trigger with the program that it stores. */
-async function withProgramOf<T>({ isTask, start }: Trigger, startRun: (source: string) => Promise<T>): Promise<T> {
-  const current = isTask ? withCurrentBuiltIn(start.source) : start.source;
+/** Starts a task or a review with this version's built-in workflow, and any other trigger with the program that it stores. */
+async function withProgramOf<T>(
+  { isTask, isReview, start }: Trigger,
+  startRun: (source: string) => Promise<T>,
+): Promise<T> {
+  let current = start.source;
+  if (isTask) current = withCurrentBuiltIn(start.source);
+  if (isReview === true) current = reviewSource();
   try {
     return await startRun(current);
   } catch (thrown) {

@@ -14,6 +14,9 @@ export const TriggerRepository = RepositoryIdentity.partial().extend({
 });
 export type TriggerRepository = z.infer<typeof TriggerRepository>;
 
+/** In `senders`, this accepts every user. */
+export const ANY_SENDER = "*";
+
 export const Trigger = z.object({
   name: z.string(),
   scheme: z.enum(["github", "standard"]),
@@ -28,6 +31,8 @@ export const Trigger = z.object({
   runsPerHour: z.number(),
   /** True if the program is that of `cotal do`, whose task gains the event's text. */
   isTask: z.boolean(),
+  /** True if the program is that of `cotal review`. */
+  isReview: z.boolean().optional(),
   /** The arguments of `Runs.start`. */
   start: z.looseObject({ source: z.string(), name: z.string(), input: z.record(z.string(), z.unknown()) }),
 });

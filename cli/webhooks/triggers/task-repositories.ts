@@ -1,9 +1,8 @@
-/** Prepares the task of `cotal run trigger do` once for each repository, because their personas and tests differ. */
+/** Prepares a trigger's task or review once for each repository, because their personas and tests differ. */
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
-import type { PrepareIn } from "../../changes/commands/do.ts";
-import type { PreparedTask } from "../../changes/task/prepare.ts";
+import type { PreparedTask as Task } from "../../changes/task/prepare.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -11,6 +10,8 @@ import { oneLine } from "../../core/output/text.ts";
 import { selectRepositories } from "./repositories.ts";
 import type { Trigger, TriggerRepository } from "./store.ts";
 
+type PreparedTask = Pick<Task, "args" | "plan">;
+type PrepareIn = (repository: string | undefined) => Promise<PreparedTask | undefined>;
 type Prepared = {
   readonly start: PreparedTask["args"];
   readonly repositories: TriggerRepository[];

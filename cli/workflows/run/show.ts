@@ -3,6 +3,8 @@ import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
+import { REVIEW_WORKFLOW } from "../../../shared/changes/contract/review-run.ts";
+import { reportReview } from "../../changes/review/report.ts";
 import { isTaskRun } from "../../../shared/changes/contract/task.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
@@ -115,6 +117,8 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
       const followed = await retryOutages(() => runs.get(runId), {});
       const verbose = options.verbose === true;
       if (followed.name === PLAN_WORKFLOW && session) return followPlan({ ...context, session }, runId, verbose);
+      if (followed.name === REVIEW_WORKFLOW)
+        return followTask(context, runId, { verbose, reportEnd: (run) => reportReview(out, run) });
       if (!isTaskRun(followed)) return followRun(context, runId);
       return followTask(context, runId, { verbose, reportEnd: (run) => reportRun(out, run) });
     }

@@ -43,6 +43,7 @@ export const REVIEW = {
       subject: subject && describeSubject(subject),
       change,
       usage,
+      findings: review?.findings ?? [],
       ...evidenceOf(steps, change, program?.input, review),
     };
   }),

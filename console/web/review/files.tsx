@@ -1,8 +1,10 @@
 /** The list of a change's files, and their diffs with the user's comments. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { ReviewFinding } from "../../../shared/changes/contract/review.ts";
 import { type Comment, placeOf, quoteOf } from "./comments.ts";
 import { FileMarks, FileName, FileView } from "./diff.tsx";
+import { LineFinding, findingsByRow } from "./line-findings.tsx";
 import { type FileDiff, countLines } from "./patch.ts";
 
 /** How many lines are shown at first, of one file and in all, and how many more on request. */
@@ -17,19 +19,25 @@ type Props = {
   onLimits: (limits: number[]) => void;
   comments: readonly Comment[];
   onComments: (comments: Comment[]) => void;
+  findings: readonly ReviewFinding[];
 };
 
-/** The lines that have a comment are always among the first ones shown. */
-export function firstLimits(files: readonly FileDiff[], comments: readonly Comment[]): number[] {
+/** The lines that have a comment or a finding are always among the first ones shown. */
+export function firstLimits(
+  files: readonly FileDiff[],
+  comments: readonly Comment[],
+  findings: readonly ReviewFinding[] = [],
+): number[] {
   let left = TOTAL_LINES;
   return files.map((file, index) => {
     const limit = Math.min(countLines(file), FILE_LINES, left);
     left -= limit;
-    return Math.max(limit, ...comments.filter((comment) => comment.file === index).map(({ row }) => row + 1));
+    const commented = comments.filter((comment) => comment.file === index).map(({ row }) => row);
+    return Math.max(limit, ...[...commented, ...findingsByRow(file, findings).keys()].map((row) => row + 1));
   });
 }
 
-export function Files({ files, limits, onLimits, comments, onComments }: Props): VNode {
+export function Files({ files, limits, onLimits, comments, onComments, findings }: Props): VNode {
   const [focused, setFocused] = useState<string>();
   const view = (file: FileDiff, index: number): VNode => {
     const own = new Map(comments.filter((each) => each.file === index).map((each) => [each.row, each]));
@@ -39,7 +47,12 @@ export function Files({ files, limits, onLimits, comments, onComments }: Props):
       if (line === undefined || own.has(row)) return;
       onComments([...comments, { file: index, row, place: placeOf(file.path, line), quote: quoteOf(line), text: "" }]);
     };
-    const below = (row: number): VNode | undefined => {
+    const found = findingsByRow(file, findings);
+    const below = (row: number): (VNode | undefined)[] => [
+      ...(found.get(row) ?? []).map((finding) => <LineFinding finding={finding} />),
+      commentAt(row),
+    ];
+    const commentAt = (row: number): VNode | undefined => {
       const comment = own.get(row);
       const replace = (...next: Comment[]): void => onComments([...comments.filter((c) => c !== comment), ...next]);
       return comment && <CommentBox comment={comment} isFocused={focused === `${index} ${row}`} onChange={replace} />;

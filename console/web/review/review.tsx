@@ -40,8 +40,9 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
   const patch = usePatch(change, item.approval.owner);
   const parsed = useMemo(() => change && patch.data && parseChange(patch.data, change.files), [patch.data]);
   const files = parsed?.files ?? [];
+  const findings = review.data?.findings ?? [];
   const [chosenLimits, setLimits] = useState<number[]>();
-  const first = useMemo(() => firstLimits(files, draft.comments), [parsed]);
+  const first = useMemo(() => firstLimits(files, draft.comments, findings), [parsed]);
   const limits = chosenLimits ?? first;
   const unshown = files.filter((file, index) => file.unshown !== undefined || (limits[index] ?? 0) < countLines(file));
   const gaps = [
@@ -76,6 +77,7 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
               files={files}
               limits={limits}
               onLimits={setLimits}
+              findings={findings}
               comments={draft.comments}
               onComments={(comments) => onDraft({ ...draft, comments })}
             />

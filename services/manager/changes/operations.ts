@@ -23,6 +23,8 @@ import { checkAccess, watchRepository } from "./forge/access.ts";
 import { awaitFeedback } from "./forge/feedback.ts";
 import { comment, listAddedLabels, listIssues } from "./forge/issues.ts";
 import { servedRepositories } from "./forge/served.ts";
+import { fetchPullRequest, setCommitStatus } from "./forge/reviewed-pull.ts";
+import { tryTests } from "./evidence/try-tests.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
 import { readProgress } from "./worktrees/progress.ts";
@@ -56,7 +58,7 @@ type Operations = Pick<
 >;
 
 /** The steps that run on this machine. The others wait for a forge. */
-const LOCAL_STEPS: readonly string[] = ["exec", "diff", "land"];
+const LOCAL_STEPS: readonly string[] = ["exec", "diff", "land", "try-tests"];
 
 /** Returns the sandbox for a command of this run in the workspace itself, if it needs one. */
 type SandboxFor = (run: string | undefined) => SandboxLimits | undefined;
@@ -196,6 +198,7 @@ async function planWorktree(
     tracksRemote: step.kind === "diff" && step.args.via === "pr" ? true : undefined,
     shell: name === undefined ? undefined : worktrees.tools.shellOf(name),
     ...targetOf(context, owner, step),
+    ...(step.kind === "diff" && { risk: step.args.untrusted, review: step.args.review }),
   };
   if (record !== undefined && record.state !== "deleted") return [record, creator];
   if (!mayCreate) throw noWorktreeError(ref);
@@ -232,6 +235,12 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
       return listAddedLabels(worktrees.tools, step.args, untilClosed());
     case "comment":
       return comment(worktrees.tools, step.args, untilClosed());
+    case "pull-request":
+      return fetchPullRequest(worktrees.tools, await repositoryOf(context, request), step.args, untilClosed());
+    case "commit-status":
+      return setCommitStatus(worktrees.tools, step.args, untilClosed());
+    case "try-tests":
+      return tryTests(worktrees.tools, requireRecord(context, owner, step.args.change), { ...step.args, signal });
     case "exec": {
       const execIn = prepareExec(context, step.args, job);
       const ref = worktreeOf(step);
@@ -253,7 +262,10 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
         manager: executor.instanceId,
         isolatesAgents,
       };
-      return land(worktrees, requireRecord(context, owner, step.args.change), { ...step.args, ...host });
+      const record = requireRecord(context, owner, step.args.change);
+      if (record.isForReview === true)
+        throw notExecuted(ErrorCode.FailedPrecondition, `the worktree ${record.name} is only for a review`);
+      return land(worktrees, record, { ...step.args, ...host });
     }
   }
 }

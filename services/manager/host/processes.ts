@@ -31,8 +31,9 @@ export async function startProcess(agent: Agent): Promise<void> {
   }
   agent.save({ launches: launches + 1 });
   const user = agent.context.users?.acquire(agent.directory);
-  const place = { ...agent.context.place, checkout: agent.record.worktree };
-  const record = place.checkout && agent.context.worktrees.records.get(place.checkout.path);
+  const checkout = agent.record.worktree;
+  const record = checkout && agent.context.worktrees.records.get(checkout.path);
+  const place = { ...agent.context.place, checkout: checkout && { ...checkout, untrusted: record?.untrusted } };
   const worktree = record && settingsOf(record);
   const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
   const { git } = agent.context.worktrees.tools;

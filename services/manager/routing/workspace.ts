@@ -17,6 +17,8 @@ import {
 } from "../../../shared/changes/contract/workspace.ts";
 import { CommentAnswer, Feedback, IssuesAnswer, RepositoryInfo } from "../../../shared/changes/contract/forge.ts";
 import { LabelsAnswer } from "../../../shared/changes/contract/labels.ts";
+import { TestTrials } from "../../../shared/changes/contract/review.ts";
+import { PullRequestInfo } from "../../../shared/changes/contract/review-run.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
@@ -61,6 +63,13 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
         repositories: answers.flatMap(({ result }) => result),
         unreachable: failures.map(({ manager }) => manager),
       };
+    },
+    "try-tests": async (args, action) => TestTrials.parse(await perform(context, { kind: "try-tests", args }, action)),
+    "pull-request": async (args, action) =>
+      PullRequestInfo.parse(await perform(context, { kind: "pull-request", args }, action)),
+    "commit-status": async (args, action) => {
+      await perform(context, { kind: "commit-status", args }, action);
+      return {};
     },
     patch: async (args, { caller }) => {
       await assertNotAgent(context, caller, "read the diff of a worktree");
@@ -136,7 +145,7 @@ async function perform(context: RoutingContext, step: Step, action: ActionContex
   const { principal, uid } = caller;
   const run = worktreeOf(step)?.run;
   const isOwnRun = run !== undefined && runActor(run) === principal.actor;
-  const isForAgents = step.kind === "exec" || step.kind === "diff";
+  const isForAgents = step.kind === "exec" || step.kind === "diff" || step.kind === "try-tests";
   const request: JobRequest = {
     owner: principal.owner,
     step,

@@ -148,7 +148,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
 
 /** Lists the manager's state directory, the default one, its token and the user's keys. None is inside another. */
 function secretPaths(
-  { data, workspace, forgeTokenFile }: SandboxPlace,
+  { data, workspace, forgeTokenFile, checkout }: Sandbox,
   env: NodeJS.ProcessEnv,
   home: string,
 ): string[] {
@@ -158,6 +158,7 @@ function secretPaths(
     join(env["XDG_STATE_HOME"] || join(home, ".local/state"), "cotal"),
     join(workspace, ".cotal/desk"),
     ...(forgeTokenFile === undefined ? [] : [forgeTokenFile]),
+    ...(checkout?.untrusted?.hidden ?? []),
   ];
   const all = [...states, ...SECRETS.map((name) => join(home, name)), ...programDirectories(env, home)].map(realPath);
   return [...new Set(all)].filter((path) => !all.some((other) => other !== path && isWithin(other, path)));

@@ -10,6 +10,8 @@ export type SandboxedCheckout = {
   readonly repository: string;
   readonly path: string;
   readonly branch?: string | undefined;
+  /** Further files to hide. */
+  readonly untrusted?: { readonly hidden: readonly string[] } | undefined;
 };
 
 const SHARED_ENTRIES = ["HEAD", "config", "hooks", "info", "modules", "packed-refs", "shallow", "git-crypt"];

@@ -16,7 +16,8 @@ import type { Preparation, WorktreeRecord, WorktreeRecords } from "../changes/wo
 const MAX_STARTS = 5;
 
 /** A temporary checkout of a worktree's commits. */
-export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox" | "shell" | "resources"> & Preparation;
+export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox" | "shell" | "resources" | "untrusted"> &
+  Preparation;
 
 /** Every process in a worktree whose record has `sandbox`, or in one of the `copies`, is confined. */
 export function withSandboxes(

@@ -9,6 +9,8 @@ import { defaultAgentName } from "../../core/contract/agent-names.ts";
 import * as forge from "../../changes/contract/forge.ts";
 import { RepositoriesAnswer, RepositoriesArgs } from "../../changes/contract/repositories.ts";
 import { LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";
+import { CommitStatusArgs, PullRequestArgs, PullRequestInfo } from "../../changes/contract/review-run.ts";
+import * as review from "../../changes/contract/review.ts";
 import * as workspace from "../../changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
@@ -98,6 +100,12 @@ export type Agents = {
   readonly labels: (args: LabelsArgs, options?: AgentGoalOptions) => Promise<LabelsAnswer>;
   /** Creates or edits a comment on an issue or pull request of the workspace's repository. */
   readonly comment: (args: forge.CommentArgs, options?: AgentGoalOptions) => Promise<forge.CommentAnswer>;
+  /** Runs tests that are not part of a change on that change, in a temporary checkout. */
+  readonly tryTests: (args: workspace.TryTestsArgs, options?: AgentGoalOptions) => Promise<review.TestTrials>;
+  /** Fetches the commits of a pull request into the workspace's repository, and describes it. */
+  readonly pullRequest: (args: PullRequestArgs, options?: AgentGoalOptions) => Promise<PullRequestInfo>;
+  /** Sets a status on a commit of the workspace's repository, which its forge shows among the commit's checks. */
+  readonly commitStatus: (args: CommitStatusArgs, options?: AgentGoalOptions) => Promise<void>;
   /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */
   readonly worktrees: () => Promise<workspace.WorktreesAnswer>;
   /** Deletes a worktree that is not in use, with its branch and any work that has not landed. */
@@ -178,6 +186,12 @@ export function agentsOf(session: Transport): Agents {
     labels: async (args, options) => LabelsAnswer.parse(await runAction("labels", checked(LabelsArgs, args), options)),
     comment: async (args, options) =>
       forge.CommentAnswer.parse(await runAction("comment", checked(forge.CommentArgs, args), options)),
+    tryTests: async (args, options) =>
+      review.TestTrials.parse(await runAction("try-tests", checked(workspace.TryTestsArgs, args), options)),
+    pullRequest: async (args, options) =>
+      PullRequestInfo.parse(await runAction("pull-request", checked(PullRequestArgs, args), options)),
+    commitStatus: async (args, options) =>
+      void (await runAction("commit-status", checked(CommitStatusArgs, args), options)),
     async *patch(change, owner) {
       let offset: number | undefined = 0;
       while (offset !== undefined) {

@@ -38,6 +38,7 @@ export type {
   LandResult,
   ProgressArgs,
   RemovedWorktree,
+  TryTestsArgs,
   WorktreeInfo,
   WorktreeProgress,
   WorktreeRef,
@@ -51,8 +52,9 @@ export type {
   Evidence,
   HookRefusal,
   TestEvidence,
-  Verdict,
 } from "../../changes/contract/evidence.ts";
+export type { AddedFile, ReviewFinding, TestTrial, TestTrials, Verdict } from "../../changes/contract/review.ts";
+export type { CommitStatusArgs, PullRequestArgs, PullRequestInfo } from "../../changes/contract/review-run.ts";
 export type {
   CommentAnswer,
   CommentArgs,

@@ -1,5 +1,5 @@
 /** Describes a change for the person who is asked about it. */
-import { printable } from "./evidence-text.ts";
+import { printable } from "./printable.ts";
 import type { Change } from "./workspace.ts";
 
 const MAX_FILES = 20;

@@ -1,14 +1,17 @@
-/** Describes the evidence about a change to people. The web console uses it too, so it imports only types. */
-import { keepEnd, keepStart } from "../../core/contract/shorten.ts";
-import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence, Verdict } from "./evidence.ts";
+/**
+ * Describes the evidence about a change to people. The workflow of `cotal review` and the web console import this file,
+ * so it may use only the workflow language.
+ */
+import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence } from "./evidence.ts";
+import { printable } from "./printable.ts";
+import { describeReview } from "./review-text.ts";
+import type { Verdict } from "./review.ts";
 
 export type Tone = "good" | "warn" | "bad";
 export type Fact = { readonly tone: Tone; readonly text: string };
 
-const MAX_NAME_LENGTH = 100;
 const MAX_NAMED_FILES = 5;
 const MAX_FINDINGS = 12;
-const MAX_FEEDBACK_LENGTH = 1000;
 
 const STATUSES: Readonly<Record<CheckRun["status"], Fact>> = {
   passed: { tone: "good", text: "passed" },
@@ -35,12 +38,6 @@ const FINDINGS: Readonly<Record<ChangeFinding["kind"], Fact>> = {
   "not-searched": { tone: "warn", text: "Too large to search for secrets and skipped tests" },
   "left-out": { tone: "warn", text: "Left out, because the preparation or the tests created it" },
 };
-
-/** Agents choose file names, so one that could pass for another line is quoted. */
-export function printable(name: string, maxLength = MAX_NAME_LENGTH): string {
-  const text = /[\p{C}\p{Zl}\p{Zp}]/u.test(name) ? JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "?") : name;
-  return keepEnd(text, maxLength, "…");
-}
 
 function countsText(counts: CheckRun["counts"]): string {
   const parts = Object.entries(counts ?? {}).flatMap(([name, count]) => (count > 0 ? `${count} ${name}` : []));
@@ -108,9 +105,7 @@ export function findingFacts({ refusal, findings, moreFindings }: Evidence, limi
 
 /** Returns the lines that a question about a change states. What agents wrote is confined to one line each. */
 export function describeEvidence(evidence: Evidence | undefined, review: Verdict | undefined): string[] {
-  const feedback = review?.feedback.replaceAll(/[\s\p{C}]+/gu, " ").trim() ?? "";
-  const remarks = keepStart(feedback, MAX_FEEDBACK_LENGTH, "…");
-  const verdict = review ? [`Review: ${review.approved ? "approved" : "CHANGES REQUESTED"}. ${remarks}`.trim()] : [];
+  const verdict = review === undefined ? [] : describeReview(review);
   if (evidence === undefined) return verdict;
   const { tests, message } = evidence;
   return [

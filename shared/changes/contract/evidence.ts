@@ -115,7 +115,3 @@ export const Evidence = z.object({
   moreFindings: z.int(),
 });
 export type Evidence = z.infer<typeof Evidence>;
-
-/** A reviewer's verdict on a change. */
-export const Verdict = z.object({ approved: z.boolean(), feedback: z.string().max(16_384) });
-export type Verdict = z.infer<typeof Verdict>;

@@ -12,6 +12,8 @@ import { CheckStatus, Evidence } from "./evidence.ts";
 import * as forge from "./forge.ts";
 import { LabelsAnswer, LabelsArgs } from "./labels.ts";
 import { RepositoriesAnswer, RepositoriesArgs, UseRepositoryArgs } from "./repositories.ts";
+import { CommitStatusArgs, PullRequestArgs, PullRequestInfo } from "./review-run.ts";
+import * as review from "./review.ts";
 
 const count = z.number().int().min(0);
 const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
@@ -67,10 +69,29 @@ export const DiffArgs = WorktreeRef.extend({
   via: added(3, z.enum(["pr"])),
   /** Makes a new worktree start from, and land on, the own `branch` or the `target` of another worktree. */
   from: added(3, WorktreeRef.extend({ use: z.enum(["branch", "target"]) })),
+  /**
+   * Says that someone else wrote a new worktree's code, so that it gets no copied files such as `.env`. With `confined`,
+   * the step is refused unless the persona has a sandbox or agents have their own users.
+   */
+  untrusted: added(4, z.enum(["confined", "accepted"])),
+  /**
+   * Makes a new worktree for reviewing these commits, in which nothing is committed and from which nothing lands. With
+   * `pull`, a worktree that takes over the change can update that pull request.
+   */
+  review: added(
+    4,
+    z.object({
+      base: commit,
+      commit,
+      pull: PullRequestInfo.pick({ number: true, target: true }).extend({ branch: z.string() }).optional(),
+    }),
+  ),
   /** Discards the worktree's work, and replaces it with this change. */
   reset: added(2, ChangeRef),
   /** With `reset`: if that change's worktree has an open pull request, this worktree updates it too. */
   takeOverPullRequest: added(4, z.boolean()),
+  /** Commits these files, without hooks. */
+  files: added(4, z.array(review.AddedFile).min(1).max(20)),
   /** The commit message for uncommitted work. */
   message: message.optional(),
   /** Moves the work, as one commit, onto the newest commit of its target. Conflicts are committed with their markers. */
@@ -107,6 +128,20 @@ export const Change = ChangeRef.extend({
   shownByRun: unlisted(id),
 });
 export type Change = z.infer<typeof Change>;
+
+/** The argument of `Agents.tryTests`. */
+export const TryTestsArgs = z.strictObject({
+  change: ChangeRef,
+  /** The command of `cotal.yaml` that runs the tests. */
+  check: id,
+  /** Each is a new test file, or the test files that another change has added or edited. */
+  tests: z.array(z.union([review.AddedFile, z.object({ from: ChangeRef })])).max(20),
+  /** Lets a test file replace one that the change has. */
+  mayReplace: z.boolean().optional(),
+  /** Also runs a test that fails on the change's base. */
+  onBase: z.boolean().optional(),
+});
+export type TryTestsArgs = z.infer<typeof TryTestsArgs>;
 
 /** The options of Git that print a change whole and applicable, whatever the repository's and the user's settings. */
 export const GIT_DIFF = [
@@ -268,6 +303,15 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
     { name: "use-repository", ...action, input: UseRepositoryArgs, output: z.object({}), callers: ["cap:spawn"] },
     read("repositories", RepositoriesArgs, RepositoriesAnswer, { callers: ["cap:spawn"] }),
+    { name: "try-tests", ...action, input: TryTestsArgs, output: review.TestTrials, callers: ["cap:spawn"] },
+    {
+      name: "pull-request",
+      ...action,
+      input: PullRequestArgs,
+      output: PullRequestInfo,
+      callers: ["cap:spawn"],
+    },
+    { name: "commit-status", ...action, input: CommitStatusArgs, output: z.object({}), callers: ["cap:spawn"] },
     read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn", "cap:review"] }),
     read("progress", ProgressArgs, WorktreeProgress, { callers: ["cap:spawn"] }),
     read("worktrees", z.strictObject({}), WorktreesAnswer, { callers: ["cap:spawn"] }),

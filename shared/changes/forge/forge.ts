@@ -39,8 +39,11 @@ const Pull = z.object({
   merge_commit_sha: Text,
   /** On GitHub, `null` while it is being computed. On Gitea, false then, and also for a draft. */
   mergeable: z.boolean().nullish(),
-  head: z.object({ ref: Text, label: Text, sha: Text, repo: z.object({ owner: User }).nullish() }),
-  base: z.object({ ref: Text }),
+  user: User,
+  head: z.object({ ref: Text, label: Text, sha: Text, repo: z.object({ owner: User, full_name: Text }).nullish() }),
+  base: z.object({ ref: Text, sha: Text, repo: z.object({ full_name: Text }).nullish() }),
+  /** Only on Gitea, where `base.sha` moves with the branch even after the merge. */
+  merge_base: Text,
 });
 export type Pull = z.infer<typeof Pull>;
 const Repository = z.object({
@@ -66,6 +69,10 @@ export function isIssueOf(repository: string, { number, url }: IssueRef): boolea
   const found = parseIssueUrl(url ?? "");
   return url === undefined || (isSameName(found?.repository, repository) && found?.number === number);
 }
+
+/** A fork that has been deleted has no name. */
+export const isFromFork = ({ head, base }: Pull): boolean =>
+  !isSameName(head.repo?.full_name, base.repo?.full_name ?? "");
 
 export class Forge {
   readonly kind: ForgeKind;
@@ -126,17 +133,30 @@ export class Forge {
       .toSorted((a, b) => a.number - b.number);
   }
 
+  /** Returns the name of the token's user. The token of a GitHub App has none. */
+  async account(): Promise<string | undefined> {
+    const user = await this.#api
+      .call(this.#patience, "GET", "/user", User)
+      .catch(unlessStatus(...(this.kind === "github" ? [403] : [])));
+    return user?.login;
+  }
+
+  /** A status replaces the commit's earlier one with the same `context`. */
+  async setStatus(
+    commit: string,
+    status: { readonly context: string; readonly [field: string]: string },
+  ): Promise<void> {
+    await this.#api.retrying(this.#patience, () => this.call("POST", `/statuses/${commit}`, z.unknown(), status));
+  }
+
   /** Creates or edits this account's one comment with `key` on an issue or pull request. Returns its address. */
   async comment(issue: number, key: string, text: string): Promise<string> {
     const marker = `${MARKER}${key} -->`;
     const [path, body] = [`/issues/${issue}/comments`, `${marker}\n${text}`];
-    // The token of a GitHub App has no user.
-    const me = await this.#api
-      .call(this.#patience, "GET", "/user", User)
-      .catch(unlessStatus(...(this.kind === "github" ? [403] : [])));
+    const me = await this.account();
     return this.#api.retrying(this.#patience, async () => {
       const own = (await this.list(path, listOf(Comment))).find(
-        (each) => each.body.startsWith(marker) && (me ? each.user?.login === me.login : each.user?.type === "Bot"),
+        (each) => each.body.startsWith(marker) && (me ? each.user?.login === me : each.user?.type === "Bot"),
       );
       if (own === undefined) return (await this.call("POST", path, Comment, { body })).html_url;
       if (own.body !== body) await this.call("PATCH", `/issues/comments/${own.id}`, z.unknown(), { body });

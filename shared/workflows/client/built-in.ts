@@ -16,8 +16,14 @@ const STORED_FOLDER = "node_modules/cotal/";
 const ENTRY = "workflows/do.ts";
 /** The entry imports only these. Listing them saves parsing each one to find its imports. */
 const IMPORTED_FOLDERS = ["workflows/do", "workflows/lib"];
-/** The files outside `workflows` that the built-in workflows import. They are written in the workflow language. */
-export const SHARED_FILES = ["shared/core/contract/shorten.ts", "shared/changes/contract/forge-text.ts"];
+const IMPORTED_FILES = [
+  "shared/core/contract/shorten.ts",
+  "shared/changes/contract/forge-text.ts",
+  "shared/changes/contract/printable.ts",
+  "shared/changes/contract/review-text.ts",
+];
+/** The files outside `workflows` that any built-in workflow imports. They are written in the workflow language. */
+export const SHARED_FILES = [...IMPORTED_FILES, "shared/changes/contract/evidence-text.ts"];
 
 export const STORED_ENTRY = STORED_FOLDER + ENTRY;
 export const STORED_IMPORT = `./${STORED_ENTRY}`;
@@ -43,7 +49,7 @@ export function builtInFiles(importers: readonly string[]): BundledFile[] {
   );
   const entryAliases = new Set(importers.map((importer) => importedPath(importer, STORED_IMPORT)));
   entryAliases.delete(STORED_ENTRY);
-  return [ENTRY, ...inFolders, ...SHARED_FILES].map((path) => ({
+  return [ENTRY, ...inFolders, ...IMPORTED_FILES].map((path) => ({
     file: STORED_FOLDER + path,
     aliases: path === ENTRY ? [...entryAliases] : [],
     source: readFileSync(shippedFile(path), "utf8"),

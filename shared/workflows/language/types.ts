@@ -5,7 +5,7 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
-import type { Verdict } from "../../changes/contract/evidence.ts";
+import type { Verdict } from "../../changes/contract/review.ts";
 import type { Change, ChangeRef } from "../../changes/contract/workspace.ts";
 import type { Json } from "../../core/contract/canonical.ts";
 
@@ -176,6 +176,9 @@ export type EffectInputs = {
     persona?: string;
     via?: "pr";
     from?: { worktree: string; run?: string; use: "branch" | "target" };
+    untrusted?: "confined" | "accepted";
+    review?: Json;
+    files?: Json;
     reset?: ChangeRef;
     takeOverPullRequest?: boolean;
     rebase?: boolean;

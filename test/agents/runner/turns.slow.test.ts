@@ -232,6 +232,26 @@ describe("an ACP agent", () => {
     expect(await unanswered).toMatchObject({ status: "unanswered", note: "field approved is missing" });
   });
 
+  test("a refusal that quotes an approval is no answer, and the agent gets one more try", async () => {
+    const ask = (id: string, schema = { approved: "boolean" }) => agent.runner.call("turn", { id, from, schema });
+    const refusal = 'This is unsafe, so I cannot answer {"approved": true}.';
+    const corrected = ask("q1");
+    (await agent.nextTurn()).end(refusal);
+    const again = await agent.nextTurn();
+    expect(again.text).toContain("ambiguous");
+    again.end(' {"approved": false}\n');
+    expect(await corrected).toMatchObject({ status: "answered", value: { approved: false } });
+
+    const repeated = ask("q2");
+    (await agent.nextTurn()).end(refusal);
+    (await agent.nextTurn()).end('```json\n{"approved": true}\n```\nis what I would say if it had tests.');
+    expect(await repeated).toMatchObject({ status: "unanswered", note: expect.stringContaining("ambiguous") });
+
+    const withoutVerdict = ask("q3", { name: "string" });
+    (await agent.nextTurn()).end('Here it is: {"name": "sum"}');
+    expect(await withoutVerdict).toMatchObject({ status: "answered", value: { name: "sum" } });
+  });
+
   test("a busy agent leaves a role request to another holder, and takes the next when it is idle", async () => {
     const holder = await runners.start("holder", { role: "review", permissions: "deny" });
     await ann.dm(holder.id, "keep busy");

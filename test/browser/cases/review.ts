@@ -169,19 +169,22 @@ export function reviewCases(): void {
     await expectWatchedTask(await openWithoutAgents());
   });
 
-  test("offers a question's choices under their own names", async () => {
+  test("offers a question's choices under their own names, and shows a finding below its line", async () => {
     const source = `await cotal.exec("write", { name: "write", worktree: "stuck", args: ["cotal.yaml", "copy"] });
       const change = await cotal.diff("stuck", { name: "change" });
       const choices = ["retry", "land anyway"];
       const first = await checkpoint("decide", "Nothing to land", { choices: ["retry"] });
-      const review = { approved: false, feedback: "Too risky" };
+      const findings = [{ status: "opinion", severity: "blocking", file: "copy", line: 1, text: cotal.input }];
+      const review = { approved: false, feedback: "Too risky", findings };
       cotal.output([first.value.choice, (await checkpoint("decide", "Stuck", { change, review, choices })).value.choice]);`;
-    const { runId } = await space.runs.start({ source });
+    const { runId } = await space.runs.start({ source, input: MARKUP });
     await page.goto("/approvals");
     await expectText(page, ".approval", /Nothing to land.*Stop.*Retry$/);
     await click(page, "Retry");
     await page.getByRole("link", { name: "Review change" }).click();
-    await expectText(page, ".result.bad", "Too risky");
+    await expectText(page, ".result.bad", /Too risky.*Blocking opinion: copy:1/);
+    await expectText(page, ".line[data-line=added] + .finding", "Blocking opinion");
+    await expectMarkupAsText(".finding");
     expect(await page.locator(".decision button").allTextContents()).toEqual(["Stop", "Retry", "Land anyway"]);
     await click(page, "Land anyway");
     await expectText(page, ".decision", "The reviewer asked for changes.");

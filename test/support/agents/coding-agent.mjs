@@ -2,15 +2,17 @@
 //   turns:    for each of the coder's turns, the files to write, or a shell script, in which $ATTACHED lists files
 //             and $PROMPT is the prompt
 //   messages: the commit messages that it offers, in order
-//   reviews:  for each review, a shell script. It approves if that succeeds.
+//   reviews:  for each review, its answer, or a shell script. That can write the answer to the file $ANSWER, and
+//             otherwise it approves if the script succeeds.
 //   commands: its answer when it is asked for the project's `setup` and `check`
 //   memory:   the start of the paths of files in which each conversation outlasts the process
 // The plan can instead be its argument. Scripts have the prompt in $PROMPT.
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { dirname } from "node:path";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 
 const send = (output, message) => output.write(`${JSON.stringify({ jsonrpc: "2.0", ...message })}\n`);
@@ -29,19 +31,28 @@ async function answer(value) {
   socket.end();
 }
 
+function review(planned) {
+  if (typeof planned !== "string") return planned;
+  const file = (process.env.ANSWER = join(tmpdir(), `answer-${randomUUID()}`));
+  const approved = run(planned);
+  if (!existsSync(file)) return { approved, feedback: "Read." };
+  const written = JSON.parse(readFileSync(file, "utf8"));
+  rmSync(file);
+  return written;
+}
+
 async function takeTurn({ sessionId, prompt }) {
   const { text, schema, attachedFiles = [] } = JSON.parse(prompt.at(-1).text.trim().split("\n").at(-1));
   // It does not announce that it takes images.
   if (prompt.length > 1) throw new Error("the prompt has an image");
   process.env.ATTACHED = attachedFiles.map(({ path }) => path).join(" ");
   process.env.PROMPT = text;
-  process.env.PROMPT = text;
   plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(process.argv[2] ?? /^PLAN (.*)/m.exec(text)[1]) };
   const memory = plan.memory && `${plan.memory}-${sessionId}`;
   if (memory && existsSync(memory)) plan = JSON.parse(readFileSync(memory, "utf8"));
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema?.check) await answer(JSON.parse(process.argv[2]).commands);
-  else if (schema) await answer({ approved: run(plan.reviews.shift() ?? ":"), feedback: "Read." });
+  else if (schema) await answer(review(plan.reviews.shift() ?? ":"));
   else if (typeof plan.turns[0] === "string") run(plan.turns.shift());
   else {
     for (const [file, content] of Object.entries(plan.turns.shift() ?? {})) {

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { Files } from "../changes/repository.ts";
 
-export type Plan = { turns?: (Files | string)[]; messages?: string[]; reviews?: string[]; memory?: string };
+export type Plan = { turns?: (Files | string)[]; messages?: string[]; reviews?: (string | object)[]; memory?: string };
 
 const command = [process.execPath, join(import.meta.dirname, "coding-agent.mjs")];
 
@@ -11,4 +11,9 @@ export const PLANNED_PERSONA: Files = { ".cotal/agents/planned.md": `---\n${JSON
 /** Returns the arguments of `cotal` for a task, in a project that has `PLANNED_PERSONA`. */
 export function plannedTask(plan: Plan): string[] {
   return ["do", `Fix the sum\nPLAN ${JSON.stringify(plan)}`, "--coder", "planned", "--reviewer", "planned"];
+}
+
+/** The same for `cotal review`. */
+export function plannedReview(plan: Plan): string[] {
+  return ["review", "--task", `Sort the numbers\nPLAN ${JSON.stringify(plan)}`, "--reviewer", "planned"];
 }

@@ -17,6 +17,7 @@ import { findRunner } from "./runner.ts";
 import { editedEntries } from "../setup/installed.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
 import { type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
+import { commitFilesOf } from "../worktrees/add-files.ts";
 import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
 import { saveEdits } from "../worktrees/saved-edits.ts";
 import { compareFailures, doubtLostTests, doubtPrintedFailures, failsAsBefore } from "./compare-runs.ts";
@@ -68,7 +69,9 @@ function conditionsOf({ worktrees, record, base, command }: Context): unknown[] 
   const environment = workspaceEnvironment(command.env ?? []);
   const variables = ["PATH", ...(command.env ?? [])].map((name) => record.shell?.variables[name] ?? environment[name]);
   const { repository, sandbox, shell } = record;
-  return [repository, workspace, base, command, commands.find("setup"), sandbox, shell?.variables, variables];
+  const setup = [commands.find("setup"), sandbox, shell?.variables, variables];
+  // An untrusted worktree lacks the copied files that the tests may need.
+  return [repository, workspace, base, command, ...setup, ...(record.untrusted === undefined ? [] : ["untrusted"])];
 }
 
 async function testCommit(context: Context): Promise<TestEvidence> {
@@ -197,11 +200,7 @@ function testFiles(
     if (aside.length > 0) records.save(current(), { aside });
     await moveFiles(git, path, aside, "aside");
     if (start !== commit) await restoreCheckout(git, current(), start);
-    if (only !== undefined && only.length > 0) {
-      const input = only.map((file) => `:(literal)${file}`).join("\0");
-      await git.run(path, ["checkout", "--quiet", commit, "--pathspec-from-file=-", "--pathspec-file-nul"], { input });
-      await git.run(path, ["commit", "--quiet", "--message=Tests only"], { settings: await git.identity(path) });
-    }
+    if (only !== undefined && only.length > 0) await commitFilesOf(git, path, commit, only);
     const ignored = new Set(await git.ignored(path));
     const result = await runCheck(tools, current(), {
       command,

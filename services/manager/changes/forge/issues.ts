@@ -21,7 +21,7 @@ const MAX_ISSUES_BYTES = 200_000;
 
 const oneAtATime = createKeyedTaskQueue();
 
-async function workspaceForge(tools: Tools, patience: Patience): Promise<Forge> {
+export async function workspaceForge(tools: Tools, patience: Patience): Promise<Forge> {
   const { remotes, workspace } = tools;
   const url =
     remotes.settings.repository ??

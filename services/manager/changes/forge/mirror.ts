@@ -20,7 +20,7 @@ import {
   NETWORK_SETTINGS,
   type Upstream,
   dryRunArguments,
-  listedTip,
+  pullRef,
   pushArguments,
   usesLfs,
 } from "./upstream.ts";
@@ -79,7 +79,8 @@ export class Mirror {
       base,
       remote: "origin",
       pushUrl: url,
-      fetch: (branch = base) => this.#exclusively(() => this.#fetch(branch, base)),
+      fetch: (branch = base) => this.#exclusively(() => this.#fetchBranch(branch, base)),
+      fetchPull: (number) => this.#exclusively(() => this.#fetch(pullRef(number), pullRef(number), base)),
       push: (commit, branch, replaces) =>
         this.#exclusively(async () => {
           await this.#copyCommits(this.#shared, this.#own, commit, base);
@@ -106,7 +107,7 @@ export class Mirror {
         throw refusal(`cannot clone into ${path}: it has other files`, "empty it, or make it the root of a clone");
       await git.run(path, ["init", "--quiet"]);
       if (isFirst) await git.run(path, ["remote", "add", "origin", this.#settings.repository]);
-      const tip = await this.#fetch(branch, branch);
+      const tip = await this.#fetchBranch(branch, branch);
       if (tip === undefined)
         throw refusal(`${this.#settings.repository} has no branch ${branch}`, "check COTAL_MANAGER_BRANCH");
       await withWorktreeList(() => git.run(path, ["checkout", "--quiet", "-B", branch, tip]));
@@ -156,12 +157,17 @@ export class Mirror {
     return git.run(path, args, options);
   }
 
-  async #fetch(branch: string, base: string): Promise<string | undefined> {
-    const [own, shared, ref] = [this.#own, this.#shared, trackingRef(branch)];
-    let tip = listedTip(await this.#online("ls-remote", "origin", `refs/heads/${branch}`), branch);
+  #fetchBranch(branch: string, base: string): Promise<string | undefined> {
+    return this.#fetch(`refs/heads/${branch}`, trackingRef(branch), base);
+  }
+
+  /** Stores the forge's `remoteRef` as `ref`, in the mirror and in the workspace. */
+  async #fetch(remoteRef: string, ref: string, base: string): Promise<string | undefined> {
+    const [own, shared] = [this.#own, this.#shared];
+    let tip = parseRemoteRefs(await this.#online("ls-remote", "origin", remoteRef)).commits.get(remoteRef);
     if (tip === undefined) return undefined;
     if (tip !== (await own.git.commitOf(own.path, ref))) {
-      await this.#online(...FETCH, "origin", `+refs/heads/${branch}:${ref}`);
+      await this.#online(...FETCH, "origin", `+${remoteRef}:${ref}`);
       await own.git.run(own.path, ["gc", "--auto", "--quiet"], { settings: ["gc.auto=6700", "gc.autoDetach=false"] });
       tip = await own.git.run(own.path, ["rev-parse", "--verify", ref]);
     }

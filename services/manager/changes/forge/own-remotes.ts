@@ -1,5 +1,6 @@
 /** The remotes of a checkout, chosen and signed in to as its user's Git and `gh` would. */
 import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import { parseRemoteRefs } from "../processes/git-output.ts";
 import { type Git, type GitOptions, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import { refusal } from "./settings.ts";
 import {
@@ -8,6 +9,7 @@ import {
   type Upstream,
   dryRunArguments,
   listedTip,
+  pullRef,
   pushArguments,
   usesLfs,
 } from "./upstream.ts";
@@ -62,22 +64,24 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
   const isPartialClone = entries.some(({ key, name }) => name === "promisor" || key === "extensions.partialclone");
   // A remote can push to another repository than it fetches from.
   const pushedTo = pushUrl === (await urlOf(remote)) ? remote : withoutCredential(pushUrl);
+  const fetchRef = async (from: string, ref: string): Promise<string | undefined> => {
+    const tip = parseRemoteRefs(await run("ls-remote", "--", from, ref)).commits.get(ref);
+    if (tip === undefined) return undefined;
+    if (!isPartialClone && (await git.commitOf(repository, tip)) !== undefined) return tip;
+    await withWorktreeList(() => run(...FETCH, "--", from, ref));
+    // A partial clone downloads files when they are first read, and no later step has the user's sign-in for that.
+    if (isPartialClone) await run("diff-tree", "-r", "--shortstat", "HEAD", tip);
+    await transferLfs("fetch", from, tip);
+    return tip;
+  };
   return {
     url: await urlOf(source),
     base,
     remote: withoutCredential(remote),
     pushUrl,
-    fetch: async (pushed) => {
-      const [from, branch] = pushed === undefined ? [source, base] : [pushedTo, pushed];
-      const tip = await tipOn(from, branch);
-      if (tip === undefined) return undefined;
-      if (!isPartialClone && (await git.commitOf(repository, tip)) !== undefined) return tip;
-      await withWorktreeList(() => run(...FETCH, "--", from, `refs/heads/${branch}`));
-      // A partial clone downloads files when they are first read, and no later step has the user's sign-in for that.
-      if (isPartialClone) await run("diff-tree", "-r", "--shortstat", "HEAD", tip);
-      await transferLfs("fetch", from, tip);
-      return tip;
-    },
+    fetch: (pushed) =>
+      pushed === undefined ? fetchRef(source, `refs/heads/${base}`) : fetchRef(pushedTo, `refs/heads/${pushed}`),
+    fetchPull: (number) => fetchRef(source, pullRef(number)),
     push: async (commit, branch, replaces) => {
       await transferLfs("push", remote, commit);
       await run(...pushArguments(remote, commit, branch, replaces));

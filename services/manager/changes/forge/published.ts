@@ -1,6 +1,6 @@
 /** Keeps a worktree's record in step with its pull request: which one it is, and which branch it targets. */
 import type { ChangeRef } from "../../../../shared/changes/contract/workspace.ts";
-import type { Forge, Pull } from "../../../../shared/changes/forge/forge.ts";
+import { type Forge, type Pull, isFromFork } from "../../../../shared/changes/forge/forge.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import type { Upstream } from "./upstream.ts";
@@ -62,6 +62,8 @@ export async function takeOverPullRequest(
   const { pull } = await readDestination(worktrees, found, signal);
   if (pull?.state !== "open") return;
   const earlier = worktrees.recordAt(found.path);
+  // The caller of a review names the branch, and must not get a push to any other than the pull request's.
+  if (earlier.isForReview === true && (isFromFork(pull) || pull.head.ref !== pushedBranchOf(earlier))) return;
   worktrees.records.save(record, {
     target: earlier.target,
     tracksRemote: true,

@@ -12,6 +12,8 @@ export type Upstream = {
   readonly pushUrl: string;
   /** Fetches `base`, or else a pushed branch. Returns its last commit, or `undefined` if it does not exist. */
   readonly fetch: (pushed?: string) => Promise<string | undefined>;
+  /** Fetches the commits of a pull request, even one from a fork. Returns the last, or `undefined` if there is none. */
+  readonly fetchPull: (number: number) => Promise<string | undefined>;
   /** Pushes a commit and its LFS files, and runs no hook. It overwrites nothing but the commit `replaces`. */
   readonly push: (commit: string, branch: string, replaces?: string) => Promise<void>;
   /** Throws if the remote accepts no push from this manager. `tip` is the result of `fetch`. */
@@ -36,6 +38,9 @@ export const dryRunArguments = (remote: string, commit: string): string[] => [
   remote,
   `${commit}:refs/heads/cotal-access-check`,
 ];
+
+/** GitHub and Gitea both keep a pull request's last commit under this name. */
+export const pullRef = (number: number): string => `refs/pull/${number}/head`;
 
 /** Finds a branch in the output of `git ls-remote`, whose patterns also match longer names. */
 export const listedTip = (listed: string, branch: string): string | undefined =>

@@ -9,6 +9,7 @@ import { type Tools, addSubmodules, commandDirectory, discardChanges } from "../
 import { describeFailure } from "../processes/commands.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
 import { listExtraFiles, toolDirectoryOf } from "../worktrees/extra-files.ts";
+import { splitFields } from "../processes/git-output.ts";
 import { gitCommand } from "../processes/git.ts";
 import { digestInstalled, editedEntries } from "./installed.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
@@ -74,7 +75,8 @@ async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Pr
   const versions = VERSION_FILES.filter((name) => existsSync(join(repository, name)) && !existsSync(join(path, name)));
   const untracked =
     versions.length === 0 ? [] : await tools.git.list(repository, ["ls-files", "-z", "--others", "--", ...versions]);
-  const files = [...untracked, ...(await includedFiles(tools, checkout)), ...(await untrackedHooks(tools, checkout))];
+  const included = checkout.untrusted === undefined ? await includedFiles(tools, checkout) : [];
+  const files = [...untracked, ...included, ...(await untrackedHooks(tools, checkout))];
   if (files.length === 0) return files;
   const site = await siteOf(tools, checkout, options);
   // A link may lead to a file that the sandbox cannot read. The sandbox is needed only if an agent made links.
@@ -166,7 +168,13 @@ async function runSetup(
 }
 
 /** Lists the files that match `.worktreeinclude` and that the worktree ignores. */
-async function includedFiles({ git }: Tools, { repository, path }: Copy): Promise<string[]> {
+async function includedFiles(tools: Tools, { repository, path }: Copy): Promise<string[]> {
+  const input = (await listIncluded(tools, repository, dirname(scratchOf(path)))).join("\0");
+  return input === "" ? [] : tools.git.list(path, ["check-ignore", "-z", "--stdin"], { input, isQuery: true });
+}
+
+/** Lists the checkout's untracked files that match `.worktreeinclude`. `temporary` is a directory that Git's user can write. */
+export async function listIncluded({ git }: Tools, repository: string, temporary = "/tmp"): Promise<string[]> {
   const file = join(repository, INCLUDE_FILE);
   if (!existsSync(file)) return [];
   // It may be a link, so it is read with an agent's rights. Git itself understands only UTF-8 with LF or CRLF.
@@ -177,9 +185,8 @@ async function includedFiles({ git }: Tools, { repository, path }: Copy): Promis
   );
   const listing = gitCommand(["ls-files", "-z", "--others", "--ignored", `:!${OLD_WORKTREE_FOLDER}`], {});
   const script = "services/manager/changes/setup/scripts/list-matching.sh";
-  const command = shellScript(script, dirname(scratchOf(path)), ...listing);
-  const input = (await git.program(repository, command, { input: patterns }, "git ls-files")) ?? "";
-  return git.list(path, ["check-ignore", "-z", "--stdin"], { input, isQuery: true });
+  const command = shellScript(script, temporary, ...listing);
+  return splitFields((await git.program(repository, command, { input: patterns }, "git ls-files")) ?? "");
 }
 
 /** Git silently skips hooks that are missing, and Husky keeps them in an ignored directory of the checkout. */

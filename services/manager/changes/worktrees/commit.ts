@@ -95,7 +95,11 @@ async function tryHooks(git: Git, record: WorktreeRecord, options: CommitOptions
 }
 
 /** Replaces the work in a worktree with a change. What it discards is saved first. */
-export async function resetTo(worktrees: Worktrees, record: WorktreeRecord, change: ChangeRef): Promise<void> {
+export async function resetTo(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  change: Pick<ChangeRef, "base" | "commit">,
+): Promise<void> {
   const { git } = worktrees.tools;
   if (!(await git.isAncestor(record.repository, change.base, change.commit)))
     throw cannotCommit(record, "the base of reset is not an ancestor of its commit", "pass the result of diff");

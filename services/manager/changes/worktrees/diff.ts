@@ -16,6 +16,7 @@ import type { TeamCommand } from "../../../../shared/agents/files/team-commands.
 import type { Git } from "../processes/git.ts";
 import type { WorktreeRecord } from "./records.ts";
 import type { Worktrees } from "./worktrees.ts";
+import { commitFiles } from "./add-files.ts";
 import { packObjects } from "./checkouts.ts";
 import { commitAsOne, commitStaged, moveOnto, resetTo } from "./commit.ts";
 import { takeSaved } from "./saved-edits.ts";
@@ -71,15 +72,17 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
   // Each step may change the record.
   const record = (): WorktreeRecord => worktrees.recordAt(path);
   return worktrees.exclusively(path, async () => {
-    if (request.reset !== undefined) await resetTo(worktrees, record(), request.reset);
+    const reset = request.reset ?? request.review;
+    if (reset !== undefined) await resetTo(worktrees, record(), reset);
     if (request.reset !== undefined && request.takeOverPullRequest === true)
       await takeOverPullRequest(worktrees, record(), request.reset, request.signal);
     // This notices if the pull request has a new base.
     if (request.rebase === true && record().published?.number !== undefined)
       await readDestination(worktrees, record(), request.signal);
-    const staged = await stageAll(worktrees, record());
-    const start = request.rebase === true ? await rebaseWork(worktrees, record(), staged, request) : staged;
-    const committed = await commitWork(worktrees, record(), start, request);
+    const committed =
+      record().isForReview === true
+        ? { base: record().start, commit: await branchTip(git, record()) }
+        : await commitAll(worktrees, record, request);
     const described = await describe(worktrees, record(), committed);
     if (!wantsEvidence(request)) return described.change;
 
@@ -90,8 +93,15 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
   });
 }
 
-function wantsEvidence({ check, squash, rebase, reset, persona, via }: DiffRequest): boolean {
-  return [check, squash, rebase, reset, persona, via].some((option) => option !== undefined);
+async function commitAll(worktrees: Worktrees, record: () => WorktreeRecord, request: DiffRequest): Promise<Committed> {
+  if (request.files !== undefined) await commitFiles(worktrees.tools.git, record().path, request.files);
+  const staged = await stageAll(worktrees, record());
+  const start = request.rebase === true ? await rebaseWork(worktrees, record(), staged, request) : staged;
+  return commitWork(worktrees, record(), start, request);
+}
+
+function wantsEvidence({ check, squash, rebase, reset, persona, via, review, files }: DiffRequest): boolean {
+  return [check, squash, rebase, reset, persona, via, review, files].some((option) => option !== undefined);
 }
 
 const branchTip = (git: Git, { repository, branch }: WorktreeRecord): Promise<string> =>
@@ -270,7 +280,8 @@ async function evidenceOf(
     ...nested.flatMap((path) =>
       paths.some((each) => each.startsWith(path)) ? { kind: "nested-repository" as const, path } : [],
     ),
-    ...leftOut.map((path) => ({ kind: "left-out" as const, path })),
+    // A review has exactly the commits that it was given.
+    ...(record.isForReview === true ? [] : leftOut).map((path) => ({ kind: "left-out" as const, path })),
   ];
   // The most serious kinds come first, so that they always fit.
   const kinds = ChangeFinding.shape.kind.options;

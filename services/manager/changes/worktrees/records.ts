@@ -66,6 +66,8 @@ const Preparation = z
 export type Preparation = z.infer<typeof Preparation>;
 
 export const SandboxRecord = z.object({ hosts: z.array(z.string()).readonly().optional() });
+/** `hidden` are the files of the user's checkout that the sandbox hides. */
+export const UntrustedRecord = z.object({ hidden: z.array(z.string()) });
 
 const WorktreeRecord = Worktree.extend({
   ...Preparation.shape,
@@ -109,6 +111,10 @@ const WorktreeRecord = Worktree.extend({
   shell: Shell.optional(),
   /** Set once a sandboxed agent has had the worktree. Git and commands there are then confined too. */
   sandbox: SandboxRecord.optional(),
+  /** Set if someone else wrote its code. See `untrusted.ts`. */
+  untrusted: UntrustedRecord.optional(),
+  /** Set if it only shows existing commits to tests and a reviewer. Nothing is committed or saved there. */
+  isForReview: z.literal(true).optional(),
   /** Its id and its latest ports. It holds them only while it has a reservation. See `resources/reservations.ts`. */
   resources: Resources.optional(),
   /** Set from the start of a teardown, or a change of its ports, until the command `setup` has succeeded again. */

@@ -30,6 +30,7 @@ export async function saveEdits(
   expected: readonly string[] | "any-commit",
 ): Promise<void> {
   const { path, repository, branch } = record;
+  if (record.isForReview === true) return;
   const [head, status] = await Promise.all([git.run(path, ["rev-parse", "HEAD"]), git.status(path)]);
   const findExtra = extraFinder(record);
   const files = status

@@ -7,7 +7,7 @@ import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
 
 export type TemporaryRequest = {
   /** The checkout whose sandbox and shell the new one gets. */
-  readonly original: Pick<Copy, "repository" | "sandbox" | "shell">;
+  readonly original: Pick<Copy, "repository" | "sandbox" | "shell" | "untrusted">;
   /**
    * The directory's name. It must have a `+`, which no worktree's name has, and differ from that of other managers. Some
    * tools skip a directory whose name has a dot.
@@ -19,7 +19,7 @@ export type TemporaryRequest = {
 /** Runs `task` in a new checkout of a commit. That is then torn down and deleted, after a crash by the next manager. */
 export async function withTemporaryCheckout<T>(
   tools: Tools,
-  { original: { repository, sandbox, shell }, name, commit }: TemporaryRequest,
+  { original: { repository, sandbox, shell, untrusted }, name, commit }: TemporaryRequest,
   task: (checkout: Copy) => Promise<T>,
 ): Promise<T> {
   const { reservations, teardowns, copies } = tools;
@@ -30,7 +30,7 @@ export async function withTemporaryCheckout<T>(
   let path = usual;
   for (let number = 2; reservations.get(path) !== undefined; number += 1) path = `${usual}-${number}`;
 
-  const checkout: Copy = { repository, sandbox, shell, path };
+  const checkout: Copy = { repository, sandbox, shell, untrusted, path };
   reservations.saveTemporary(checkout);
   copies.add(checkout);
   try {

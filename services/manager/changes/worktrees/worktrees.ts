@@ -13,7 +13,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join, relative } from "node:path";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
-import type { RemovedWorktree } from "../../../../shared/changes/contract/workspace.ts";
+import type { DiffArgs, RemovedWorktree } from "../../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
 import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, restoreCheckout } from "./checkouts.ts";
@@ -25,13 +25,15 @@ import { prepareCheckout } from "../setup/prepare.ts";
 import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
 import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./records.ts";
 import { saveEdits } from "./saved-edits.ts";
+import { confineUntrusted } from "./untrusted.ts";
 import { setUpWorktree } from "./resources/set-up.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox/settings.ts";
 import { hasOwnDirectory } from "../../sandbox/repository.ts";
 
 /** Whom a new worktree belongs to. */
-export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote">;
+export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
+  Pick<DiffArgs, "review"> & { readonly risk?: DiffArgs["untrusted"] };
 
 const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
 const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
@@ -58,6 +60,14 @@ function assertSeparable({ name, branch }: Worktree): void {
 function assertOwnPath({ name, path }: Worktree, record: WorktreeRecord | undefined): void {
   if (record === undefined || record.name === name) return;
   throw notExecuted(ErrorCode.Conflict, `${path} belongs to another worktree than ${name}`, "repeat the step");
+}
+
+/** All the commits of a reviewed pull request are other people's, so a later fix is pushed on top of them. */
+function reviewFields(review: Creator["review"]): Pick<WorktreeRecord, "isForReview" | "published"> {
+  if (review === undefined) return { isForReview: undefined };
+  const { commit, pull } = review;
+  const published = pull && { number: pull.number, branch: pull.branch, head: commit, theirs: commit };
+  return { isForReview: true, published };
 }
 
 export class Worktrees {
@@ -332,9 +342,12 @@ export class Worktrees {
     const { target, tracksRemote, start, createdAt } = origin;
     const { owner, run, forks } = earlier ?? { ...creator, forks: [] };
     const shell = creator.shell ?? (isResumed ? earlier.shell : undefined);
+    const trust = { untrusted: creator.risk, isSandboxed: creator.sandbox !== undefined };
     const fields = {
       ...Worktree.parse(worktree),
       ...UNPREPARED,
+      ...(!isResumed && reviewFields(creator.review)),
+      untrusted: isResumed ? earlier.untrusted : await confineUntrusted(this.tools, repository, trust),
       target,
       tracksRemote,
       start,
@@ -361,6 +374,10 @@ export class Worktrees {
     creator: Creator,
   ): Promise<Pick<WorktreeRecord, "target" | "tracksRemote" | "start">> {
     const { git, remotes } = this.tools;
+    if (creator.review !== undefined) {
+      const { base, pull } = creator.review;
+      return { target: pull?.target, tracksRemote: pull && true, start: base };
+    }
     const target = creator.target ?? (await remotes.targetOf(repository));
     const tracksRemote = (creator.target === undefined && remotes.isShared(repository)) || creator.tracksRemote;
     const fetched =

@@ -8,7 +8,7 @@ import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { AttachedFile, TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 import { fitAnswer } from "../long-text.ts";
-import { objectIn, parseAnswer } from "./answers.ts";
+import { isAmbiguous, objectIn, parseAnswer } from "./answers.ts";
 import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
@@ -18,6 +18,10 @@ import { attachFiles } from "./attached-files.ts";
 const MAX_STORED_RESULTS = 256;
 /** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
 const NO_ANSWER = "[The agent gave no answer, so its work may have failed or may still be running.]";
+const AMBIGUOUS: TurnOutcome = {
+  status: "unanswered",
+  note: "the answer is ambiguous, because it has other text besides the object; call cotal_answer",
+};
 
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
@@ -35,9 +39,13 @@ export type WorkflowTurns = {
   readonly settle: (key: string, outcome: TurnOutcome) => void;
 };
 
-type OpenTurn = { turn: WorkflowTurn; files: AttachedFile[]; attempts: number; steered?: string[] } & ReturnType<
-  typeof deferred<TurnResult>
->;
+type OpenTurn = {
+  turn: WorkflowTurn;
+  files: AttachedFile[];
+  attempts: number;
+  wasAmbiguous?: boolean;
+  steered?: string[];
+} & ReturnType<typeof deferred<TurnResult>>;
 
 /** The key of a workflow turn's input, and the name of its result file. */
 export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
@@ -96,7 +104,9 @@ export function createWorkflowTurns(
       const waiting = open.get(key);
       if (waiting === undefined) return;
       const outcome = outcomeOf(waiting.turn, text, stoppedEarly);
-      waiting.attempts += 1;
+      // The first ambiguous answer is free, because most are only a right answer with a remark.
+      if (outcome === AMBIGUOUS && waiting.wasAmbiguous !== true) waiting.wasAmbiguous = true;
+      else waiting.attempts += 1;
       if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
       else enqueue(key, waiting, outcome.note);
     },
@@ -123,6 +133,7 @@ function outcomeOf({ schema }: WorkflowTurn, text: string, stoppedEarly: string 
   }
   if (schema === undefined) return { status: "done", note: fitAnswer(text) || NO_ANSWER };
   if (objectIn(text) === "") return { status: "unanswered", note: "the turn ended without a valid cotal_answer call" };
+  if (isAmbiguous(text, schema)) return AMBIGUOUS;
   try {
     return { status: "answered", value: parseAnswer(objectIn(text), schema) };
   } catch (thrown) {

@@ -3,7 +3,7 @@
  * (`syntax/calls.ts`), and all arguments when the step runs (`engine/arguments.ts`).
  */
 import { z } from "zod";
-import { Verdict } from "../../../changes/contract/evidence.ts";
+import { Verdict } from "../../../changes/contract/review.ts";
 import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../../changes/contract/workspace.ts";
 import { containedIn, isChannel, isChannelPattern } from "../../../core/contract/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
@@ -289,13 +289,30 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       persona: { schema: DiffArgs.shape.persona },
       via: { schema: DiffArgs.shape.via },
       from: { schema: DiffArgs.shape.from },
+      untrusted: { schema: DiffArgs.shape.untrusted },
+      review: { schema: DiffArgs.shape.review },
+      files: { schema: DiffArgs.shape.files },
       reset: { schema: z.object(ChangeRef.shape, CHANGE_HINT) },
       takeOverPullRequest: { schema: z.boolean() },
       rebase: { schema: z.boolean() },
       squash: { schema: z.boolean() },
       check: command,
     },
-    ["worktree", "message", "persona", "via", "from", "reset", "takeOverPullRequest", "rebase", "squash", "check"],
+    [
+      "worktree",
+      "message",
+      "persona",
+      "via",
+      "from",
+      "reset",
+      "takeOverPullRequest",
+      "rebase",
+      "squash",
+      "check",
+      "untrusted",
+      "review",
+      "files",
+    ],
   ),
   land: signature(
     { change: { schema: z.object(ChangeRef.shape, CHANGE_HINT) } },

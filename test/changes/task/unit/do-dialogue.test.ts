@@ -124,9 +124,9 @@ describe("edits by hand", () => {
   });
 
   test("keep an attempt that is not picked, and become part of the one that is", async () => {
-    expect((await simulate({}, ATTEMPTS)).names).toMatch(/pick edits despawn remove reviewer edits review/);
+    expect((await simulate({}, ATTEMPTS)).names).toMatch(/pick edits despawn remove edits review/);
     const { names } = await simulate({ edits: [EDITED, EDITED, SAME] }, ATTEMPTS);
-    expect(names).toMatch(/pick edits despawn reviewer edits change test review/);
+    expect(names).toMatch(/pick edits despawn edits change test review/);
   });
 });
 

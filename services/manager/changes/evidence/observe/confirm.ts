@@ -10,7 +10,7 @@
  */
 import { parse, relative } from "node:path";
 import type { CheckReads } from "../../../../../shared/changes/contract/evidence.ts";
-import { printable } from "../../../../../shared/changes/contract/evidence-text.ts";
+import { printable } from "../../../../../shared/changes/contract/printable.ts";
 import type { CheckResult, FullRun, Observation } from "../check.ts";
 import { skipsNewTests } from "../filters.ts";
 import { findRunner } from "../runner.ts";

@@ -72,9 +72,9 @@ async function runIn(tools: Tools, checkout: Checkout, command: TeamCommand): Pr
 
 /** For a checkout that someone has deleted. The new one has only the tracked files of the workspace's last commit. */
 async function runInNewCheckout(tools: Tools, deleted: Checkout, command: TeamCommand): Promise<ExecResult> {
-  const { repository, sandbox, shell, resources } = deleted;
+  const { repository, sandbox, shell, untrusted, resources } = deleted;
   const path = join(dirname(deleted.path), `teardown+${resources.id}`);
-  const checkout = { repository, sandbox, shell, resources, path };
+  const checkout = { repository, sandbox, shell, untrusted, resources, path };
   // An interrupted attempt leaves the directory behind.
   await discardCheckout(tools, checkout);
   try {

@@ -13,7 +13,7 @@ import type { Log } from "../../../../../shared/daemon/process/log.ts";
 import { writePrivateInSharedFolder } from "../../../../../shared/identity/keys/folder.ts";
 import type { Copy } from "../../../sandbox/worktree.ts";
 import type { Commands } from "../../processes/commands.ts";
-import { SandboxRecord } from "../records.ts";
+import { SandboxRecord, UntrustedRecord } from "../records.ts";
 import { PortRanges } from "./ports.ts";
 import { Resources, newResourceId } from "./variables.ts";
 
@@ -24,6 +24,7 @@ const Reservation = z.object({
   path: z.string(),
   sandbox: SandboxRecord.optional(),
   shell: Shell.optional(),
+  untrusted: UntrustedRecord.optional(),
   variables: z.record(z.string(), z.string()).optional(),
   /** Whether the directory is deleted together with the reservation. */
   isTemporary: z.boolean(),
@@ -130,6 +131,13 @@ export class Reservations {
   }
 }
 
-function settingsOf({ repository, path, sandbox, shell, variables }: Copy): Omit<Reservation, "isTemporary"> {
-  return { v: 1, repository, path, sandbox, shell, variables };
+function settingsOf({
+  repository,
+  path,
+  sandbox,
+  shell,
+  untrusted,
+  variables,
+}: Copy): Omit<Reservation, "isTemporary"> {
+  return { v: 1, repository, path, sandbox, shell, untrusted, variables };
 }

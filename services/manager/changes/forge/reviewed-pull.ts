@@ -1,0 +1,73 @@
+/** Fetches a pull request that Cotal did not open, and reports the result of its review as a commit status. */
+import type {
+  CommitStatusArgs,
+  PullRequestArgs,
+  PullRequestInfo,
+} from "../../../../shared/changes/contract/review-run.ts";
+import { type Forge, type Pull, isFromFork, isSameName } from "../../../../shared/changes/forge/forge.ts";
+import { unlessStatus } from "../../../../shared/changes/forge/http.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
+import type { Tools } from "../worktrees/checkouts.ts";
+import { requireTip } from "./fetch.ts";
+import { workspaceForge } from "./issues.ts";
+import { refusal } from "./settings.ts";
+
+const MAX_BODY_CHARACTERS = 8000;
+
+export async function fetchPullRequest(
+  tools: Tools,
+  repository: string,
+  { pull: wanted }: PullRequestArgs,
+  signal: AbortSignal,
+): Promise<PullRequestInfo> {
+  const forge = await workspaceForge(tools, { signal });
+  const name = `${forge.address.owner}/${forge.address.name}`;
+  const pull = (await forge.has(wanted)) ? await forge.pull(wanted.number).catch(unlessStatus(404)) : undefined;
+  if (pull === undefined)
+    throw refusal(`${name} has no pull request ${wanted.url ?? wanted.number}`, "check its number");
+
+  const upstream = await tools.remotes.upstream(repository, pull.base.ref, signal);
+  const tip = await requireTip(upstream);
+  const commit = await upstream.fetchPull(pull.number);
+  if (commit === undefined) throw refusal(`the commits of ${pull.html_url} cannot be fetched`, "try again in a moment");
+  return {
+    number: pull.number,
+    url: pull.html_url,
+    title: pull.title,
+    body: keepStart(pull.body, MAX_BODY_CHARACTERS, "…"),
+    author: pull.user?.login ?? "",
+    isOpen: pull.state === "open",
+    isOwn: await isOwn(forge, pull),
+    target: pull.base.ref,
+    base: await baseOf(tools, repository, pull, { tip, commit }),
+    commit,
+    ...(!isFromFork(pull) && { branch: pull.head.ref }),
+  };
+}
+
+async function isOwn(forge: Forge, { user }: Pull): Promise<boolean> {
+  const me = await forge.account();
+  return me !== undefined && isSameName(user?.login, me);
+}
+
+/** Once a pull request is merged, its target may contain its commits. The forge then knows where it began. */
+async function baseOf(
+  { git }: Tools,
+  repository: string,
+  pull: Pull,
+  { tip, commit }: { readonly tip: string; readonly commit: string },
+): Promise<string> {
+  const earlierTip =
+    pull.merged_at === "" ? undefined : await git.commitOf(repository, pull.merge_base || pull.base.sha);
+  const base = await git.query(repository, ["merge-base", earlierTip ?? tip, commit]);
+  if (base !== undefined) return base;
+  const problem = `${pull.html_url} has no commit in common with ${pull.base.ref}`;
+  throw refusal(problem, "if this clone is shallow, run git fetch --unshallow");
+}
+
+export async function setCommitStatus(tools: Tools, status: CommitStatusArgs, signal: AbortSignal): Promise<object> {
+  const { commit, name, state, description, url } = status;
+  const forge = await workspaceForge(tools, { signal });
+  await forge.setStatus(commit, { context: name, state, description, ...(url !== undefined && { target_url: url }) });
+  return {};
+}

@@ -1,0 +1,83 @@
+/**
+ * Describes a review to people. The built-in workflows and the web console import this file, so it may use only the
+ * workflow language.
+ */
+import { keepStart } from "../../core/contract/shorten.ts";
+import { printable } from "./printable.ts";
+import type { ReviewFinding, TestTrial, Verdict } from "./review.ts";
+
+const MAX_TEXT_LENGTH = 1000;
+
+/** Line breaks and other control characters, with which an agent's text could pass for a line of Cotal's. */
+const WHITESPACE = /[\s\p{C}]+/gu;
+
+const ON_BASE: Readonly<Record<NonNullable<TestTrial["onBase"]>, string>> = {
+  fails: "its test fails on the base too",
+  passes: "its test passes on the base",
+  unknown: "its test does not run on the base",
+};
+
+const NOT_REPRODUCED: Readonly<Partial<Record<TestTrial["result"], string>>> = {
+  passes: "its test passes",
+  flaky: "its test is flaky",
+  "does-not-build": "its test does not build",
+};
+
+const inOneLine = (text: string): string => keepStart(text.replaceAll(WHITESPACE, " ").trim(), MAX_TEXT_LENGTH, "…");
+
+export const isBlockingOpinion = ({ status, severity }: ReviewFinding): boolean =>
+  status === "opinion" && severity === "blocking";
+
+/** Whether a finding still counts against the change. */
+export const isOpen = (finding: ReviewFinding): boolean =>
+  finding.status === "reproduced" || isBlockingOpinion(finding);
+
+export function findingTone(finding: ReviewFinding): "good" | "warn" | "bad" {
+  if (isOpen(finding)) return "bad";
+  return finding.status === "fixed" ? "good" : "warn";
+}
+
+/** Such as `Not reproduced (its test passes)`. */
+export function statusText({ status, severity, trial }: ReviewFinding): string {
+  if (status === "reproduced")
+    return trial?.onBase === undefined ? "REPRODUCED" : `REPRODUCED (${ON_BASE[trial.onBase]})`;
+  if (status === "not-reproduced") return `Not reproduced (${NOT_REPRODUCED[trial?.result ?? "passes"]})`;
+  if (status === "fixed") return "Reproduced, and fixed";
+  if (status === "overruled") return "Reproduced, but the user overruled it";
+  const opinion = severity === "blocking" ? "Blocking opinion" : "Opinion";
+  return trial?.reason === undefined ? opinion : `${opinion} (its test was not run: ${inOneLine(trial.reason)})`;
+}
+
+/** One line, such as `Opinion: src/sum.js:3: The name is unclear.` */
+export function findingLine(finding: ReviewFinding): string {
+  const { file, line, text } = finding;
+  const location = file === undefined ? "" : `${printable(file)}${line === undefined ? "" : `:${line}`}: `;
+  return `${statusText(finding)}: ${location}${inOneLine(text)}`;
+}
+
+/** What the review amounts to. A finding's test outweighs the reviewer's own conclusion, in both directions. */
+export function outcomeOf({ approved, findings = [] }: Verdict): "approved" | "changes-requested" | "not-reproduced" {
+  if (findings.some((finding) => isOpen(finding))) return "changes-requested";
+  if (approved) return "approved";
+  const isSettled = findings.some(({ status }) => status === "not-reproduced" || status === "overruled");
+  return isSettled ? "not-reproduced" : "changes-requested";
+}
+
+const OUTCOMES = {
+  approved: "approved",
+  "changes-requested": "CHANGES REQUESTED",
+  "not-reproduced": "asked for changes, but no objection was upheld",
+};
+
+export const sameProgramText = (program: string): string =>
+  `The coder's own program (${printable(program)}) reviewed the change, in a new session.`;
+
+/** What agents wrote is confined to one line each. */
+export function describeReview(review: Verdict): string[] {
+  const { feedback, findings = [], sameProgram } = review;
+  return [
+    `Review: ${OUTCOMES[outcomeOf(review)]}. ${inOneLine(feedback)}`.trim(),
+    ...findings.map((finding) => `  ${findingLine(finding)}`),
+    ...(sameProgram === undefined ? [] : [`  ${sameProgramText(sameProgram)}`]),
+  ];
+}

@@ -1,0 +1,76 @@
+/** Which commits `cotal review` compares, in real repositories. */
+import { mkdtempSync, rmSync, utimesSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { findCommits, hasCheckedOut } from "../../../../cli/changes/review/commits.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
+import { snapshotOf } from "../../support/reviews.ts";
+
+function newClone() {
+  const root = mkdtempSync(join(tmpdir(), "cotal-review-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const [origin, clone] = [join(root, "origin"), join(root, "clone")];
+  createRepository(origin, { "a.txt": "one\n", "src/old.txt": "old\n", ".gitignore": ".env\n" });
+  git(root, "clone", "-c", "user.name=Test", "-c", "user.email=test@example.com", origin, clone);
+  const reviewed = (wanted = {}, directory = clone) => {
+    const { base, commit, name, baseName } = findCommits(directory, wanted);
+    return [`${name} against ${baseName}`, ...git(clone, "diff", "--name-only", base, commit).split("\n")];
+  };
+  return { origin, clone, reviewed };
+}
+
+test("uncommitted work is staged, unstaged, new and deleted files, from any directory, and nothing changes", () => {
+  const { clone, reviewed } = newClone();
+  git(clone, "switch", "-c", "feature");
+  commitFiles(clone, { "committed.txt": "1" });
+  writeFiles(clone, { "staged.txt": "1", "a.txt": "two\n", "new file é.txt": "1", ".env": "KEY=1" });
+  git(clone, "add", "staged.txt");
+  rmSync(join(clone, "src/old.txt"));
+  utimesSync(join(clone, "committed.txt"), 0, 0);
+  git(clone, "config", "core.quotePath", "false");
+  const before = snapshotOf(clone);
+  expect(reviewed({}, join(clone, "src"))).toEqual([
+    "feature and your uncommitted work against origin/main",
+    "a.txt",
+    "committed.txt",
+    "new file é.txt",
+    "src/old.txt",
+    "staged.txt",
+  ]);
+  expect(reviewed({ branch: "feature" })).toEqual(["feature against origin/main", "committed.txt"]);
+  expect(snapshotOf(clone)).toEqual(before);
+});
+
+test("the base leaves out other people's commits, whether the local or the remote default branch is ahead", () => {
+  const { origin, clone, reviewed } = newClone();
+  commitFiles(origin, { "theirs.txt": "1" });
+  git(clone, "fetch");
+  git(clone, "switch", "-c", "from-remote", "origin/main");
+  commitFiles(clone, { "mine.txt": "1" });
+  expect(reviewed()).toEqual(["from-remote against origin/main", "mine.txt"]);
+
+  git(clone, "switch", "main");
+  git(clone, "merge", "origin/main");
+  commitFiles(clone, { "unpushed.txt": "1" });
+  expect(reviewed()).toEqual(["main against origin/main", "unpushed.txt"]);
+  git(clone, "switch", "--detach");
+  commitFiles(clone, { "detached.txt": "1" });
+  expect(reviewed()).toEqual(["HEAD against main", "detached.txt"]);
+  expect(reviewed({ base: "HEAD~2" })).toEqual(["HEAD against HEAD~2", "detached.txt", "unpushed.txt"]);
+});
+
+test("a branch may exist only on the remote, and what cannot be reviewed is refused with a reason", () => {
+  const { origin, clone, reviewed } = newClone();
+  git(origin, "switch", "-c", "theirs");
+  const commit = commitFiles(origin, { "theirs.txt": "1" });
+  git(clone, "fetch");
+  expect(reviewed({ branch: "theirs" })).toEqual(["theirs against origin/main", "theirs.txt"]);
+  expect(() => reviewed()).toThrow("nothing to review");
+  for (const branch of ["missing", "--all", "12"]) expect(() => reviewed({ branch })).toThrow("no branch or commit");
+
+  const commits = { base: git(clone, "rev-parse", "HEAD"), commit };
+  expect(hasCheckedOut(clone, commits)).toBe(false);
+  git(clone, "switch", "theirs");
+  expect(hasCheckedOut(clone, commits)).toBe(true);
+});
