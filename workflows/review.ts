@@ -61,6 +61,6 @@ try {
   problems.push(`The reviewer gave no answer: ${firstLineOf(asStepError(error).message, 500)}`);
 }
 
-const conclusion = conclude(change.evidence, verdict);
+const conclusion = conclude(change.evidence, verdict, input.isScripted);
 const published = await finishReport(report, { change, verdict, conclusion }, problems);
 cotal.output({ ...conclusion, change, review: verdict, ...(pull === null ? {} : { pull }), ...published, problems });

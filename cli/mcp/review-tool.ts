@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { PRESET_NAMES } from "../../shared/agents/files/persona.ts";
-import { REVIEW_WORKFLOW } from "../../shared/changes/contract/review-run.ts";
+import { REVIEW_WORKFLOW } from "../../shared/changes/contract/task.ts";
 import { badRequest } from "../../shared/core/contract/errors.ts";
 import { keepEnd } from "../../shared/core/contract/shorten.ts";
 import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";

@@ -13,9 +13,14 @@ const TEST_PROBLEMS: Readonly<Record<Cotal.CheckStatus, string | null>> = {
 
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-export function conclude(evidence: Cotal.Evidence, verdict: Cotal.Verdict | null): Conclusion {
+export function conclude(evidence: Cotal.Evidence, verdict: Cotal.Verdict | null, isScripted: boolean): Conclusion {
   const problems = problemsOf(evidence, verdict);
   if (problems.length > 0) return { passed: false, summary: `Not passed: ${problems.join("; ")}.` };
+  if (isScripted)
+    return {
+      passed: true,
+      summary: "The tests passed, but no model reviewed the change: the reviewer is the scripted agent.",
+    };
   const caveats = caveatsOf(evidence, verdict);
   const passed = "The tests passed, and no problem was reproduced";
   return {

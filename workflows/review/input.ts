@@ -4,6 +4,8 @@ import type { Check } from "../lib/worktrees.ts";
 export type Input = {
   /** A persona. */
   readonly reviewer: string;
+  /** Whether that is the scripted agent, which approves without reading. */
+  readonly isScripted: boolean;
   readonly check: Check;
   /** Describes the check to the reviewer, such as "npm test". */
   readonly checkLabel: string | null;
@@ -40,6 +42,7 @@ export function readInput(): Input {
   const number = input.event?.number;
   return {
     reviewer: input.reviewer ?? "reviewer",
+    isScripted: input.isScripted === true,
     check,
     checkLabel: input.checkLabel ?? check,
     purpose: input.purpose ?? "",

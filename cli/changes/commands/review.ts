@@ -15,6 +15,7 @@ import { requireRepository } from "../review/commits.ts";
 import { assertFixable, fixTask } from "../review/fix.ts";
 import { type PreparedReview, type ReviewOptions, type Wanted, prepareReview } from "../review/prepare.ts";
 import { reportReview, resultOf } from "../review/report.ts";
+import { requireBranch } from "../task/checkout.ts";
 import { modelOptions } from "../task/models.ts";
 import { startSpace } from "../task/start-space.ts";
 import { parseTask } from "../task/task.ts";
@@ -96,7 +97,10 @@ function wantedBy({ pr: pull, base, comment, trust, coder, fix, check }: Flags, 
 async function review(invocation: Invocation<Flags>, branch?: string): Promise<Exit> {
   const { options, out } = invocation;
   const wanted = wantedBy(options, branch);
-  if (!choosesSpace(options)) requireRepository(".");
+  if (!choosesSpace(options)) {
+    requireRepository(".");
+    if (options.fix === true) requireBranch(".");
+  }
   if (!(await startSpace(options, out))) return Exit.Refused;
 
   const { pr: _pr, fix = false, ...given } = options;

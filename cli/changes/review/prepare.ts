@@ -1,7 +1,9 @@
 /** Prepares the run of a review, for `cotal review`, its trigger and its MCP tool: its commits, reviewer and tests. */
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import type { IssueRef } from "../../../shared/changes/contract/forge.ts";
-import { type PullRequestInfo, REVIEW_WORKFLOW } from "../../../shared/changes/contract/review-run.ts";
+import { sameProgramText } from "../../../shared/changes/contract/review-text.ts";
+import type { PullRequestInfo } from "../../../shared/changes/contract/review-run.ts";
+import { REVIEW_WORKFLOW } from "../../../shared/changes/contract/task.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
@@ -82,6 +84,8 @@ export async function prepareReview(
   const reviewer = await installAgent(settings, "reviewer", chosen.reviewer, reviewerChoice(options));
   await checkAgents(settings, { reviewer: reviewer.persona }, out);
 
+  if (chosen.reviewer === author) out.note(sameProgramText(author));
+
   const request = { check: options.check, budget, coder: { ...reviewer, program: chosen.reviewer } };
   const { check: tests, setup } = await chooseTests(context, local, request);
   const input = {
@@ -90,6 +94,7 @@ export async function prepareReview(
     ...(repository !== undefined && { repository }),
     purpose: options.task ?? "",
     reviewer: reviewer.persona,
+    isScripted: reviewer.isScripted,
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
     ...(subject.commits && { commits: { base: subject.commits.base, commit: subject.commits.commit } }),

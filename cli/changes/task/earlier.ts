@@ -12,6 +12,7 @@ import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { MODEL_SETTING } from "../../../shared/agents/files/team-do.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
@@ -245,7 +246,7 @@ async function unlandedChange(
 
 /** Returns all that a worktree has now, including what a turn left unfinished and what the user has added since. */
 async function currentWork(
-  { session, target, project }: Context,
+  { session, target, project, out }: Context,
   { worktree, run, branch, path }: WorktreeInfo,
   known: ChangeRef | undefined,
 ): Promise<ChangeRef> {
@@ -256,8 +257,16 @@ async function currentWork(
   }
   const agents = agentsOf(session);
   const request = { worktree, run, message: "Save unfinished work" };
-  // Only `squash` commits what a hook refuses, but it also replaces the user's own commits on that branch.
-  return ChangeRef.parse(await agents.diff(request).catch(() => agents.diff({ ...request, squash: true })));
+  try {
+    return ChangeRef.parse(await agents.diff(request));
+  } catch (thrown) {
+    if (!isCode(thrown, ErrorCode.FailedPrecondition)) throw thrown;
+    // Only `squash` commits what a hook refuses. It fails again for any other problem with the work.
+    const change = ChangeRef.parse(await agents.diff({ ...request, squash: true }));
+    const message = `the unfinished work on ${branch} could not be committed as usual, so all its commits are now one`;
+    warn(out, message, `git reflog ${branch} lists the earlier commits`);
+    return change;
+  }
 }
 
 /** A manager keeps only the end of an ended agent's log. That still shows what an interrupted turn did. */

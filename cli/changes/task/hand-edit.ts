@@ -5,6 +5,7 @@ import { existsSync, lstatSync } from "node:fs";
 import { join } from "node:path";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import type { Change } from "../../../shared/changes/contract/workspace.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -24,10 +25,14 @@ export async function worktreeOpener(
   change: Change,
 ): Promise<OpenWorktree | undefined> {
   if (session === undefined || !isLocal(target)) return undefined;
-  // An actor may answer a question without the right to list worktrees.
   const listed = await agentsOf(session)
     .worktrees()
-    .catch(() => undefined);
+    .catch((thrown: unknown) => {
+      // An actor may answer a question without the right to list worktrees.
+      const { code, message } = toCotalError(thrown);
+      if (code !== ErrorCode.PermissionDenied) out.note(oneLine(`The worktree cannot be opened: ${message}`));
+      return undefined;
+    });
   const cwd = listed?.worktrees.find(({ worktree, run }) => worktree === change.worktree && run === change.run)?.path;
   if (cwd === undefined || !existsSync(cwd)) return undefined;
   return async (tool) => {

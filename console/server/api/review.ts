@@ -3,7 +3,8 @@ import { z } from "zod";
 import { agentsOf } from "../../../shared/agents/client/index.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { describeSubject, withSubject } from "../../../shared/changes/contract/subject.ts";
-import { ChangeRef } from "../../../shared/changes/contract/workspace.ts";
+import { ReviewOutput } from "../../../shared/changes/contract/review-run.ts";
+import { Change, ChangeRef } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
@@ -46,6 +47,17 @@ export const REVIEW = {
       findings: review?.findings ?? [],
       ...evidenceOf(steps, change, program?.input, review),
     };
+  }),
+  /** Returns null unless the run has completed a review. */
+  finishedReview: procedure(z.object({ runId: z.string() }), async ({ session }, { runId }) => {
+    const runs = runsOf(session);
+    const [{ steps }, { output, startedBy }] = await Promise.all([readAllSteps(runs, runId), runs.get(runId)]);
+    const result = ReviewOutput.extend({ change: Change }).safeParse(output).data;
+    if (result === undefined) return null;
+    const { passed, summary, problems, change, review } = result;
+    const { tests, verdict, warnings } = evidenceOf(steps, change, undefined, review ?? undefined);
+    const [owner] = startedBy.split(".");
+    return { passed, summary, problems, tests, verdict, warnings, change, owner, findings: review?.findings ?? [] };
   }),
   patch: procedure(
     z.object({ change: ChangeRef, owner: z.string().optional() }),

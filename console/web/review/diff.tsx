@@ -9,8 +9,8 @@ import { type FileDiff, type Line, countLines } from "./patch.ts";
 import { Revealed } from "./revealed.tsx";
 
 /** A row is a line's position in its file's diff. */
-type Commenting = { readonly open: (row: number) => void; readonly below: (row: number) => ComponentChildren };
-type Props = Parent & { file: FileDiff; id?: string; limit?: number; commenting?: Commenting };
+type Below = (row: number) => ComponentChildren;
+type Props = Parent & { file: FileDiff; id?: string; limit?: number; below?: Below; onComment?: (row: number) => void };
 
 const SIGNS = { added: "+", removed: "−", context: " ", remark: "" };
 
@@ -50,7 +50,7 @@ export function FileMarks({ file }: { file: FileDiff }): VNode {
 }
 
 /** Shows the first `limit` lines, and then `children`. */
-export function FileView({ file, id, limit = Infinity, commenting, children }: Props): VNode {
+export function FileView({ file, id, limit = Infinity, below, onComment, children }: Props): VNode {
   const language = file.path.split(/[./]/).at(-1) ?? "";
   const hunks = useMemo(() => {
     let end = 0;
@@ -61,7 +61,7 @@ export function FileView({ file, id, limit = Infinity, commenting, children }: P
   }, [file, limit]);
   const open = ({ target }: MouseEvent): void => {
     const row = (target as Element).closest<HTMLElement>("[data-row]")?.dataset["row"];
-    if (row !== undefined) commenting?.open(Number(row));
+    if (row !== undefined) onComment?.(Number(row));
   };
   return (
     <div class="diff" id={id} onClick={open} onKeyDown={moveFocus}>
@@ -72,7 +72,7 @@ export function FileView({ file, id, limit = Infinity, commenting, children }: P
       {file.facts.length > 0 && <p class="file-note">{file.facts.join(" ")}</p>}
       {file.unshown && <p class="file-note notice warn">{file.unshown}</p>}
       {hunks.map((hunk) => (
-        <Hunk key={hunk.start} {...hunk} language={language} below={commenting?.below} />
+        <Hunk key={hunk.start} {...hunk} language={language} below={below} takesComments={onComment !== undefined} />
       ))}
       {children}
     </div>
@@ -88,14 +88,19 @@ function moveFocus(event: KeyboardEvent): void {
   buttons[buttons.indexOf(event.target as HTMLElement) + step]?.focus();
 }
 
-type HunkProps = { start: number; lines: readonly Line[]; language: string; below: Commenting["below"] | undefined };
+type HunkProps = {
+  start: number;
+  lines: readonly Line[];
+  language: string;
+  below: Below | undefined;
+  takesComments: boolean;
+};
 
-function Hunk({ start, lines, language, below }: HunkProps): VNode {
+function Hunk({ start, lines, language, below, takesComments }: HunkProps): VNode {
   const side = (name: "before" | "after"): string =>
     lines.flatMap((line) => (line[name] === undefined ? [] : withoutCr(line))).join("\n");
   const [oldText, newText] = useMemo(() => [side("before"), side("after")] as const, [lines]);
   const [oldTokens, newTokens] = [useTokens(oldText, language), useTokens(newText, language)];
-  const takesComments = below !== undefined;
   // Typing a comment renders the hunk again, and Preact skips the nodes that are the same objects.
   const rows = useMemo(() => {
     const [before, after] = [oldTokens.values(), newTokens.values()];

@@ -60,7 +60,7 @@ export function Files({ files, limits, onLimits, comments, onComments, findings 
     const limit = limits[index] ?? 0;
     const rest = countLines(file) - limit;
     return (
-      <FileView key={index} id={`file-${index}`} file={file} limit={limit} commenting={{ open, below }}>
+      <FileView key={index} id={`file-${index}`} file={file} limit={limit} below={below} onComment={open}>
         {rest > 0 && (
           <div class="file-note notice warn row">
             <span class="grow">Lines not shown yet: {rest.toLocaleString()}</span>

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
-import { isTaskRun } from "../../../shared/changes/contract/task.ts";
+import { REVIEW_WORKFLOW, isTaskRun } from "../../../shared/changes/contract/task.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import type { Outcome } from "../../server/runs/outcome.ts";
@@ -62,7 +62,8 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   const isActive = state === "running" || state === "waiting";
   const outcome = useLive(`${runId} ${run.endedAt}`, () => call("runOutcome", { runId }), []);
   const { task = run.task, landing, isDeclined } = outcome.data ?? {};
-  const hasStages = isTaskRun(run) || run.name === PLAN_WORKFLOW;
+  const isReview = run.name === REVIEW_WORKFLOW;
+  const hasStages = isTaskRun(run) || isReview || run.name === PLAN_WORKFLOW;
   // A run also waits while its agents work, but the badge of a task should say so only if the user is needed.
   const isWorking = hasStages && state === "waiting" && approvals.length === 0 && error === undefined;
   const tabs = <Tabs run={run} steps={steps} program={program} />;
@@ -92,6 +93,7 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
         {run.name !== PLAN_WORKFLOW && isActive && approvals.length === 0 && (
           <Waits runId={runId} onlyForUser={hasStages} />
         )}
+        {isReview && state === "completed" && <LoadedReview runId={runId} />}
         {hasStages && <LoadedStages runId={runId} />}
         {hasStages ? <Folded>{tabs}</Folded> : tabs}
       </div>
@@ -101,6 +103,11 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
 
 function LoadedBoard({ run }: { run: Run }): VNode {
   return <Loaded live={useModule(() => import("./board.tsx"))}>{({ Board }) => <Board run={run} />}</Loaded>;
+}
+
+function LoadedReview({ runId }: { runId: string }): VNode {
+  const live = useModule(() => import("../review/finished-review.tsx"));
+  return <Loaded live={live}>{({ FinishedReview }) => <FinishedReview runId={runId} />}</Loaded>;
 }
 
 function LoadedStages({ runId }: { runId: string }): VNode {

@@ -59,6 +59,3 @@ export const ReviewOutput = z.object({
   problems: z.array(z.string()),
 });
 export type ReviewOutput = z.infer<typeof ReviewOutput>;
-
-/** The name of the runs that `cotal review` starts. */
-export const REVIEW_WORKFLOW = "cotal-review";

@@ -70,7 +70,7 @@ const OUTCOMES = {
 };
 
 export const sameProgramText = (program: string): string =>
-  `The coder's own program (${printable(program)}) reviewed the change, in a new session.`;
+  `The coder's own program (${printable(program)}) is the reviewer, in a new session.`;
 
 /** What agents wrote is confined to one line each. */
 export function describeReview(review: Verdict): string[] {

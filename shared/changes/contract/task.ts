@@ -4,6 +4,8 @@ import { keepStart } from "../../core/contract/shorten.ts";
 
 /** The name of the runs that `cotal do` starts. */
 export const TASK_WORKFLOW = "do.js";
+/** The name of the runs that `cotal review` starts. */
+export const REVIEW_WORKFLOW = "cotal-review";
 
 /** The end of a key such as `/race:tasks#0/b:workers/fanOut:workers#0/b:1/child:task#2`. */
 const STEP_OF_PLAN = /\/fanOut:workers#\d+\/b:[^/]+\/child:task#\d+$/;

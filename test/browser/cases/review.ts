@@ -5,7 +5,8 @@ import { execaSync } from "execa";
 import type { Page } from "playwright-core";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
-import { startCli } from "../../support/programs/cli.ts";
+import { PLANNED_PERSONA, plannedReview } from "../../support/agents/coding-agent.ts";
+import { cli, startCli } from "../../support/programs/cli.ts";
 import { collect, sigkill } from "../../support/spaces/managed-space.ts";
 import { createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { click, expectText } from "../browser.ts";
@@ -190,6 +191,20 @@ export function reviewCases(): void {
     await expectText(page, ".decision", "The reviewer asked for changes.");
     await click(page, "Confirm: land anyway");
     expect((await space.runs.result(runId)).output).toEqual(["retry", "land anyway"]);
+  });
+
+  test("shows the result of cotal review on its run's page, with a finding below its line", async () => {
+    const finding = { file: "new.txt", line: 2, severity: "minor", text: MARKUP };
+    const reviews = [{ approved: true, feedback: "Fine.", findings: [finding] }];
+    writeFiles(space.workspace, { ...PLANNED_PERSONA, "new.txt": "one\ntwo\n" });
+    onTestFinished(() => void git(space.workspace, "clean", "-fd", "new.txt", ".cotal/agents/planned.md"));
+    const args = [...plannedReview({ reviews }), "--check", "false", "--json", "--state", space.state];
+    const { runId } = (await cli(args, { cwd: space.workspace })).items().at(-1);
+    await page.goto(`/runs/${runId}`);
+    await expectText(page, ".review .notice.bad", "Not passed: the tests fail.");
+    await expectText(page, ".line:has-text('two') + .finding", "Opinion");
+    await expectMarkupAsText(".finding");
+    await expectAccessible();
   });
 
   test("says what it has not shown of a change, and asks before approving that", async () => {

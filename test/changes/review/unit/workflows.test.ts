@@ -107,7 +107,7 @@ describe("in a task", () => {
   test("the question says if the coder's own program reviewed, and a pull request lists the findings", async () => {
     const script = { review: answers(findingWith("false")), "try-tests": trials("passes") };
     const same = await task(script, { coderName: "claude", reviewerName: "claude", pr: true });
-    expect(same.shown()).toContain("The coder's own program (claude) reviewed");
+    expect(same.shown()).toContain("The coder's own program (claude) is the reviewer");
     expect(same.inputs("land")[0].pullRequest.review.feedback).toContain("- Not reproduced");
     expect((await task(script, { coderName: "claude", reviewerName: "codex" })).shown()).not.toContain("own program");
   });
@@ -158,6 +158,17 @@ describe("a review of a pull request", () => {
     expect(result.output).toMatchObject({ passed: state === "success", summary: expect.stringContaining(summary) });
     expect([states, inputs("comment").length, inputs("remove").length]).toEqual([["pending", state], 1, 1]);
     expect(inputs("test")[0].untrusted).toBe("confined");
+  });
+
+  test("says so if the scripted agent stood in for a reviewer", async () => {
+    const { result } = await simulate(
+      REVIEW,
+      {},
+      { commits: { base: PULL.base, commit: PULL.commit }, isScripted: true },
+    );
+    expect(result.output.summary).toBe(
+      "The tests passed, but no model reviewed the change: the reviewer is the scripted agent.",
+    );
   });
 
   test("does not leave its status pending, or pay a reviewer, if the tests cannot run", async () => {
