@@ -165,7 +165,7 @@ test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title
   expect(scripts.join("")).not.toBe("");
   const { directory, space, shell, pressY } = await createProject(
     pages.includes("README.md"),
-    /cotal (?:do|init|spawn|run|serving|pool|console)\b/.test(scripts.join("\n")),
+    /cotal (?:do|review|init|spawn|run|serving|pool|console)\b/.test(scripts.join("\n")),
   );
   if (scripts.some((script) => script.includes(" --pr"))) await shell(ADD_REMOTE).expectSuccess();
   if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
