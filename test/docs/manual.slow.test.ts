@@ -64,6 +64,7 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
   const git = execa({ cwd: directory });
   await git`git init`;
   await git`git -c user.name=test -c user.email=test@example.com commit --allow-empty -m start`;
+  writeFileSync(join(directory, ".git/info/exclude"), "node_modules\n");
   mkdirSync(join(directory, "node_modules"));
   symlinkSync(ROOT, join(directory, "node_modules", "cotal"));
   const bin = join(directory, "node_modules", ".global");

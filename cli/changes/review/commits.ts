@@ -6,8 +6,9 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isWithin } from "../../../shared/core/paths.ts";
 
 export type Commits = {
   readonly base: string;
@@ -67,10 +68,10 @@ export function checkoutOf(project: string): string {
   throw refusal(`this space's agents work in ${project}, which is another repository`, "omit --space, or review there");
 }
 
-/** Without `branch`, it is the checked-out commit with all uncommitted work. */
+/** Without `branch`, it is the checked-out commit with all uncommitted work outside the directory `state`. */
 export function findCommits(
   directory: string,
-  wanted: { branch?: string | undefined; base?: string | undefined },
+  wanted: { branch?: string | undefined; base?: string | undefined; state?: string },
 ): Commits {
   requireRepository(directory);
   const { branch } = wanted;
@@ -79,7 +80,7 @@ export function findCommits(
   const tipName = branch ?? (query(directory, "branch", "--show-current") || "HEAD");
   const { base, baseName } =
     wanted.base === undefined ? usualBase(directory, tipName, tip) : givenBase(directory, wanted.base, tip);
-  const commit = branch === undefined ? commitUncommitted(directory, head) : tip;
+  const commit = branch === undefined ? commitUncommitted(directory, head, wanted.state) : tip;
   const name = commit === tip ? tipName : `${tipName} and your uncommitted work`;
 
   if (query(directory, "diff-tree", "--quiet", base, commit) !== undefined) {
@@ -135,7 +136,7 @@ function usualBase(directory: string, tipName: string, tip: string): Base {
 }
 
 /** Returns `head` if nothing is uncommitted. Files that Git ignores are left out, as they would be from a commit. */
-function commitUncommitted(directory: string, head: string): string {
+function commitUncommitted(directory: string, head: string, state: string | undefined): string {
   const temporary = mkdtempSync(join(tmpdir(), "cotal-review-"));
   const env = { GIT_INDEX_FILE: join(temporary, "index"), ...IDENTITY, ...COMMITTER };
   const git = (...args: string[]): string => {
@@ -147,7 +148,7 @@ function commitUncommitted(directory: string, head: string): string {
     const index = resolve(directory, query(directory, "rev-parse", "--git-path", "index") ?? "");
     // Git compares a file's time with that of the index, to notice an edit that kept the file's size.
     if (existsSync(index)) cpSync(index, env.GIT_INDEX_FILE, { preserveTimestamps: true });
-    git("add", "--all", "--", ":/");
+    git("add", "--all", "--", ":/", ...exclusionOf(directory, state));
     const tree = git("write-tree");
     return tree === git("rev-parse", `${head}^{tree}`)
       ? head
@@ -155,6 +156,16 @@ function commitUncommitted(directory: string, head: string): string {
   } finally {
     rmSync(temporary, { recursive: true, force: true });
   }
+}
+
+/** The state directory has the space's keys, and may be in the repository without being ignored, as in a CI job. */
+function exclusionOf(directory: string, state: string | undefined): string[] {
+  const root = query(directory, "rev-parse", "--show-toplevel");
+  if (root === undefined || state === undefined || !existsSync(state) || !isWithin(root, realpathSync(state)))
+    return [];
+  const path = relative(root, realpathSync(state));
+  // Git refuses a path that it ignores, even to exclude it.
+  return query(root, "check-ignore", "--quiet", "--", path) === undefined ? [`:(top,exclude,literal)${path}`] : [];
 }
 
 function findDirtySubmodules(directory: string): string[] {

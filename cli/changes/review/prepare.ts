@@ -122,7 +122,7 @@ export function describeSubject({ commits, pull }: Subject): string {
 }
 
 async function findSubject(
-  { session, out }: Context,
+  { session, target, out }: Context,
   local: string | undefined,
   wanted: Wanted,
   { trust, repository }: ReviewOptions,
@@ -132,7 +132,7 @@ async function findSubject(
   if (wanted.kind === "branch") {
     if (local === undefined)
       throw refuse("this space's manager does not have your commits", "open a pull request, and use --pr");
-    const commits = findCommits(checkoutOf(local), wanted);
+    const commits = findCommits(checkoutOf(local), { ...wanted, state: target.state });
     for (const path of commits.dirtySubmodules)
       warn(out, `the uncommitted changes in the submodule ${path} are not reviewed`, "commit them there first");
     return { commits };

@@ -42,6 +42,13 @@ test("uncommitted work is staged, unstaged, new and deleted files, from any dire
   expect(snapshotOf(clone)).toEqual(before);
 });
 
+test.each([".state", "src/keys*", ".env"])("the state directory %s is never part of the work", (name) => {
+  const { clone, reviewed } = newClone();
+  writeFiles(clone, { "new.txt": "1", [`${name}/operator.nk`]: "key" });
+  expect(reviewed({ state: join(clone, name) }, join(clone, "src")).slice(1)).toEqual(["new.txt"]);
+  expect(reviewed().length).toBe(name === ".env" ? 2 : 3);
+});
+
 test("the base leaves out other people's commits, whether the local or the remote default branch is ahead", () => {
   const { origin, clone, reviewed } = newClone();
   commitFiles(origin, { "theirs.txt": "1" });
