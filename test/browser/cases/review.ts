@@ -193,19 +193,25 @@ export function reviewCases(): void {
     expect((await space.runs.result(runId)).output).toEqual(["retry", "land anyway"]);
   });
 
-  test("shows the result of cotal review on its run's page, with a finding below its line", async () => {
-    const finding = { file: "new.txt", line: 2, severity: "minor", text: MARKUP };
-    const reviews = [{ approved: true, feedback: "Fine.", findings: [finding] }];
-    writeFiles(space.workspace, { ...PLANNED_PERSONA, "new.txt": "one\ntwo\n" });
-    onTestFinished(() => void git(space.workspace, "clean", "-fd", "new.txt", ".cotal/agents/planned.md"));
-    const args = [...plannedReview({ reviews }), "--check", "false", "--json", "--state", space.state];
-    const { runId } = (await cli(args, { cwd: space.workspace })).items().at(-1);
-    await page.goto(`/runs/${runId}`);
-    await expectText(page, ".review .notice.bad", "Not passed: the tests fail.");
-    await expectText(page, ".line:has-text('two') + .finding", "Opinion");
-    await expectMarkupAsText(".finding");
-    await expectAccessible();
-  });
+  test(
+    "shows the result of cotal review on its run's page, with a finding below its line",
+    { tags: "long" },
+    async () => {
+      const finding = { file: "new.txt", line: 2, severity: "minor", text: MARKUP };
+      const reviews = [{ approved: true, feedback: "Fine.", findings: [finding] }];
+      writeFiles(inRoot("personas"), { "planned.md": Object.values(PLANNED_PERSONA).join("") });
+      writeFiles(space.workspace, { "new.txt": "one\ntwo\n" });
+      onTestFinished(() => rmSync(join(space.workspace, "new.txt")));
+      const args = [...plannedReview({ reviews }), "--check", "false", "--json", "--state", space.state];
+      const result = (await cli(args, { cwd: space.workspace })).items().at(-1);
+      expect(result).toMatchObject({ kind: "review", passed: false });
+      await page.goto(`/runs/${result.runId}`);
+      await expectText(page, ".review .notice.bad", "Not passed: the tests fail.");
+      await expectText(page, ".line:has-text('two') + .finding", "Opinion");
+      await expectMarkupAsText(".finding");
+      await expectAccessible();
+    },
+  );
 
   test("says what it has not shown of a change, and asks before approving that", async () => {
     writeFiles(inRoot("odd"), {
