@@ -6,17 +6,18 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { signedIn } from "../../cli/signed-in.ts";
 import { createSources } from "../../cli/webhooks/notify/sources.ts";
 import { triggerPaths } from "../../cli/webhooks/triggers/store.ts";
-import { TASKS } from "../../console/server/api/tasks.ts";
 import { managerEnv } from "../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { agentsOf } from "../../shared/agents/client/agents.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
+import { accessibilityProblems, click, expectText, launchBrowser, openPage } from "../browser/browser.ts";
+import { linkOf } from "../browser/space.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type Gitea, type GiteaUser, TESTS_GITEA, startGitea } from "../support/changes/gitea.ts";
 import { createRepository, git, writeFiles } from "../support/changes/repository.ts";
-import { type Running, cli, withDaemons } from "../support/programs/cli.ts";
+import { type Running, cli, startCli, withDaemons } from "../support/programs/cli.ts";
 import { spawnDaemon } from "../support/spaces/daemon-process.ts";
 import { type LocalSpace, createLocalSpace } from "../support/spaces/local-space.ts";
 
@@ -173,15 +174,73 @@ describe.runIf(TESTS_GITEA)("a space with two repositories", { timeout: 400_000 
     expect((await cotal(shop, ["do", "--continue", runId, "More", "--detach"])).out).toContain("ACME/billing");
     expect((await openPullRequest("ACME/billing", "billing")).files).toEqual(["billing.txt"]);
 
-    const login = { session, author: async () => undefined };
-    expect(await TASKS.repositories(login, {})).toEqual(["ACME/billing", "ACME/shop"]);
-    await TASKS.startRepositoryTask(login, { task: "Fix it", repository: "ACME/shop", result: "push", key: "a" });
+    await using browser = await launchBrowser();
+    const problems: string[] = [];
+    // The test build has no console server, and `node` makes the command run from source.
+    const server = startCli(["console", "--json", "--state", space.state], { node: process.execPath });
+    const page = await openPage(browser, await linkOf(server), problems);
+    await page.getByLabel("Task", { exact: true }).fill("Fix it");
+    await click(page, "Start task");
+    await expectText(page, ".task-box [role=alert]", "Choose a repository");
+    await page.getByLabel("Repository").selectOption("ACME/shop");
+    await page.getByLabel("Result").selectOption("push");
+    await click(page, "Start task");
+    await expectText(page, ".started", /Repository.*ACME\/shop.*a push to main/);
+    expect([...problems, ...(await accessibilityProblems(page))]).toEqual([]);
     const question = await questionAbout("ACME/shop");
     const shown = await cotal(shop, ["run", "diff", question.approval.details.runId]);
     expect(shown.out).toContain("+++ b/shop.txt");
+    await page.goto("/approvals");
+    await expectText(page, ".approval", /ACME\/shop: Land this change.*Review change/);
     await approvalsOf(session).approve(question.id);
     await runsOf(session).result(question.approval.details.runId);
     expect(await alice.api("GET", "/repos/acme/shop/contents/shop.txt")).toMatchObject({ type: "file" });
+  });
+
+  test("an agent's request and a budget's question name the repository and the issue", { tags: "long" }, async () => {
+    const command = [process.execPath, join(import.meta.dirname, "../support/agents/asking-agent.mjs")];
+    writeFiles(join(space.root, "shop/personas"), { "asking.md": `---\n${JSON.stringify({ command })}\n---\n` });
+    const source = `const agent = await spawn("asking", { name: "asking" });
+      for (const name of ["first", "second"]) await turn(agent, { name, prompt: "make" });`;
+    const input = { repository: "acme/shop", issue: { number: 9 } };
+    const { runId } = await runsOf(session).start({ source, input, budget: "$0.20" });
+    await expect.poll(() => approvalsOf(session).list(), PATIENT).toHaveLength(1);
+    expect((await cotal(space.root, ["approvals"])).out).toMatch(/from manager \(agent \w+, acme\/shop#9\)/);
+    expect((await createSources()[0].read(session)).events[0].summary).toMatch(/^Agent .* for acme\/shop#9 is waiting/);
+    await approvalsOf(session).approve((await approvalsOf(session).list())[0].id);
+    expect((await questionAbout("acme/shop#9")).approval.details.step).toBe("budget");
+    await runsOf(session).cancel(runId);
+  });
+
+  test("a trigger in a developer's clone accepts only that clone's events", { tags: "long" }, async () => {
+    const own = await createLocalSpace();
+    // Stopping it would also end the shared listener.
+    space.defer(own.stop);
+    const cwd = join(own.root, "clone");
+    createRepository(cwd);
+    git(cwd, "remote", "add", "origin", `${gitea.url}/acme/Shop.git`);
+    await own.up([withDaemons("manager", "workflow")], {
+      COTAL_MANAGER_WORKSPACE: cwd,
+      COTAL_MANAGER_FORGE_URL: gitea.url,
+      COTAL_MANAGER_FORGE_TOKEN_FILE: join(space.root, "shop/token"),
+    });
+    const terms = "--coder scripted --check true --event issues.opened --sender alice --secret-file - --space main";
+    const set = ["run", "trigger", "do", "Fix it", ...terms.split(" "), "--state", own.state];
+    const saved = await cli(set, { cwd, input: SECRET });
+    expect([saved.out, saved.err]).toEqual([
+      expect.stringMatching(/repository +acme\/Shop/),
+      expect.not.stringContaining("only by its name"),
+    ]);
+    const port = await freePort();
+    const serving = own.start("run", "trigger", "serve", "--port", String(port));
+    await serving.waitForOutput("Ready");
+    const config = { url: `http://127.0.0.1:${port}/do`, content_type: "json", secret: SECRET };
+    await alice.api("POST", "/orgs/acme/hooks", { type: "gitea", active: true, events: ["issues"], config });
+    await alice.api("POST", "/repos/acme/billing/issues", { title: "Not ours" });
+    await serving.waitForOutput("the repository acme/billing is not listed");
+    const { number } = await alice.api("POST", "/repos/acme/shop/issues", { title: "Ours" });
+    await serving.waitForOutput("started a run");
+    expect(await own.json("run", "list")).toMatchObject([{ subject: { repository: "acme/shop", number } }]);
   });
 
   test("a plan and its tasks stay in their repository", { tags: "long" }, async () => {

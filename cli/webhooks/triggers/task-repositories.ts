@@ -1,8 +1,10 @@
 /** Prepares a trigger's task or review once for each repository, because their personas and tests differ. */
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import type { RepositoriesAnswer, ServedRepository } from "../../../shared/changes/contract/repositories.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { PreparedTask as Task } from "../../changes/task/prepare.ts";
+import { findServed } from "../../changes/task/repository.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -32,23 +34,13 @@ export async function prepareForRepositories(
     return prepareOnce(await prepareIn(wanted?.[0]), []);
   }
   const answer = await agentsOf(session).repositories({ identify: true });
-  if (answer.repositories.length === 0 && answer.unreachable.length === 0) {
-    if (wanted === undefined) {
-      const message = "the workspace has no remote on a forge, so the events of any repository start a task there";
-      warn(out, message, "limit them with --repository");
-    }
-    return prepareOnce(await prepareIn(undefined), terms.repositories ?? []);
-  }
-  const selected = selectRepositories(answer, wanted);
+  const isCheckout = answer.unreachable.length === 0 && !answer.repositories.some(({ isConfigured }) => isConfigured);
+  // A checkout and its fork are one workspace, so its tasks need not name a repository.
+  if (isCheckout) return prepareOnce(await prepareIn(undefined), entriesOfCheckout(answer, wanted, out));
+
+  const entries = selectRepositories(answer, wanted).map((each) => entryOf(each, out));
   if (wanted === undefined && answer.unreachable.length > 0)
     warn(out, `the manager ${answer.unreachable.join(", ")} did not answer`, "set the trigger again once it runs");
-  for (const { name, problem } of selected.filter((each) => each.problem !== undefined))
-    out.note(oneLine(`The trigger knows ${name} only by its name, so set it again after a rename: ${problem}`));
-  const entries = selected.map(({ name, identity }) => ({ name, ...identity }));
-  // A checkout and its fork are one workspace, so its tasks need not name a repository.
-  if (!answer.repositories.some(({ isConfigured }) => isConfigured))
-    return prepareOnce(await prepareIn(undefined), entries);
-
   const tasks: PreparedTask[] = [];
   const repositories: TriggerRepository[] = [];
   for (const entry of entries) {
@@ -59,6 +51,27 @@ export async function prepareForRepositories(
   }
   const [first] = tasks;
   return first && { start: first.args, repositories, plan: tasks.flatMap(({ plan }) => plan) };
+}
+
+/** The user may know of a repository that the remotes do not show, such as the one that a fork was made from. */
+function entriesOfCheckout(answer: RepositoriesAnswer, wanted: string[] | undefined, out: Output): TriggerRepository[] {
+  if (wanted === undefined && answer.repositories.length === 0) {
+    const message = "the workspace has no remote on a forge, so the events of any repository start a task there";
+    warn(out, message, "limit them with --repository");
+  }
+  if (wanted === undefined) return selectRepositories(answer).map((each) => entryOf(each, out));
+  return wanted.map((name) => {
+    const served = findServed(answer.repositories, name);
+    if (served !== undefined) return entryOf(served, out);
+    warn(out, `the workspace is not known to be a clone of ${name}, whose events start tasks there`, "check the name");
+    return { name };
+  });
+}
+
+function entryOf({ name, identity, problem }: ServedRepository, out: Output): TriggerRepository {
+  if (problem !== undefined)
+    out.note(oneLine(`The trigger knows ${name} only by its name, so set it again after a rename: ${problem}`));
+  return { name, ...identity };
 }
 
 function prepareOnce(task: PreparedTask | undefined, repositories: TriggerRepository[]): Prepared | undefined {
