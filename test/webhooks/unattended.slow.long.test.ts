@@ -62,7 +62,7 @@ test.runIf(TESTS_GITEA)("nothing is missed", { timeout: 900_000 }, async () => {
     await expect
       .poll(() => space.json("ps"), PATIENT)
       .toMatchObject(Array(2).fill({ detail: "stopped until its next turn" }));
-    expect((await space.json("ps")).map(({ pid }) => pid)).toEqual([undefined, undefined]);
+    await expect.poll(async () => (await space.json("ps")).filter(({ pid }) => pid !== undefined), PATIENT).toEqual([]);
   };
 
   for (const title of ["earlier", "missed", "stranger", "revoked"]) await post(alice, "/issues", { title });

@@ -16,7 +16,7 @@ export type IssueReport = {
 
 type Ending = "completed" | "failed" | "cancelled";
 
-/** Messages address the user, as in "you declined the change", but other people read the issue. */
+/** The user's own decisions address them, as in "you declined the change", but other people read the issue. */
 const LEADING_YOU = /^you /;
 
 export function reportToIssue({ issue }: Task): IssueReport {
@@ -43,7 +43,8 @@ function describeEnding({ result, error }: IssueReport, ending: Ending): string 
   if (ending === "cancelled") return `The task was cancelled.${link}`;
   if (error === null) return `The task failed.${link}`;
   // The other lines can have test output, and the issue may be public.
-  const reason = firstLineOf(asStepError(error).message).replace(LEADING_YOU, "its owner ");
+  const reason = firstLineOf(asStepError(error).message);
+  if (LEADING_YOU.test(reason)) return `The task has ended: ${reason.replace(LEADING_YOU, "its owner ")}${link}`;
   return `The task failed: ${reason}${link}`;
 }
 

@@ -20,7 +20,7 @@ import type { Delivery } from "./delivery.ts";
 import type { ForgeEvent } from "./issue.ts";
 import { isEventOf, repositoriesOf } from "./repositories.ts";
 import type { Answer } from "./starter.ts";
-import { type Trigger, readTriggers } from "./store.ts";
+import { ANY_SENDER, type Trigger, readTriggers } from "./store.ts";
 
 const TICK_MS = pollInterval(5000);
 const INTERVAL_MS = 300_000;
@@ -88,7 +88,7 @@ export class CatchUp {
   async answer(trigger: Trigger, event: ForgeEvent, received: Received): Promise<Answer | undefined> {
     const { action, changes, issue, sender } = event;
     const isVague = action === "label_updated" && changes?.added_labels === undefined;
-    const isListed = trigger.senders.some((login) => isSameName(sender?.login, login));
+    const isListed = trigger.senders.some((login) => login === ANY_SENDER || isSameName(sender?.login, login));
     if (!isVague || !isListed || issue === undefined || !watchesLabels(trigger)) return undefined;
     // The starter reports why there is no list.
     const entries = await repositoriesOf(this.#target, trigger).catch(() => []);
