@@ -18,6 +18,7 @@ const SMALL_COMMANDS: ReadonlySet<string> = new Set([
   "target-check",
   "anchors",
   "handle-list",
+  "session-offer",
   "session-close",
 ]);
 

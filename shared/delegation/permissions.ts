@@ -1,4 +1,4 @@
-/** NATS permissions for attach sessions and capability handles (§13.6). */
+/** NATS permissions for sessions and capability handles (§13.6). */
 import { jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
 import { Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
@@ -28,7 +28,7 @@ export function delegationRecordRows({ space }: HolderScope): Row[] {
   );
 }
 
-/** Allows reading and writing the rows that record attach sessions. */
+/** Allows reading and writing the rows that record sessions. */
 export function sessionWriterRows(scope: HolderScope): Row[] {
   const { sessions } = spaceNames(scope.space).bucket;
   return [

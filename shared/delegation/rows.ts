@@ -1,5 +1,5 @@
 /**
- * Rows for attach sessions (§13.6): two-way message streams between a caller (`holder`) and an endpoint instance
+ * Rows for sessions (§13.6): two-way message streams between a caller (`holder`) and an endpoint instance
  * (`serving`).
  *
  * The schema is strict: an unknown field means corruption. Only an `active` session grants access.

@@ -69,6 +69,8 @@ export type { EndpointRecord, RecordChange, WatchedEvent } from "../endpoints/co
 export type { Call, CallResult } from "../endpoints/client/caller.ts";
 export type { Goal, GoalFilter, GoalResumption, Goals, SubmitOptions } from "../actions/client/types.ts";
 export type { GoalEvent, GoalStatus } from "../actions/contract/goal-shapes.ts";
+export { openEndpointSession } from "../delegation/client/endpoint-session.ts";
+export type { EndpointSession } from "../endpoints/contract/endpoint-session.ts";
 export type { CallTarget } from "../endpoints/client/call-target.ts";
 export type {
   CommandOptions,

@@ -1,13 +1,13 @@
-/** Capability handles and trust anchors in a running space. */
+/** Capability handles, trust anchors and the sessions of custom endpoints in a running space. */
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import fc from "fast-check";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
-import { type Session, connect } from "../../shared/sdk/index.ts";
+import { type Session, connect, openEndpointSession } from "../../shared/sdk/index.ts";
 import { delegatedLogin } from "../../shared/delegation/client/broker-address.ts";
 import {
   type LendOptions,
@@ -28,12 +28,15 @@ import {
   hostEndpoint,
   z,
 } from "../../shared/sdk/endpoint/index.ts";
-import { RedeemAnswer } from "../../shared/delegation/contract/commands.ts";
+import { callBuiltin } from "../../shared/endpoints/client/caller.ts";
+import { connectionOf } from "../../shared/sdk/session/connection-of.ts";
+import { STREAMS, sessionEndpoint } from "./support/session-endpoint.ts";
+import { DELEGATION_CLUSTER, RedeemAnswer } from "../../shared/delegation/contract/commands.ts";
 import { parseChain } from "../../shared/delegation/contract/handles.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "./support/handle-grants.ts";
 import { collect } from "../support/spaces/managed-space.ts";
-import { createProber } from "../support/broker/probe.ts";
+import { type Probe, createProber } from "../support/broker/probe.ts";
 import { sourceFile } from "../support/programs/programs.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
@@ -339,4 +342,101 @@ test("the example lends a command and takes it back", async () => {
     env: { COTAL_STATE: space.state },
   });
   expect(stdout).toBe(`${bob.me.id}\nRedeeming it again: revoked`);
+});
+
+describe("a custom endpoint's sessions", () => {
+  const counted = { sent: 0 };
+  const troubles: string[] = [];
+  let streams: Host;
+  let dave: Session;
+
+  beforeAll(async () => {
+    await space.json("endpoint", "assign", STREAMS, "--owner", bob.me.principal.owner);
+    await space.json("actor", "grant", "streams", "--capability", `serve,${STREAMS}`);
+    streams = await hostEndpoint(optionsOf("streams"), {
+      ...sessionEndpoint(counted),
+      onTrouble: ({ message }) => void troubles.push(message),
+    });
+    dave = await open("dave", STREAMS);
+  });
+  afterAll(() => streams.drain());
+
+  test("W136H.11 messages flow both ways, a sender waits for its reader, and a failure is not a normal end", async () => {
+    // The second caller is the hosting actor itself.
+    for (const caller of [dave, await open("streams")]) {
+      const echo = await openEndpointSession(caller, STREAMS, "echo");
+      await expect(echo.send("x".repeat(32_768))).rejects.toMatchObject({ code: "bad-request" });
+      await echo.send(null);
+      expect((await echo[Symbol.asyncIterator]().next()).value).toEqual({ from: caller.me.id, message: null });
+      await echo.close();
+      await expect(echo.send("late")).rejects.toMatchObject({ code: "cancelled" });
+    }
+    const counting = await openEndpointSession(dave, STREAMS, "count", { to: 200 });
+    await expect.poll(() => counted.sent).toBe(64);
+    expect(await collect(counting)).toEqual(Array.from({ length: 200 }, (_, index) => index + 1));
+    await expect(openEndpointSession(dave, STREAMS, "count", { to: -1 })).rejects.toThrow("cannot count down");
+
+    await expect(collect(await openEndpointSession(dave, STREAMS, "fail"))).rejects.toThrow(/^fail had an unexpected/);
+    expect(troubles).toEqual([expect.stringContaining("a private detail")]);
+  });
+
+  test("W136H.07 W136H.10 only the host offers a session, each side has only its subjects, and only a party closes it", async () => {
+    await expect(openEndpointSession(bob, STREAMS, "echo")).rejects.toMatchObject({ outcome: "not-executed" });
+    const keys = { holder: newKey("user"), serving: newKey("user") };
+    const offerAs = ({ call }: Session) =>
+      callBuiltin(call, DELEGATION_CLUSTER, "session-offer", {
+        endpoint: STREAMS,
+        instanceId: streams.instanceId,
+        epoch: streams.epoch,
+        holder: { id: dave.me.id, lifecycleUid: dave.me.uid },
+        holderKey: keys.holder.publicKey,
+        servingKey: keys.serving.publicKey,
+      });
+    // The broker refuses an actor without `serve`, and the auth service refuses the host of another endpoint.
+    await expect(offerAs(dave)).rejects.toMatchObject({
+      ...DENIED,
+      message: expect.not.stringContaining("do not host"),
+    });
+    await expect(offerAs(host.session)).rejects.toThrow("you do not host this instance");
+    const offer = await offerAs(streams.session);
+    const { subjects, sessionId } = offer.grant;
+    const joinAs = (side: "holder" | "serving", key = keys[side]) =>
+      openConnection({
+        servers: [space.url],
+        reconnect: { kind: "single", attempts: 2 },
+        ...delegatedLogin((side === "holder" ? dave : streams.session).me.uid, key, offer[side]),
+      });
+    const [holder, serving] = await Promise.all([joinAs("holder"), joinAs("serving")]);
+    const rightsOf = (sendOn: string, receiveOn: string): Probe[] => [
+      { op: "pub", subject: sendOn },
+      { op: "sub", subject: receiveOn },
+    ];
+    const [ofHolder, ofServing] = [rightsOf(subjects.in, subjects.out), rightsOf(subjects.out, subjects.in)];
+    const ofNobody = rightsOf(subjects.in.replace(sessionId, "x".repeat(26)), subjects.in.replace(sessionId, "*"));
+    const all = [...ofHolder, ...ofServing, ...ofNobody];
+    expect(await createProber(holder.nc).refused(all)).toEqual([...ofServing, ...ofNobody]);
+    expect(await createProber(serving.nc).refused(all)).toEqual([...ofHolder, ...ofNobody]);
+    expect(await createProber(connectionOf(dave)).refused(all)).toEqual(all);
+    await expect(joinAs("holder", newKey("user"))).rejects.toMatchObject({ code: "unauthenticated" });
+
+    await expect(bob.call("auth", "session-close", { sessionId })).rejects.toThrow("belongs to someone else");
+    expect(await isConnected(holder)).toBe(true);
+    await dave.call("auth", "session-close", { sessionId });
+    await Promise.all([holder.closed, serving.closed]);
+    await expect(joinAs("holder")).rejects.toMatchObject({ code: "unauthenticated" });
+  });
+
+  test("a user-owned service cannot offer one", async () => {
+    const hosting = hostEndpoint(optionsOf("bob"), { ...sessionEndpoint(), service: {} });
+    await expect(hosting).rejects.toMatchObject({ code: "contract-invalid" });
+  });
+
+  test("W136H.12 a session fails when its caller loses the capability, or its host stops", async () => {
+    const ofErin = collect(await openEndpointSession(await open("erin", STREAMS), STREAMS, "echo")).catch(String);
+    const ofDave = collect(await openEndpointSession(dave, STREAMS, "echo")).catch(String);
+    await space.json("actor", "grant", "erin");
+    expect(await ofErin).toContain("a connection was lost or revoked");
+    await streams.drain();
+    expect(await ofDave).toContain("one of its sides stopped");
+  });
 });

@@ -1,16 +1,16 @@
 /**
- * Checks that an actor may connect to an attach session that a manager opened for it (the `session-caller` view; §10,
- * §13.6). The session has a row in the `sessions` bucket. The manager gives the
- * actor (the holder) a signed "session grant". What the actor presents must match the stored row.
+ * Checks that an actor may connect to a session that an endpoint opened for it (the `session-caller` view; §10,
+ * §13.6). The session has a row in the `sessions` bucket. The endpoint gives the actor (the holder) a signed "session
+ * grant". What the actor presents must match the stored row.
  */
 import { readRow } from "../../../shared/identity/server/store.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { SessionRow } from "../../../shared/delegation/rows.ts";
-import { mayServeSessions } from "./managers.ts";
+import { mayServeSession } from "./session-hosts.ts";
 import type { AuthorityDeps } from "./dependencies.ts";
 import { sessionKey } from "../../../shared/identity/rows/sources.ts";
 
-/** The session that the actor asks for. `epoch` is that of the manager instance that serves it. */
+/** The session that the actor asks for. `epoch` is that of the instance that serves it. */
 export type SessionClaim = {
   readonly endpoint: string;
   readonly sessionId: string;
@@ -54,8 +54,8 @@ export async function checkSessionGrant(
     return reject(PermissionDenied, "the session is served by another endpoint or epoch");
   }
   if (row.exp <= nowSeconds) return reject(Expired, "the session has expired");
-  if (!(await mayServeSessions(deps, holder.owner, row.serving))) {
-    return reject(FailedPrecondition, "the session's manager has restarted or is no longer registered");
+  if (!(await mayServeSession(deps, holder.owner, { endpoint, ...row.serving }))) {
+    return reject(FailedPrecondition, "the instance that serves the session has restarted or is no longer registered");
   }
   return { ok: true, exp: row.exp };
 }

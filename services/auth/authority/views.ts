@@ -5,10 +5,12 @@
  * Invariants
  * 1. Scopes come from the current actor row, never from the bearer.
  * 2. A managed agent (one that a manager launched) can only have `manager-caller`, the view for calling a manager.
+ *    With a key instead of a bearer, it can also join a session that a custom endpoint has opened for it.
  * 3. Nothing is written here.
  */
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
 import { AuthenticationKind, VIEWS, View, type ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import type { BearerAct, AuthRejection, ViewRequest, ViewDecision } from "./authority-type.ts";
@@ -33,7 +35,8 @@ function checkEntitlement(row: ActorRow, view: View): AuthRejection | undefined 
 /** On connect, checks the bearer's view claim against the current ledger. */
 export async function viewRefusal(deps: ViewDeps, act: BearerAct, row: ActorRow): Promise<AuthRejection | undefined> {
   if (act.view === undefined) return undefined;
-  const rejection = checkEntitlement(row, act.view);
+  const joinsCustomEndpoint = act.view === View.SessionCaller && !isCoreEndpoint(act.session.endpoint);
+  const rejection = joinsCustomEndpoint ? undefined : checkEntitlement(row, act.view);
   if (rejection !== undefined) return rejection;
   if (act.view === View.ManagerCaller) {
     const selection = await checkManager(deps, act.owner, act.managerInstanceId);

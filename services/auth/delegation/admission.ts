@@ -1,5 +1,5 @@
 /**
- * Decides whether a side of an attach session, or a handle's holder, may connect, and with which permissions. The auth
+ * Decides whether a side of a session, or a handle's holder, may connect, and with which permissions. The auth
  * callout calls this through `../edge/key-admission.ts`.
  */
 import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
@@ -51,8 +51,8 @@ export async function delegatedLogin(
 }
 
 /**
- * An attach session has two sides: the viewer who attached (`holder`) and the manager (`serving`). Either may connect
- * only while the viewer is allowed the permission profile `session-caller`.
+ * A session has two sides: the caller (`holder`) and the endpoint (`serving`). Either may connect only while the
+ * caller is allowed the permission profile `session-caller`.
  */
 async function sessionLogin({ ledger }: KeyAdmissionOptions, source: string, scope: HolderScope): Promise<Login> {
   const row = (await readRow(ledger, "sessions", source, SessionRow))?.value;
@@ -61,7 +61,9 @@ async function sessionLogin({ ledger }: KeyAdmissionOptions, source: string, sco
   await requireOpenGate(ledger, scope.holder.principal, scope.holder.uid);
   await requireCredential(ledger, holder.lifecycleUid, row.credentials.holder);
   const session = { endpoint, sessionId, epoch: serving.epoch, exp };
-  const profile = scope.holder.uid === holder.lifecycleUid ? "session-caller" : "session-server";
+  // The inbox nonce is the connection's key. It tells the sides apart when an endpoint's host calls itself.
+  const isHolder = scope.holder.uid === holder.lifecycleUid && scope.inboxNonce === row.credentials.holder;
+  const profile = isHolder ? "session-caller" : "session-server";
   return { profile, scope: { ...scope, session }, actor: holder, view: { view: View.SessionCaller, session } };
 }
 

@@ -1,5 +1,5 @@
 /**
- * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. The commands
+ * Serves the commands for sessions and handles, and periodically closes sessions that have ended. The commands
  * and the sweep work only while this process is the primary.
  */
 import { repeat } from "../../../shared/core/async/retry.ts";
@@ -12,12 +12,14 @@ import { fullIdOf, leafOf, parseChain } from "../../../shared/delegation/contrac
 import { MAX_SESSION_SECONDS } from "../../../shared/delegation/contract/sessions.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { restrictTo } from "../managed/commands.ts";
 import { assertPrimary } from "../authority/dependencies.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { issue, list, redeem, revoke } from "./handles.ts";
+import { offerSession } from "./offers.ts";
 import { closeSession, openSession, sweepSessions } from "./sessions.ts";
-import { certifyKey, createHandleKeys } from "./signers.ts";
+import { certifyKey, createHandleKeys, createSessionKeys } from "./signers.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
@@ -32,6 +34,8 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   // Rejects every caller but the manager daemon, and runs calls with the same key (second argument) one at a time.
   const forManager = restrictTo(deps, EndpointName.Manager);
   const keyFor = createHandleKeys(deps);
+  const sessionKeyFor = createSessionKeys(deps);
+  const enqueueOffer = createKeyedTaskQueue();
   const admit = rateLimiter(deps);
   return handlersOf(DELEGATION_CLUSTER, {
     // Registers the manager's key as a trust anchor, so that the manager can sign grants for attach sessions.
@@ -47,6 +51,14 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
       await admit({ uid: args.grant.holder.lifecycleUid }, "open sessions");
       // One at a time per manager, because each rewrites the manager's gate by compare-and-set and they would conflict.
       return forManager(caller, caller.uid, () => openSession(deps, caller, args));
+    },
+    "session-offer": async (args, { caller, from }) => {
+      await admit(caller, "offer sessions");
+      // One at a time per host, for the same reason.
+      const offer = await enqueueOffer(caller.uid, () => offerSession(deps, sessionKeyFor, caller, args));
+      const { sessionId, endpoint, holder } = offer.grant;
+      log.info("Opened a session", { sessionId, endpoint, by: from, to: holder.id });
+      return offer;
     },
     "session-close": async ({ sessionId, servedBy }, { caller }) => {
       await assertPrimary(deps);

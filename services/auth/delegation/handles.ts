@@ -48,7 +48,7 @@ import { retryLedgerConflicts } from "../authority/dependencies.ts";
 import { disconnectHolders } from "../authority/disconnect.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { authorizeChain } from "./parties.ts";
-import type { HandleKeys } from "./signers.ts";
+import type { SigningKeys } from "./signers.ts";
 
 const DEFAULT_TTL_SECONDS = 3600;
 const LIST_CONCURRENCY = 8;
@@ -56,7 +56,7 @@ const LIST_CONCURRENCY = 8;
 /** Signs a new handle, derived from `args.parent` if that is given, and returns its chain as JSON text. */
 export async function issue(
   deps: DelegationDeps,
-  keyFor: HandleKeys,
+  keyFor: SigningKeys,
   issuer: Caller,
   args: IssueArgs,
 ): Promise<string> {

@@ -1,6 +1,6 @@
 /**
- * Opens and closes attach sessions (§13.6). A manager signs a single-use session grant, which is exchanged here for two
- * credentials: one for the viewer (`holder`) and one for the manager (`serving`).
+ * Opens and closes sessions (§13.6). A single-use session grant is exchanged here for two credentials: one for the caller
+ * (`holder`), and one for the manager or the host of a custom endpoint (`serving`).
  *
  * Invariants
  * 1. Creating the session's row uses up its grant. The row becomes `active` by compare-and-set, after both credentials
@@ -33,7 +33,8 @@ import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/delegat
 import { denied } from "../managed/delegator.ts";
 import { retryLedgerConflicts } from "../authority/dependencies.ts";
 import { disconnectHolders } from "../authority/disconnect.ts";
-import { mayServeSessions } from "../authority/managers.ts";
+import { mayServeSession } from "../authority/session-hosts.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { requireCredential } from "./parties.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -46,17 +47,18 @@ const replayed = () => artifactRefused("replayed", "the session grant was alread
 
 export async function openSession(
   deps: DelegationDeps,
-  manager: Caller,
-  { grant, holderKey, servingKey }: SessionOpenArgs,
+  server: Caller,
+  { grant, holderKey, servingKey }: Omit<SessionOpenArgs, "grant"> & { readonly grant: SessionGrant },
 ): Promise<SessionOpenAnswer> {
   const { ledger } = deps;
   const { sessionId, endpoint, instanceId, epoch, exp } = grant;
   const [holder, source] = [callerOf(grant.holder), sessionKey(sessionId)];
   await verifyGrant(deps, grant);
   if ((await readSession(deps, source)) !== undefined) throw replayed();
-  await assertPartiesCurrent(deps, grant, manager);
+  await assertPartiesCurrent(deps, grant, server);
+  const countedAs = endpoint === EndpointName.Manager ? {} : { endpointOwner: server.principal.owner };
   await retryLedgerConflicts(deps, () =>
-    addDelegation(ledger, SESSION_LIST, { source, holder: holder.uid, issuers: [manager.uid], exp }),
+    addDelegation(ledger, SESSION_LIST, { source, holder: holder.uid, issuers: [server.uid], exp, ...countedAs }),
   );
   const row: SessionRow = {
     sessionId,
@@ -74,16 +76,16 @@ export async function openSession(
   });
   for (const [{ principal, uid }, credentialId] of [
     [holder, holderKey],
-    [manager, servingKey],
+    [server, servingKey],
   ] as const) {
     await retryLedgerConflicts(deps, () =>
       recordDerivedCredential(ledger, { principal, uid, credentialId, expires: exp, handles: [], sessionId }),
     );
   }
-  await assertPartiesCurrent(deps, grant, manager);
+  await assertPartiesCurrent(deps, grant, server);
   await deps.writeSession({ ...row, state: "active" }, revision);
   // Each side connects with its own nkey and a sentinel JWT that tells the callout which credential row to check.
-  return { holder: deps.sentinel(holder, holderKey, exp), serving: deps.sentinel(manager, servingKey, exp) };
+  return { holder: deps.sentinel(holder, holderKey, exp), serving: deps.sentinel(server, servingKey, exp) };
 }
 
 async function verifyGrant({ space, ledger, now }: DelegationDeps, grant: SessionGrant): Promise<void> {
@@ -102,19 +104,20 @@ async function verifyGrant({ space, ledger, now }: DelegationDeps, grant: Sessio
     throw artifactRefused("malformed", `${what} lasts over ${MAX_SESSION_SECONDS} seconds`);
 }
 
-async function assertPartiesCurrent(deps: DelegationDeps, grant: SessionGrant, manager: Caller): Promise<void> {
+async function assertPartiesCurrent(deps: DelegationDeps, grant: SessionGrant, server: Caller): Promise<void> {
   const holder = callerOf(grant.holder);
-  await Promise.all([holder, manager].map(({ principal, uid }) => requireOpenGate(deps.ledger, principal, uid)));
+  await Promise.all([holder, server].map(({ principal, uid }) => requireOpenGate(deps.ledger, principal, uid)));
   if ((await readHead(deps.ledger, holder.principal))?.value.processEpoch !== grant.holder.epoch) {
     throw artifactRefused("expired", "the session grant's holder has restarted");
   }
-  if (await mayServeSessions(deps, holder.principal.owner, grant)) return;
-  throw notExecuted(ErrorCode.Unavailable, "the agent's manager is starting or has restarted", "try again shortly");
+  if (await mayServeSession(deps, holder.principal.owner, grant)) return;
+  const instance = grant.endpoint === EndpointName.Manager ? "the agent's manager" : grant.endpoint;
+  throw notExecuted(ErrorCode.Unavailable, `${instance} is starting or has restarted`, "try again shortly");
 }
 
 /**
  * Either party or the operator may close a session. Does nothing if the session is unknown or already closed, or if
- * `servedBy` is given and another manager instance serves the session.
+ * `servedBy` is given and another instance serves the session.
  */
 export async function closeSession(
   deps: DelegationDeps,
@@ -145,7 +148,7 @@ export async function sweepSessions(deps: DelegationDeps): Promise<unknown[]> {
 
 /**
  * Returns the final state of a session that must be closed, or `undefined` if it may stay open. `superseded` means that
- * either side's credential is no longer valid, or that the manager may no longer serve the session.
+ * either side's credential is no longer valid, or that the instance may no longer serve the session.
  */
 async function dueState(deps: DelegationDeps, entry: Delegation): Promise<FinalState | undefined> {
   if (entry.exp * 1000 <= deps.now()) return "expired";
@@ -160,7 +163,8 @@ async function dueState(deps: DelegationDeps, entry: Delegation): Promise<FinalS
     if (isCode(thrown, ErrorCode.Expired)) return "superseded";
     throw thrown;
   }
-  return (await mayServeSessions(deps, row.holder.owner, row.serving)) ? undefined : "superseded";
+  const instance = { endpoint: row.endpoint, ...row.serving };
+  return (await mayServeSession(deps, row.holder.owner, instance)) ? undefined : "superseded";
 }
 
 const credentialsOf = (

@@ -3,6 +3,7 @@ import { LRUCache } from "lru-cache";
 import { addAnchor, readAnchor } from "../../../shared/delegation/server/anchors.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { Anchor, AnchorRole } from "../../../shared/delegation/contract/anchors.ts";
+import { MAX_SESSION_SECONDS } from "../../../shared/delegation/contract/sessions.ts";
 import { keyIdOf } from "../../../shared/delegation/client/artifacts.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import type { DelegationDeps } from "./dependencies.ts";
@@ -34,12 +35,17 @@ export function certifyKey(
   });
 }
 
-/** Returns a key with which the auth service signs an actor's handles for these endpoints. */
-export type HandleKeys = (issuer: Caller, endpoints: readonly string[]) => Promise<SigningKey>;
+/** Returns a key with which the auth service signs an actor's artifacts for these endpoints. */
+export type SigningKeys = (issuer: Caller, endpoints: readonly string[]) => Promise<SigningKey>;
 
-export function createHandleKeys(deps: DelegationDeps): HandleKeys {
+export const createHandleKeys = (deps: DelegationDeps): SigningKeys =>
+  createKeys(deps, "handles", deps.maxHandleSeconds);
+
+export const createSessionKeys = (deps: DelegationDeps): SigningKeys =>
+  createKeys(deps, "sessions", MAX_SESSION_SECONDS);
+
+function createKeys(deps: DelegationDeps, role: AnchorRole, artifactSeconds: number): SigningKeys {
   const keys = new LRUCache<string, SigningKey>({ max: MAX_CACHED_KEYS });
-  const artifactSeconds = deps.maxHandleSeconds;
   const isUsable = async ({ publicKey }: SigningKey): Promise<boolean> => {
     const anchor = await readAnchor(deps.ledger, keyIdOf(publicKey));
     return (
@@ -52,7 +58,7 @@ export function createHandleKeys(deps: DelegationDeps): HandleKeys {
     const cached = keys.get(id);
     if (cached !== undefined && (await isUsable(cached))) return cached;
     const key = newKey("user");
-    await certifyKey(deps, issuer, key.publicKey, { role: "handles", names, artifactSeconds });
+    await certifyKey(deps, issuer, key.publicKey, { role, names, artifactSeconds });
     keys.set(id, key);
     return key;
   };

@@ -2,13 +2,11 @@
  * Signs session grants: single-use documents that each authorise one attach session.
  * Also asks the auth service to open and close those sessions. The signing key never leaves this process.
  */
-import { randomBytes } from "node:crypto";
 import pLimit from "p-limit";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
-import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
-import { EndpointName, endpointSubjects } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type { Executor } from "../../../shared/agents/rows.ts";
 import { Anchor } from "../../../shared/delegation/contract/anchors.ts";
 import {
@@ -18,7 +16,8 @@ import {
 } from "../../../shared/delegation/contract/commands.ts";
 import { type HandleHolder, callerOf } from "../../../shared/delegation/contract/handles.ts";
 import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
-import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
+import { unsignedGrant } from "../../../shared/delegation/client/session-stream.ts";
+import type { AttachGrant } from "../../../shared/delegation/contract/sessions.ts";
 import { signArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import type { RoutingContext } from "../routing/access.ts";
@@ -26,14 +25,14 @@ import { WINDOW_FRAMES } from "./relay.ts";
 
 export type SessionGrants = {
   /** `executor` is the manager that will serve the session, by default this one. */
-  readonly sign: (holder: HandleHolder, executor?: Executor) => Promise<SessionGrant>;
+  readonly sign: (holder: HandleHolder, executor?: Executor) => Promise<AttachGrant>;
   /**
    * Opens the session, and returns a sentinel for each side: the viewer (`holder`) and the manager (`serving`).
    * `servingUid` is this manager's lifecycle UID, with which the serving side logs in.
    */
   readonly redeem: (args: SessionOpenArgs) => Promise<SessionOpenAnswer & { readonly servingUid: string }>;
   /** Never rejects. If it fails, the auth service closes the session when it expires or this manager stops. */
-  readonly close: (grant: SessionGrant) => Promise<void>;
+  readonly close: (grant: AttachGrant) => Promise<void>;
 };
 
 const CLOSE_RETRY_MS = 300_000;
@@ -49,10 +48,15 @@ export function sessionGrants(context: RoutingContext, call: Call, servingUid: s
   return {
     sign: (holder, executor = context.executor) =>
       serially(async () => {
-        const body = unsignedGrant(context.space, executor, {
-          ...holder,
-          epoch: await state.epochOf(callerOf(holder)),
-        });
+        const terms = {
+          space: context.space,
+          endpoint: EndpointName.Manager,
+          instanceId: executor.instanceId,
+          epoch: executor.processEpoch,
+          holder: { ...holder, epoch: await state.epochOf(callerOf(holder)) },
+          window: WINDOW_FRAMES,
+        };
+        const body = unsignedGrant(terms, Date.now());
         if (signer === undefined || signer.anchor.validTo < body.exp) {
           const key = newKey("user");
           signer = { key, anchor: Anchor.parse(await request("session-signer", { publicKey: key.publicKey })) };
@@ -75,31 +79,5 @@ export function sessionGrants(context: RoutingContext, call: Call, servingUid: s
         },
       );
     },
-  };
-}
-
-function unsignedGrant(
-  space: string,
-  executor: Executor,
-  holder: SessionGrant["holder"],
-): Omit<SessionGrant, "issuer" | "sig"> {
-  const { instanceId, processEpoch: epoch } = executor;
-  const endpoint = EndpointName.Manager;
-  const sessionId = generateLifecycleUid(randomBytes);
-  const subject = (side: "in" | "out"): string => endpointSubjects(space).session(endpoint, sessionId, epoch, side);
-  const iat = Math.floor(Date.now() / 1000);
-  const subjects = { in: subject("in"), out: subject("out") };
-  return {
-    v: 1,
-    space,
-    sessionId,
-    endpoint,
-    instanceId,
-    epoch,
-    holder,
-    subjects,
-    window: WINDOW_FRAMES,
-    iat,
-    exp: iat + MAX_SESSION_SECONDS,
   };
 }

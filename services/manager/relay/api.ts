@@ -9,7 +9,7 @@ import { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identit
 import { LaunchRow, NameRow, SpawnGoal } from "../../../shared/agents/rows.ts";
 import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/delegation/contract/commands.ts";
 import { HandleHolder } from "../../../shared/delegation/contract/handles.ts";
-import { SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
+import { AttachGrant } from "../../../shared/delegation/contract/sessions.ts";
 import { PersonasRow } from "../shared-state.ts";
 import { PoolInfo } from "../../../shared/pools/contract/commands.ts";
 
@@ -49,9 +49,9 @@ export const RELAY_OPERATIONS = {
   readApproval: [z.object({ token, wait: z.boolean() }), Checkpoint.nullable()],
   cancelApproval: [token, Checkpoint],
   /** This and the next two operations are for attach sessions. */
-  signSession: [HandleHolder, SessionGrant],
+  signSession: [HandleHolder, AttachGrant],
   openSession: [SessionOpenArgs, SessionOpenAnswer.extend({ servingUid: z.string() })],
-  closeSession: [SessionGrant, nothing],
+  closeSession: [AttachGrant, nothing],
 } as const;
 
 export type RelayOperation = keyof typeof RELAY_OPERATIONS;

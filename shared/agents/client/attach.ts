@@ -16,9 +16,10 @@ import {
 import { newKey } from "../../core/keys/keys.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
-import { brokerOf, delegatedLogin } from "../../delegation/client/broker-address.ts";
+import { brokerOf } from "../../delegation/client/broker-address.ts";
 import type { Session } from "../../sdk/session/types.ts";
-import { FrameStream } from "../../delegation/client/frame-stream.ts";
+import type { FrameStream } from "../../delegation/client/frame-stream.ts";
+import { endOnAbort, joinSession } from "../../delegation/client/session-stream.ts";
 import { type AgentAddress, agentFailure, refOf } from "./agents.ts";
 import type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";
 
@@ -98,22 +99,12 @@ async function open(session: Viewer, ref: AgentRef, signal: AbortSignal): Promis
     .call(EndpointName.Manager, "attach", { agent: ref, userKey: key.publicKey })
     .catch(explainDenial);
   const { agent, grant, sentinel } = AttachAnswer.parse(data);
-  const connection = await openConnection({
-    ...brokerOf(session),
-    ...delegatedLogin(session.me.uid, key, sentinel),
-    reconnect: { kind: "single", attempts: 3, denials: 3 },
-    signal,
-  });
-  const { subjects, window } = grant;
-  const stream: Opened["stream"] = new FrameStream({
-    connection,
-    window,
-    sendOn: subjects.in,
-    receiveOn: subjects.out,
-    incoming: AgentFrame,
-  });
-  if (signal.aborted) stream.end("closed");
-  signal.addEventListener("abort", () => stream.end("closed"), { signal: stream.signal });
+  const stream: Opened["stream"] = await joinSession(
+    (login) => openConnection({ ...brokerOf(session), ...login, signal }),
+    grant,
+    { side: "holder", uid: session.me.uid, key, sentinel, incoming: AgentFrame },
+  );
+  endOnAbort(stream, signal, "closed");
   await stream.untilCapacity(1);
   // The manager sends no output until it receives `ready`.
   stream.send({ k: "ready" });

@@ -20,7 +20,7 @@ export function brokerOf({ me }: Pick<Session, "me">): BrokerAddress {
 }
 
 /**
- * Connection options for the key that an attach session or handle was granted to. The auth callout recognises the key.
+ * Connection options for the key that a session or handle was granted to. The auth callout recognises the key.
  * `uid` is the lifecycle UID of the actor that connects.
  */
 export function delegatedLogin(

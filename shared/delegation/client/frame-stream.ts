@@ -1,5 +1,5 @@
 /**
- * One side of an attach session: ordered frames over two core NATS subjects, with flow control (§13.6).
+ * One side of a session: ordered frames over two core NATS subjects, with flow control (§13.6).
  *
  * Invariants
  * 1. At most `window` frames are sent and not yet consumed, so neither side buffers more than that.
@@ -65,6 +65,12 @@ export class FrameStream<In, Out extends object> {
     return this.#hasPeer ? this.#options.window - (this.#sent - this.#acknowledged) : 0;
   }
 
+  /** Returns `false` if the stream ends before anything has arrived from the peer. */
+  async untilPeerJoins(): Promise<boolean> {
+    while (!this.signal.aborted && !this.#hasPeer) await this.#changed.promise;
+    return this.#hasPeer;
+  }
+
   /** Also resolves when the stream ends. */
   async untilCapacity(frames: number): Promise<void> {
     while (!this.signal.aborted && this.capacity < frames) await this.#changed.promise;
@@ -103,7 +109,11 @@ export class FrameStream<In, Out extends object> {
   /** Ends the stream and tells the peer why, unless it is disconnected. Later calls do nothing. */
   end(reason: StreamEnd): void {
     if (this.signal.aborted) return;
-    if (reason !== "disconnected") this.#publish({ k: "end", reason });
+    if (reason !== "disconnected") {
+      // The ack lets the peer notice that the last frames were lost.
+      this.#acknowledge();
+      this.#publish({ k: "end", reason });
+    }
     clearInterval(this.#heartbeat);
     this.#ending.abort();
     this.#notify();

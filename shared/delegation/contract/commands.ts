@@ -1,4 +1,4 @@
-/** Contracts of the commands for attach sessions and capability handles. */
+/** Contracts of the commands for sessions and capability handles. */
 import { z } from "zod";
 import { COMMAND_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
@@ -8,20 +8,31 @@ import type { LifecycleRef } from "../../identity/rows/runs.ts";
 import { EndpointName, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { Anchor, UnixSeconds } from "./anchors.ts";
 import { Handle, HandleHolder, MAX_CHAIN_BYTES } from "./handles.ts";
-import { SessionGrant, SessionId } from "./sessions.ts";
+import { AttachGrant, SessionGrant, SessionId } from "./sessions.ts";
 
 const userKey = z.string().regex(USER_NKEY);
 const handle = z.string().max(MAX_CHAIN_BYTES);
 const Empty = z.object({});
 
 /** The keys are the public user nkeys of the session's two sides: the grant's holder and the manager that serves it. */
-export const SessionOpenArgs = z.strictObject({ grant: SessionGrant, holderKey: userKey, servingKey: userKey });
+export const SessionOpenArgs = z.strictObject({ grant: AttachGrant, holderKey: userKey, servingKey: userKey });
 export type SessionOpenArgs = z.infer<typeof SessionOpenArgs>;
 /** Each side's sentinel, with which its key can log in through the auth callout. */
 export const SessionOpenAnswer = z.object({ holder: z.string(), serving: z.string() });
 export type SessionOpenAnswer = z.infer<typeof SessionOpenAnswer>;
 
-/** With `servedBy`, the session is closed only if that manager instance serves it. */
+/** Names the instance that the caller hosts, and the actor that asked it for a session. */
+const SessionOfferArgs = z.strictObject({
+  ...SessionGrant.pick({ endpoint: true, instanceId: true, epoch: true }).shape,
+  holder: HandleHolder,
+  holderKey: userKey,
+  servingKey: userKey,
+});
+export type SessionOfferArgs = z.infer<typeof SessionOfferArgs>;
+const SessionOfferAnswer = SessionOpenAnswer.extend({ grant: SessionGrant });
+export type SessionOfferAnswer = z.infer<typeof SessionOfferAnswer>;
+
+/** With `servedBy`, the session is closed only if that instance serves it. */
 const SessionCloseArgs = z.strictObject({ sessionId: SessionId, servedBy: SessionGrant.shape.instanceId.optional() });
 
 export const IssueArgs = z.strictObject({
@@ -60,14 +71,14 @@ export const ListAnswer = z.object({ handles: z.array(ListedHandle) });
 export const DELEGATION_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.delegation.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     // Certifies a manager's key as a trust anchor, so that the manager can sign session grants with it.
     write("session-signer", z.strictObject({ publicKey: userKey }), Anchor, { callers: ["supervisor"] }),
     write("session-open", SessionOpenArgs, SessionOpenAnswer, { callers: ["supervisor"] }),
-    write("session-close", SessionCloseArgs, Empty, {
-      callers: ["cap:approve", "cap:admin", "operator", "supervisor"],
-    }),
+    // Signs and redeems a grant for the host of a custom endpoint.
+    write("session-offer", SessionOfferArgs, SessionOfferAnswer, { callers: ["cap:serve"] }),
+    write("session-close", SessionCloseArgs, Empty, { callers: ["agent", "operator", "supervisor"] }),
     write("handle-issue", IssueArgs, IssueAnswer, { callers: ["agent"] }),
     write("handle-redeem", z.strictObject({ handle, userKey }), RedeemAnswer, { callers: ["agent"] }),
     write("handle-revoke", RevokeArgs, Empty, { callers: ["agent", "operator"] }),

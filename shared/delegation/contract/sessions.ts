@@ -1,6 +1,7 @@
 /** The grant that opens a session, a two-way stream with an endpoint, and the frames of `cotal attach` (§13.6). */
 import { z } from "zod";
 import { LIFECYCLE_UID, SPACE_TOKEN } from "../../core/contract/grammar.ts";
+import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { KeyId, Signature, UnixSeconds } from "./anchors.ts";
 import { HandleHolder } from "./handles.ts";
 
@@ -17,11 +18,11 @@ export const SessionGrant = z.strictObject({
   space: z.string().regex(SPACE_TOKEN),
   issuer: z.strictObject({ keyId: KeyId }),
   sessionId: SessionId,
-  endpoint: z.literal("manager"),
+  endpoint: z.string().refine(isEndpointName, "not an endpoint name"),
   instanceId: z.string().regex(LIFECYCLE_UID),
   epoch: count,
   holder: HandleHolder.extend({ epoch: count }),
-  /** The holder sends on `in`, and the manager on `out`. */
+  /** The holder sends on `in`, and the endpoint on `out`. */
   subjects: z.strictObject({ in: z.string(), out: z.string() }),
   /** How many unacknowledged frames each side may send. */
   window: z.int().min(4).max(1024),
@@ -30,6 +31,10 @@ export const SessionGrant = z.strictObject({
   sig: Signature,
 });
 export type SessionGrant = z.infer<typeof SessionGrant>;
+
+/** The grant of an attach session. Released commands have it in their schemas. */
+export const AttachGrant = SessionGrant.extend({ endpoint: z.literal("manager") });
+export type AttachGrant = z.infer<typeof AttachGrant>;
 
 export const EndReason = z.enum(["process-exit", "closed", "expired", "target-despawn", "manager-restart"]);
 export type EndReason = z.infer<typeof EndReason>;

@@ -1,5 +1,5 @@
 /**
- * Lists the delegations (attach sessions and capability handles) that depend on a lifecycle, so that their connections
+ * Lists the delegations (sessions and capability handles) that depend on a lifecycle, so that their connections
  * can be closed with its own. Each lifecycle has one bounded list of handles, and the space has one of sessions.
  *
  * Invariant: an entry is added before its credentials are recorded, and removed only when they can have no connections.
@@ -16,13 +16,22 @@ export const SESSION_LIST = "sessions";
 
 const MAX_ENTRIES = 512;
 const MAX_PER_HOLDER = 64;
+/** For the sessions of custom endpoints, which are counted apart, so that no endpoint can prevent attaching. */
+const MAX_PER_ENDPOINT_OWNER = 128;
+const MAX_PER_ENDPOINT_OWNER_AND_HOLDER = 16;
 const CLOCK_SKEW_SECONDS = 60;
 
 /**
  * `source` is `session.<id>` or `handle.<issuer key id>.<id>`. `holder` and `issuers` are lifecycle UIDs; a session's
- * issuer is the manager that serves it. `exp` is in Unix seconds.
+ * issuer is the actor that serves it. `exp` is in Unix seconds. Only a custom endpoint's session has `endpointOwner`.
  */
-const Delegation = z.object({ source: z.string(), holder: z.string(), issuers: z.array(z.string()), exp: z.number() });
+const Delegation = z.object({
+  source: z.string(),
+  holder: z.string(),
+  issuers: z.array(z.string()),
+  exp: z.number(),
+  endpointOwner: z.string().optional(),
+});
 export type Delegation = z.infer<typeof Delegation>;
 const ListRow = z.object({ entries: z.array(Delegation) });
 
@@ -59,15 +68,29 @@ export async function delegatedConnections(ledger: Pick<LedgerStore, "read">, ui
 export function addDelegation(ledger: LedgerStore, list: string, entry: Delegation): Promise<void> {
   return update(ledger, list, (entries) => {
     if (entries.some(({ source }) => source === entry.source)) return entries;
-    const held = entries.filter(({ holder }) => holder === entry.holder).length;
-    if (entries.length < MAX_ENTRIES && held < MAX_PER_HOLDER) return [...entries, entry];
+    const limits = exceededLimits(entries, entry);
+    if (limits === undefined) return [...entries, entry];
     const [what, verb] = list === SESSION_LIST ? ["sessions", "close"] : ["handles", "revoke"];
     throw notExecuted(
       ErrorCode.ResourceExhausted,
-      `too many ${what}: the limits are ${MAX_PER_HOLDER} per holder and ${MAX_ENTRIES} in all`,
+      `too many ${what}: the limits are ${limits}`,
       `${verb} some, or wait until they expire`,
     );
   });
+}
+
+/** Describes the limits that apply to a new entry, if the list has no room for it. */
+function exceededLimits(entries: readonly Delegation[], { holder, endpointOwner }: Delegation): string | undefined {
+  const ofOwner = entries.filter((entry) => entry.endpointOwner === endpointOwner);
+  const held = ofOwner.filter((entry) => entry.holder === holder).length;
+  if (endpointOwner === undefined) {
+    const hasRoom = ofOwner.length < MAX_ENTRIES && held < MAX_PER_HOLDER;
+    return hasRoom ? undefined : `${MAX_PER_HOLDER} per holder and ${MAX_ENTRIES} in all`;
+  }
+  const total = entries.filter((entry) => entry.endpointOwner !== undefined).length;
+  if (total < MAX_ENTRIES && ofOwner.length < MAX_PER_ENDPOINT_OWNER && held < MAX_PER_ENDPOINT_OWNER_AND_HOLDER)
+    return undefined;
+  return `${MAX_PER_ENDPOINT_OWNER} with one owner's endpoints, ${MAX_PER_ENDPOINT_OWNER_AND_HOLDER} of those per caller, and ${MAX_ENTRIES} in all`;
 }
 
 export function removeDelegation(ledger: LedgerStore, list: string, source: string): Promise<void> {

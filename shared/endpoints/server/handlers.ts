@@ -1,6 +1,7 @@
 /** Handler types, inferred from a cluster's declaration. */
 import type { z } from "zod";
 import type { Args, ClusterDeclaration, Command, CommandName, Result } from "../contract/schema/declare.ts";
+import type { EndpointSession } from "../contract/endpoint-session.ts";
 import type { BodyTarget, TraceContext } from "../contract/wire/envelope.ts";
 import type { Caller } from "../../core/contract/principals.ts";
 
@@ -16,6 +17,15 @@ export type CallContext = TraceContext & {
   readonly signal: AbortSignal;
   /** The W3C trace context, if the caller sent one. Pass it to the calls that the handler makes. */
   readonly traceparent: string | undefined;
+};
+
+/** Serves one session. It starts once the caller has joined, and the session closes after it returns or throws. */
+export type SessionFunction = (session: EndpointSession) => Promise<void>;
+
+/** The second argument of the handler of a command from `defineSession`. */
+export type SessionContext<Offer = unknown> = CallContext & {
+  /** Opens the session. Return its result from the handler. To refuse the session, throw instead. */
+  readonly accept: (run: SessionFunction) => Promise<Offer>;
 };
 
 /** Shown in the status of a waiting goal. */
@@ -74,7 +84,11 @@ export type Handler = (args: never, call: CallContext) => Promise<unknown>;
 export type Handlers<C extends ClusterDeclaration> = {
   readonly [N in CommandName<C> as Command<C, N> extends { readonly pool: object } ? never : N]: (
     args: Args<C, N>,
-    call: Command<C, N> extends { readonly class: "journal" } ? ActionContext : CallContext,
+    call: Command<C, N> extends { readonly class: "journal" }
+      ? ActionContext
+      : Command<C, N> extends { readonly session: true }
+        ? SessionContext<Result<C, N>>
+        : CallContext,
   ) => Promise<Result<C, N>>;
 };
 

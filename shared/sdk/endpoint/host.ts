@@ -38,6 +38,7 @@ import { activeTracer, startTracing } from "../../core/tracing/tracer.ts";
 import { newKey } from "../../core/keys/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
 import { assertDefaultCheckSuffices, defaultTargetCheck } from "./target-check.ts";
+import { assertNoSessions, serveSessions } from "./sessions.ts";
 import { trustedView } from "./trusted-view.ts";
 import { type Checkpoints, createCheckpoints } from "../../checkpoints/client/checkpoints.ts";
 import { compileUserContract } from "../../endpoints/server/user-schema/contract.ts";
@@ -123,6 +124,7 @@ const BACKOFF = { baseMs: 500, capMs: 5000, jitter: 0.5 };
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);
   assertEnforceable(contract, hosted);
+  if (hosted.service !== undefined) assertNoSessions(contract);
   if (hosted.checkTarget === undefined) assertDefaultCheckSuffices(contract);
   await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
   const session = await connect({ presence: false, ...options });
@@ -165,7 +167,11 @@ async function registerAndServe(
   const callerErrorOf = hidingExceptions(hosted.onTrouble);
   const stopping = new AbortController();
   const governed = { ...hosted, session, checkpoints, stopping: stopping.signal };
-  const handlers = enforceTraits(governed, contract, hosted.handlers);
+  const connectOptions = servingConnectOptions(options, session, instanceId);
+  const hasSignIn = session.me.mode === "auth" && !connectOptions.isStatic;
+  const sessionHost = { session, hasSignIn, instance, stopping: stopping.signal, callerErrorOf, onFault };
+  const sessions = serveSessions(sessionHost, contract, hosted.handlers);
+  const handlers = enforceTraits(governed, contract, sessions.handlers);
   const signReceipt = receiptKey && receiptSigner(receiptKey, session, instance);
   const executor = createExecutor({
     ...hosted,
@@ -181,7 +187,6 @@ async function registerAndServe(
     checkpoints,
     onFault,
   });
-  const connectOptions = servingConnectOptions(options, session, instanceId);
   let credential = registered.credential;
   const requestRenewal = () => register({ ...instance, userKey: user.publicKey }, RENEW_MS);
   // A renewal fails once a takeover has begun. With sign-in, the auth callout makes that check at every connect.
@@ -239,6 +244,7 @@ async function registerAndServe(
       await executor?.stop();
       await current.end(reportStopped ? status("stopped") : undefined).catch(() => undefined);
       checkpoints.close();
+      await sessions.untilRevoked();
       await session.close();
       await activeTracer()?.flush();
       finish(cause);

@@ -30,6 +30,8 @@ export {
   priced,
 } from "../../delegation/governed/declare.ts";
 export type { ArgumentLimits, GuardRequest } from "../../delegation/contract/guards.ts";
+export { defineSession } from "./sessions.ts";
+export type { SessionContext, SessionFunction } from "../../endpoints/server/handlers.ts";
 export { definePool, registerVirtualEndpoint } from "./pools.ts";
 export {
   type WorkFunction,

@@ -115,7 +115,7 @@ describe("W10.16 session-caller", () => {
       "its manager is an unknown instance",
       async ({ auth, holder, serving }) =>
         auth.session({ holder, serving: { ...serving, instanceId: "n".repeat(26) } }),
-      /^failed-precondition: the session's manager has restarted/,
+      /^failed-precondition: the instance that serves the session has restarted/,
     ],
     ...(
       [
@@ -129,13 +129,13 @@ describe("W10.16 session-caller", () => {
         [
           `the manager that serves it ${what}`,
           async ({ auth }: Opened) => auth.manager({ owner: HOST, epoch: 4, ...over }, INSTANCE),
-          /^failed-precondition: the session's manager has restarted/,
+          /^failed-precondition: the instance that serves the session has restarted/,
         ] as const,
     ),
     [
       "its manager belongs to another owner",
       async ({ auth }) => auth.manager({ owner: STRANGER, epoch: 4 }, INSTANCE),
-      /^failed-precondition: the session's manager has restarted/,
+      /^failed-precondition: the instance that serves the session has restarted/,
     ],
   ];
 

@@ -47,6 +47,7 @@ export function agent(who: Who): Expected[] {
         ...pub(`cotal.${s}.live.manager.${me}`, `cotal.${s}.live.delivery.${me}`, `$KV.cotal_presence_${s}.${me}`),
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
         ...callsOf("auth", who, "handle-issue", "handle-redeem", "handle-revoke", "handle-list"),
+        ...callsOf("auth", who, "session-offer", "session-close"),
         ...pub(`cotal.${s}.handled.${caller(who)}`),
         ...calls(who, "space", "anchors", "service", "target-check"),
         ...callsOf("manager", who, "turn-yield"),

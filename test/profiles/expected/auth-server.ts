@@ -43,6 +43,7 @@ const COMMANDS = [
   "run-identity-prune",
   "session-signer",
   "session-open",
+  "session-offer",
   "session-close",
   "handle-issue",
   "handle-redeem",

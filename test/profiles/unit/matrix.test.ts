@@ -542,6 +542,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ),
         call("target-check"),
         ...["issue", "redeem", "revoke", "list"].map((verb) => `pub cotal.main.ep.one.auth.handle-${verb}.<me>.*`),
+        ...["offer", "close"].map((verb) => `pub cotal.main.ep.one.auth.session-${verb}.<me>.*`),
         "pub cotal.main.ep.one.manager.turn-yield.<me>.*",
         ...[
           "durable-join",

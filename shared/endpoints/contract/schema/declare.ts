@@ -40,6 +40,8 @@ export type CommandDeclaration = {
   readonly admissionCeiling?: AdmissionCeiling;
   /** Set by `definePool`. */
   readonly pool?: PoolSettings;
+  /** Set by `defineSession`. It is not part of the published contract. */
+  readonly session?: true;
 };
 
 export type SchemaDeclaration = { readonly name: string; readonly schema: z.ZodType };
