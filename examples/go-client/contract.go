@@ -1,25 +1,30 @@
 package main
 
 import (
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"maps"
 )
 
-// contract has the documents of the example's endpoint, whose commands all take and return a string (§13.7).
+// contract has the documents of the example's endpoint (§13.7). Its commands take and return a string, except for
+// the guard's decide, which takes and returns an object.
 type contract struct {
-	artifacts                 []string
-	textDigest, clusterDigest string
-	descriptor                object
+	artifacts     []string
+	clusterDigest string
+	// schemaDigests has, by command, the digest of both its input and its output.
+	schemaDigests map[string]string
+	descriptor    object
 }
 
 func newContract(endpoint string) *contract {
 	k := &contract{}
-	k.textDigest = k.closure(object{"type": "string"})
+	text := k.closure(object{"type": "string"})
+	k.schemaDigests = map[string]string{
+		"decide": k.closure(object{"type": "object"}), "upper": text, "upper-action": text, "upper-pool": text,
+	}
 	ceiling := object{"maxBytes": 65536, "maxDepth": 8, "maxItems": 100}
 	pool := object{"capacity": 1000, "leaseMs": 60_000, "expiryMs": 86_400_000, "maxAttempts": 5}
 	commands := []object{
+		{"name": "decide", "class": "ephemeral", "effect": "read"},
 		{"name": "upper", "class": "ephemeral", "effect": "read"},
 		{"name": "upper-action", "class": "journal", "effect": "write", "admissionCeiling": ceiling, "action": object{}},
 		{"name": "upper-pool", "class": "journal", "effect": "write", "admissionCeiling": ceiling, "pool": pool},
@@ -27,7 +32,8 @@ func newContract(endpoint string) *contract {
 	urn := endpoint + ".v1"
 	var described []object
 	for _, command := range commands {
-		maps.Copy(command, object{"targeted": false, "inputDigest": k.textDigest, "outputDigest": k.textDigest})
+		schema := k.schemaDigests[command["name"].(string)]
+		maps.Copy(command, object{"targeted": false, "inputDigest": schema, "outputDigest": schema})
 		entry := object{"cluster": urn, "contractDigest": k.closure(object{"v": 1, "urn": urn, "command": command})}
 		maps.Copy(entry, command)
 		described = append(described, entry)
@@ -52,5 +58,5 @@ func (k *contract) closure(document object) string {
 func (k *contract) add(document object) string {
 	text, _ := json.Marshal(document)
 	k.artifacts = append(k.artifacts, string(text))
-	return fmt.Sprintf("sha256:%x", sha256.Sum256(text))
+	return digestOf(text)
 }

@@ -20,7 +20,8 @@ import (
 )
 
 const usage = "the commands are: join CHANNEL, post CHANNEL TEXT, dm OWNER.ACTOR TEXT, anycast ROLE TEXT, who, " +
-	"call ENDPOINT COMMAND JSON, submit ENDPOINT COMMAND JSON, work ENDPOINT POOL, serve ENDPOINT"
+	"call ENDPOINT COMMAND JSON, submit ENDPOINT COMMAND JSON, work ENDPOINT POOL, serve ENDPOINT, " +
+	"lend ENDPOINT COMMAND OWNER.ACTOR, redeem ENDPOINT COMMAND HANDLE JSON, verify ENDPOINT COMMAND JSON"
 
 type client struct {
 	identity
@@ -105,11 +106,9 @@ func (c *client) execute(ctx context.Context, line string) error {
 		return c.who(ctx)
 	case "call", "submit":
 		name, encoded, _ := strings.Cut(text, " ")
-		var args any
-		if encoded != "" {
-			if args = json.RawMessage(encoded); !json.Valid([]byte(encoded)) {
-				return errors.New("the arguments are not JSON")
-			}
+		args, err := parseArgs(encoded)
+		if err != nil {
+			return err
 		}
 		if command == "submit" {
 			return c.submit(ctx, target, name, args)
@@ -123,6 +122,31 @@ func (c *client) execute(ctx context.Context, line string) error {
 		return c.work(target, text)
 	case "serve":
 		return c.serve(target)
+	case "lend":
+		name, to, _ := strings.Cut(text, " ")
+		return c.lend(target, name, to)
+	case "redeem":
+		name, handleAndArgs, _ := strings.Cut(text, " ")
+		handle, encoded, _ := strings.Cut(handleAndArgs, " ")
+		args, err := parseArgs(encoded)
+		if err != nil {
+			return err
+		}
+		return c.redeem(target, name, handle, args)
+	case "verify":
+		name, encoded, _ := strings.Cut(text, " ")
+		return c.verifyReceipt(target, name, encoded)
 	}
 	return errors.New(usage)
+}
+
+// parseArgs returns nil for a command without arguments.
+func parseArgs(encoded string) (any, error) {
+	if encoded == "" {
+		return nil, nil
+	}
+	if !json.Valid([]byte(encoded)) {
+		return nil, errors.New("the arguments are not JSON")
+	}
+	return json.RawMessage(encoded), nil
 }

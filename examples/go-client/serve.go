@@ -79,7 +79,8 @@ func (i *instance) open(registered registration) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(i.subscribe(nc, "describe"), i.subscribe(nc, "upper"), i.startActions(nc)); err != nil {
+	err = errors.Join(i.subscribe(nc, "describe"), i.subscribe(nc, "upper"), i.subscribe(nc, "decide"), i.startActions(nc))
+	if err != nil {
 		nc.Close()
 		return err
 	}
@@ -161,6 +162,7 @@ func (i *instance) answer(command, sender string, r endpointRequest) object {
 	}
 	bindRefused := object{"kind": "ai.cotal.ep.bind-refused"}
 	text, isText := r.Args.(string)
+	guarded, _ := r.Args.(object)
 	switch {
 	case r.V != 1:
 		return refuse("unsupported-version", "v must be 1")
@@ -178,8 +180,10 @@ func (i *instance) answer(command, sender string, r endpointRequest) object {
 		return refuse("target-mismatch", "the command takes no target")
 	case command == "describe":
 		return object{"v": 1, "id": r.ID, "ok": true, "data": i.descriptor}
-	case r.Op.InputDigest != i.textDigest || r.Op.OutputDigest != i.textDigest:
+	case r.Op.InputDigest != i.schemaDigests[command] || r.Op.OutputDigest != i.schemaDigests[command]:
 		return refuse("contract-mismatch", "the digests do not match the contract")
+	case command == "decide":
+		return object{"v": 1, "id": r.ID, "ok": true, "data": decide(guarded)}
 	case !isText:
 		return refuse("bad-request", "args must be a string")
 	}

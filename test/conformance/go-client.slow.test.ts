@@ -1,7 +1,7 @@
 /** The interoperability scenario of §12 between the SDK and examples/go-client, which uses only stock nats.go. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -12,7 +12,15 @@ import type { InboxItem, SessionOptions } from "../../shared/sdk/index.ts";
 import { type LocalSpace, createLocalSpace } from "../support/spaces/local-space.ts";
 import { printed } from "../support/harness/printed.ts";
 import { until } from "../support/until.ts";
-import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
+import {
+  defineAction,
+  defineCluster,
+  guardedBy,
+  handlersOf,
+  hostEndpoint,
+  z,
+} from "../../shared/sdk/endpoint/index.ts";
+import { keyFromSeed, keyIdOf } from "../../shared/delegation/client/index.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
 
@@ -86,6 +94,8 @@ async function startGo(program: string, space: LocalSpace, { flags }: Login) {
   };
 }
 
+type GoClient = Awaited<ReturnType<typeof startGo>>;
+
 async function startSdk(space: LocalSpace, { sdk }: Login) {
   const session = await space.sessions.own(sdk);
   const items: InboxItem[] = [];
@@ -151,7 +161,58 @@ async function expectEndpoints(program: string, space: LocalSpace, mode: Mode): 
   for (const line of [`submit ${inSdk} deploy 5`, `call ${inGo} upper 5`])
     expect((await go.run(line, "error"))["message"]).toMatch(/^bad-request/);
   await host.drain();
+  if (mode === "user") await expectDelegation(program, space, go, inGo);
   expect([await go.stop(), await server.stop()]).toEqual([1, 0]);
+}
+
+/** `lender` may call `inGo`, an endpoint that another Go process serves. */
+async function expectDelegation(program: string, space: LocalSpace, lender: GoClient, inGo: string): Promise<void> {
+  const shop = "com.example.shop";
+  const keyFile = join(space.state, "shop.key");
+  await space.json("endpoint", "assign", shop, "--owner", "me");
+  await space.json("anchor", "add", "--key", keyFile, "--role", "traits,receipts", "--scope", `ai.cotal.*,${shop}`);
+  const receiptKey = keyFromSeed(readFileSync(keyFile, "utf8"));
+  const traits = [guardedBy(inGo, { timeoutMs: 60_000 })];
+  const shout = defineAction({ name: "shout", input: z.string(), output: z.string(), traits });
+  const cluster = defineCluster({ urn: `${shop}.v1`, revision: 1, commands: [shout] });
+  const shouted: string[] = [];
+  const handlers = handlersOf(cluster, { shout: async (text) => (shouted.push(text), `${text}!`) });
+  const { sdk } = await provision(space, "user", "shop", undefined, ["serve", inGo]);
+  const host = await hostEndpoint(
+    { ...sdk, servers: [space.url] },
+    { endpoint: shop, clusters: [cluster], handlers, receiptKey },
+  );
+  await space.json("trait", "sign", shop, "--key", keyFile);
+  const go = await startGo(program, space, await provision(space, "user", "buyer", undefined, [shop]));
+  const errorOf = async (line: string, client = go) => (await client.run(line, "error"))["message"];
+
+  // The buyer has no capability for the lent command, and so cannot lend it either.
+  expect(await errorOf(`lend ${inGo} upper ${lender.id}`)).toMatch(/^permission-denied/);
+  const handle = String((await lender.run(`lend ${inGo} upper ${go.id}`, "handle"))["handle"]);
+  expect(await go.run(`redeem ${inGo} upper ${handle} "lent"`, "reply")).toMatchObject({ data: "LENT" });
+  expect(await errorOf(`redeem ${inGo} upper ${handle} "stolen"`, lender)).toMatch(/^permission-denied/);
+  const [{ id, issuer }] = JSON.parse(handle);
+  await lender.run(`call auth handle-revoke {"id":"${issuer.keyId}.${id}"}`, "reply");
+  expect(await errorOf(`redeem ${inGo} upper ${handle} "revoked"`)).toMatch(/^expired/);
+
+  // Go is the guard of the SDK's action, and verifies that action's receipts.
+  const text = "<fish & chips> ✓";
+  const { result: allowed } = await go.run(`submit ${shop} shout "${text}"`, "result");
+  const { result: denied } = await go.run(`submit ${shop} shout "a secret"`, "result");
+  expect(denied.error.message).toContain("only a text without secrets is allowed");
+  expect(shouted).toEqual([text]);
+  const verify = (change: object = {}) =>
+    `verify ${shop} shout ${JSON.stringify({ receipt: allowed.receipt, args: text, result: `${text}!`, ...change })}`;
+  expect(await go.run(verify(), "verified")).toMatchObject({ caller: go.id });
+  expect(await errorOf(verify({ args: "other" }))).toContain("other arguments");
+  expect(await errorOf(verify({ result: "other" }))).toContain("another result");
+  expect(await errorOf(verify({ receipt: denied.receipt, args: "a secret" }))).toContain("did not succeed");
+  const forged = denied.receipt.replace('"ok":false', '"ok":true');
+  expect(await errorOf(verify({ receipt: forged, args: "a secret" }))).toContain("does not match its signature");
+  await space.json("anchor", "revoke", keyIdOf(receiptKey.publicKey));
+  expect(await errorOf(verify())).toContain("revoked");
+  await host.drain();
+  expect(await go.stop()).toBe(1);
 }
 
 async function expectAgentsAndRuns(program: string, space: LocalSpace): Promise<void> {
