@@ -1,0 +1,134 @@
+"""Serves an endpoint with one command, which takes a string and returns one."""
+
+import asyncio
+import hashlib
+import json
+import logging
+import time
+from collections.abc import Callable
+from functools import partial
+
+from nats.aio.client import Client as Connection
+from nats.aio.msg import Msg
+
+from client import TIMEOUT, Client, Key, Object, decode_object, encode, token_of
+
+# The broker adds these to a message that it replays, whose subject then does not prove its sender.
+STORED_HEADERS = {"nats-stream", "nats-subject", "nats-sequence", "nats-time-stamp"}
+
+
+class Service:
+    def __init__(self, host: Client, endpoint: str, command: str, handle: Callable[[str], str]) -> None:
+        self.host, self.endpoint, self.command, self.handle = host, endpoint, command, handle
+        self.artifacts: list[str] = []
+        self.instance: Object = {}
+        text, urn = self._add_closure({"type": "string"}), f"{endpoint}.v1"
+        self.digests = {"inputDigest": text, "outputDigest": text}
+        declared = {"name": command, "class": "ephemeral", "effect": "write", "targeted": False, **self.digests}
+        cluster = {"urn": urn, "revision": 1}
+        self.cluster_digest = self._add_closure({**cluster, "commands": [declared], "attributes": [], "events": []})
+        contract_digest = self._add_closure({"v": 1, "urn": urn, "command": declared})
+        self.descriptor: Object = {
+            "endpoint": endpoint,
+            "protocol": {"v": 2},
+            "clusters": [{**cluster, "digest": self.cluster_digest}],
+            "commands": [{**declared, "cluster": urn, "contractDigest": contract_digest}],
+        }
+
+    def _add_closure(self, document: Object) -> str:
+        """Adds a document that references no other, and its manifest. Returns the manifest's digest."""
+        root = self._add(document)
+        return self._add({"v": 1, "root": root, "members": [root]})
+
+    def _add(self, document: Object) -> str:
+        """A document with floats, or with keys that are not ASCII, needs an RFC 8785 library."""
+        text = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+        self.artifacts.append(text)
+        return f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
+
+    async def run(self, on_ready: Callable[[], None]) -> None:
+        """Registers a new instance, and serves it until this is cancelled or a renewal fails."""
+        key = Key()
+        register = partial(self.host.call, "provisioner", "register")
+        identity = {"endpoint": self.endpoint, "userKey": key.public}
+        registered = await register({**identity, "clusterDigests": [self.cluster_digest], "artifacts": self.artifacts})
+        self.instance = {name: registered[name] for name in ("instanceId", "epoch")}
+        self.descriptor["registrationRevision"] = registered["registrationRevision"]
+        nc = await self._open(key, registered["credential"])
+        try:
+            on_ready()
+            while True:
+                await asyncio.sleep((registered["credential"]["expires"] - time.time()) / 2)
+                registered = await register({**identity, **self.instance})
+                previous, nc = nc, await self._open(key, registered["credential"])
+                await previous.drain()
+        finally:
+            if nc.is_connected:
+                await self._report(nc, "stopped")
+                await nc.drain()
+
+    async def _open(self, key: Key, credential: Object) -> Connection:
+        name, instance_id = token_of(self.endpoint), self.instance["instanceId"]
+        inbox = f"_INBOX_{instance_id}_{credential['inboxNonce']}"
+        nc = await key.connect(self.host.login.server, credential["jwt"], name=instance_id, inbox_prefix=inbox)
+        for rail in ("ep", "ep.v1"):
+            for route, queue in ((f"one.{name}", name), (f"all.{name}", ""), (f"inst.{name}.{instance_id}", "")):
+                for command in ("describe", self.command):
+                    prefix = f"{self.host.prefix}.{rail}.{route}.{command}."
+                    await nc.subscribe(f"{prefix}>", queue, partial(self._receive, nc, rail, command, prefix))
+        await self._report(nc, "ready")
+        return nc
+
+    def _subject(self, category: str, rest: str) -> str:
+        instance = f"{self.instance['instanceId']}.{self.instance['epoch']}"
+        return f"{self.host.prefix}.{category}.{token_of(self.endpoint)}.{instance}.{rest}"
+
+    async def _report(self, nc: Connection, state: str) -> None:
+        status = {"state": state, "observedSpecRevision": self.descriptor["registrationRevision"]}
+        await nc.request(self._subject("epr", "svc.status"), encode(status), TIMEOUT)
+
+    async def _receive(self, nc: Connection, rail: str, command: str, prefix: str, message: Msg) -> None:
+        caller = message.subject.removeprefix(prefix).split(".")
+        is_request = message.subject.startswith(prefix) and len(caller) == (4 if rail == "ep" else 5)
+        if not is_request or STORED_HEADERS & {name.lower() for name in message.headers or {}}:
+            return
+        request = decode_object(message.data)
+        reply = {"v": 1, "id": request.get("id", ""), **self._answer(command, ".".join(caller[:2]), request)}
+        if request.get("replyExpected"):
+            # The reply's subject comes from the request's, never from message.reply.
+            await nc.publish(self._subject(f"{rail}.reply", ".".join(caller)), encode(reply))
+
+    def _answer(self, command: str, sender: str, request: Object) -> Object:
+        op, bind = request.get("op"), request.get("bind", self.instance)
+        if not (isinstance(op, dict) and isinstance(bind, dict) and isinstance(request.get("from"), dict)):
+            return failure("bad-request", "the envelope is malformed")
+        bind_refused = {"kind": "ai.cotal.ep.bind-refused"}
+        if request.get("v") != 1:
+            return failure("unsupported-version", "v must be 1")
+        if (op.get("endpoint"), op.get("command")) != (self.endpoint, command):
+            return failure("op-mismatch", "op does not match the subject")
+        if request.get("class") != "ephemeral":
+            return failure("class-mismatch", "the command is ephemeral")
+        if request["from"].get("id") != sender:
+            return failure("sender-mismatch", "from.id is not the subject's sender")
+        if bind.get("instanceId") != self.instance["instanceId"]:
+            return failure("failed-precondition", "the request is bound to another instance", bind_refused)
+        if bind.get("epoch") != self.instance["epoch"]:
+            return failure("expired", "the request is bound to another epoch", bind_refused)
+        if "target" in request:
+            return failure("target-mismatch", "the command takes no target")
+        if command == "describe":
+            return {"ok": True, "data": self.descriptor}
+        if any(op.get(name) != digest for name, digest in self.digests.items()):
+            return failure("contract-mismatch", "the digests do not match the contract")
+        if not isinstance(request.get("args"), str):
+            return failure("bad-request", "args must be a string")
+        try:
+            return {"ok": True, "data": self.handle(request["args"])}
+        except Exception:
+            logging.exception("%s failed", command)
+            return failure("internal", f"{command} had an unexpected error", outcome="unknown")
+
+
+def failure(code: str, message: str, *details: Object, outcome: str = "not-executed") -> Object:
+    return {"ok": False, "error": {"code": code, "message": message, "outcome": outcome, "details": details}}

@@ -1,0 +1,173 @@
+/** Runs each command of examples/python-client, which uses only stock nats.py, against the SDK. */
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { execa } from "execa";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { signedIn } from "../../cli/signed-in.ts";
+import {
+  CotalError,
+  type Host,
+  defineAction,
+  defineCluster,
+  handlersOf,
+  hostEndpoint,
+  z,
+} from "../../shared/sdk/endpoint/index.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { connectionOf } from "../../shared/sdk/session/connection-of.ts";
+import { STREAMS, sessionEndpoint } from "../delegation/support/session-endpoint.ts";
+import { printed } from "../support/harness/printed.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
+import { take } from "../support/spaces/sessions.ts";
+import { until } from "../support/until.ts";
+
+/** A Python that has the example's requirements. */
+const PYTHON = process.env["NATS_PYTHON_BIN"] ?? "python3";
+const hasNats = spawnSync(PYTHON, ["-c", "import nats, nkeys"]).status === 0;
+const MAIN = join(import.meta.dirname, "..", "..", "examples", "python-client", "main.py");
+const IN_PYTHON = "com.example.python";
+const CHANNEL = ["--subscribe", "general", "--publish", "general"];
+
+let space: LocalSpace;
+let host: Host;
+let alice: Session;
+
+const loginOf = (actor: string) => ({ credentials: signedIn({ actor, state: space.state }) });
+
+function startPython(...command: string[]) {
+  const flags = ["--server", space.url, "--exchange", join(space.state, "run", "exchange-main.json")];
+  const child = execa(PYTHON, ["-B", MAIN, ...flags, ...command], { reject: false, stdin: "ignore" });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let [output, errors] = ["", ""];
+  child.stdout.on("data", (chunk: Buffer) => (output += chunk.toString()));
+  child.stderr.on("data", (chunk: Buffer) => (errors += chunk.toString()));
+  const lines = (): Record<string, unknown>[] =>
+    output
+      .split("\n")
+      .slice(0, -1)
+      .map((line) => JSON.parse(line) as Record<string, unknown>);
+  const ended = child.then(({ exitCode: code, stderr }) => {
+    printed("python-client", `${output}\n${stderr}`);
+    return { code, stderr, lines: lines() };
+  });
+  return {
+    ended,
+    untilLines: (count: number) => until(`Python prints ${count} lines`, () => lines().length >= count || errors),
+    interrupt: () => (child.kill("SIGINT"), ended),
+  };
+}
+
+const python = (...command: string[]) => startPython(...command).ended;
+const success = (...lines: object[]) => ({ code: 0, stderr: "", lines });
+const failure = (start: string) => ({ code: 1, stderr: expect.stringMatching(`^${start}`) });
+
+// In CI, a missing nats.py fails the tests.
+describe.runIf(hasNats || process.env["CI"] === "true")("the Python client", () => {
+  beforeAll(async () => {
+    space = await startLocalSpace();
+    for (const endpoint of [STREAMS, IN_PYTHON]) await space.json("endpoint", "assign", endpoint, "--owner", "me");
+    await space.json("actor", "grant", "streams", "--capability", "serve");
+    await space.json("actor", "grant", "alice", ...CHANNEL);
+    await space.json("actor", "grant", "python", ...CHANNEL, "--capability", `serve,${STREAMS}`);
+    const streams = sessionEndpoint();
+    const text = { input: z.string(), output: z.string() };
+    const work = defineCluster({
+      urn: "com.example.work.v1",
+      revision: 1,
+      commands: [
+        { name: "greet", class: "ephemeral", effect: "read", ...text },
+        defineAction({ name: "deploy", ...text }),
+      ],
+    });
+    host = await hostEndpoint(
+      { servers: [space.url], ...loginOf("streams") },
+      {
+        endpoint: STREAMS,
+        clusters: [...streams.clusters, work],
+        handlers: {
+          ...streams.handlers,
+          ...handlersOf(work, {
+            greet: async (name) => `hello ${name}`,
+            deploy: async (version, { progress }) => {
+              await progress("built");
+              if (version === "broken") throw new CotalError("failed-precondition", "the build is broken");
+              return `released ${version}`;
+            },
+          }),
+        },
+        onTrouble: () => undefined,
+      },
+    );
+    alice = await space.sessions.own(loginOf("alice"));
+  });
+  afterAll(async () => {
+    await host.drain();
+    await space.stop();
+  });
+
+  test("sends and receives posts and direct messages, and rejects a forged sender", async () => {
+    await alice.listen();
+    await alice.join("general");
+    const pythonId = `${alice.me.principal.owner}.python`;
+    expect(await python("send", "#general", "a post ✓")).toEqual(success({ sent: expect.any(String) }));
+    expect(await python("send", alice.me.id, "a dm")).toEqual(success({ sent: expect.any(String) }));
+    expect(await take(alice, 2)).toEqual(
+      expect.arrayContaining([
+        expect.objectContaining({ kind: "chat", text: "a post ✓", from: expect.objectContaining({ id: pythonId }) }),
+        expect.objectContaining({ kind: "dm", text: "a dm" }),
+      ]),
+    );
+
+    const receiver = startPython("receive", "general");
+    await receiver.untilLines(1);
+    const post = await alice.send("general", "from the SDK");
+    await receiver.untilLines(2);
+    const forged = { id: "forged", ts: 1, space: "main", from: { id: host.session.me.id }, to: pythonId, parts: [] };
+    connectionOf(alice).publish(`cotal.main.inst.${pythonId}.${alice.me.id}`, JSON.stringify(forged));
+    const dm = await alice.dm(pythonId, "privately");
+    await receiver.untilLines(3);
+    expect(await receiver.interrupt()).toEqual({
+      code: 0,
+      stderr: expect.stringContaining("rejected a malformed or forged message"),
+      lines: [
+        { ready: pythonId },
+        { id: post.id, sender: alice.me.id, channel: "general", text: "from the SDK" },
+        { id: dm.id, sender: alice.me.id, channel: null, text: "privately" },
+      ],
+    });
+  });
+
+  test("calls a command, and follows an action to its result or failure", async () => {
+    expect(await python("call", STREAMS, "greet", '"Ada"')).toEqual(success({ result: "hello Ada" }));
+    expect(await python("submit", STREAMS, "deploy", '"1.2"')).toEqual(
+      success({ progress: "built" }, { result: "released 1.2" }),
+    );
+    expect(await python("submit", STREAMS, "deploy", '"broken"')).toMatchObject(failure("failed-precondition: the"));
+    expect(await python("submit", STREAMS, "deploy", "5")).toMatchObject(failure("bad-request"));
+  });
+
+  test("serves a command", async () => {
+    const server = startPython("serve", IN_PYTHON);
+    await server.untilLines(1);
+    await space.json("actor", "grant", "caller", "--capability", IN_PYTHON);
+    const caller = await space.sessions.own(loginOf("caller"));
+    expect(await caller.endpoints.call(IN_PYTHON, "upper", "a call")).toMatchObject({ data: "A CALL" });
+    expect(await python("--actor", "caller", "call", IN_PYTHON, "upper", "5")).toMatchObject(failure("bad-request"));
+    expect(await server.interrupt()).toEqual(success({ ready: IN_PYTHON }));
+  });
+
+  test("W136H.07 opens a session, keeps within its window, and reports the endpoint's failure", async () => {
+    const numbers = Array.from({ length: 100 }, (_, index) => index + 1);
+    const from = `${alice.me.principal.owner}.python`;
+    expect(await python("session", STREAMS, "echo", "{}", ...numbers.map(String))).toEqual(
+      success(...numbers.map((number) => ({ message: { from, message: String(number) } }))),
+    );
+    expect(await python("session", STREAMS, "count", '{"to":100}')).toEqual(
+      success(...numbers.map((message) => ({ message }))),
+    );
+    expect(await python("session", STREAMS, "fail", "{}")).toMatchObject({
+      ...failure("internal: fail had an unexpected error"),
+      lines: [{ message: "started" }],
+    });
+  });
+});
