@@ -1,7 +1,15 @@
-# One image for the daemons, the trust program and the CLI; the container's command selects which one runs.
-# It contains no secrets and writes only to /tmp and volumes.
+# Builds two images. The container's command selects the program. Neither contains secrets, and both write only to /tmp
+# and volumes.
+#
+#   KIND=manager   the default: for the manager and its agents, with Git and your toolchain. It can run every program.
+#   KIND=core      for the other daemons, the trust program and the CLI: only Node, OpenSSL and Cotal
 
+ARG KIND=manager
 ARG NODE_IMAGE=node:24-bookworm-slim
+# Any image that is based on Debian 12, Ubuntu 22.04 or a later release. See docs/operations/agent-host.md.
+ARG MANAGER_BASE_IMAGE=$NODE_IMAGE
+
+FROM $NODE_IMAGE AS node
 
 FROM $NODE_IMAGE AS packages
 WORKDIR /app
@@ -30,13 +38,20 @@ COPY --from=web /app/console/assets ./console/assets
 COPY exports ./exports
 COPY workflows ./workflows
 COPY examples/workflows ./examples/workflows
-# Make the files readable regardless of the checkout's umask.
-RUN chmod -R a+rX /app && install -d -o node -g node /app/.compiled
+# Make the files readable regardless of the checkout's umask. Docker copies each file that chmod touches.
+RUN find /app \( ! -perm -444 -o -type d ! -perm -111 \) -exec chmod a+rX {} + && install -d -o node -g node /app/.compiled
 COPY --from=packages /app/node_modules ./node_modules
 USER node
 RUN node launcher/container/warm-cache.ts
 
-FROM $NODE_IMAGE AS tools
+FROM $NODE_IMAGE AS core
+# deploy/setup creates certificates.
+RUN apt-get update -qq && apt-get install -qq --no-install-recommends openssl >/dev/null && \
+    rm -rf /var/lib/apt/lists/* && \
+    ln -s "$(command -v node)" /usr/local/bin/cotal-node
+
+FROM $MANAGER_BASE_IMAGE AS manager
+USER root
 # Agents and their worktrees need Git. They share repositories, under the user ids of services/manager/host/users.ts.
 RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git git-lfs >/dev/null && \
     rm -rf /var/lib/apt/lists/* && \
@@ -45,15 +60,24 @@ RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certifi
       echo "agent$id:x:$id:$id:Cotal agent:/managed/.homes/$id:/bin/bash" >> /etc/passwd; \
       echo "agent$id:x:$id:" >> /etc/group; \
     done
-# More programs for agents, separated by spaces. See docs/operations/agent-host.md.
+# Cotal runs on its own Node, as `cotal-node`. That one is last on PATH, so a project keeps the Node of its base image.
+RUN --mount=from=node,source=/usr/local,target=/mnt/node \
+    if cmp -s /mnt/node/bin/node /usr/local/bin/node; then ln -s /usr/local /opt/cotal-node; \
+    else cp -a /mnt/node /opt/cotal-node; fi && \
+    ln -s /opt/cotal-node/bin/node /usr/local/bin/cotal-node && cotal-node --version
+ENV PATH=$PATH:/opt/cotal-node/bin
+# More programs for agents, separated by spaces.
 ARG APT_PACKAGES=""
 RUN [ -z "$APT_PACKAGES" ] || \
-    { apt-get update -qq && apt-get install -qq --no-install-recommends $APT_PACKAGES && rm -rf /var/lib/apt/lists/*; }
+    { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends $APT_PACKAGES && \
+      rm -rf /var/lib/apt/lists/*; }
 ARG NPM_PACKAGES=""
 RUN --mount=type=cache,target=/tmp/npm [ -z "$NPM_PACKAGES" ] || \
     npm install --global --cache /tmp/npm --no-audit --no-fund --loglevel=error $NPM_PACKAGES
+# Only root can enter /secrets, so agents cannot read the forge's token even if its mount does not keep the file's owner.
+RUN install -d -m 700 /secrets /secrets/forge && ln -s /secrets/forge /forge
 
-FROM tools
+FROM $KIND
 LABEL org.opencontainers.image.title="cotal" \
       org.opencontainers.image.description="Services and CLI of Cotal, which lets AI agents work as a team" \
       org.opencontainers.image.licenses="Apache-2.0"
@@ -64,15 +88,17 @@ ENV NODE_ENV=production \
     COTAL_HEALTH_HOST=0.0.0.0 \
     COTAL_HEALTH_PORT=9464 \
     COTAL_STATE=/desk
+COPY --link --from=app /app /app
 WORKDIR /app
-COPY --from=app /app /app
 # A new volume inherits the owner of its first mount point.
-RUN install -d -o node -g node -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
+RUN install -d -o 1000 -g 1000 -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
     install -d -m 711 /managed && install -d -m 777 /workspace && \
     # Lets programs in the workspace import the SDK.
     mkdir /node_modules && ln -s /app /node_modules/cotal && \
-    printf '#!/bin/sh\nexec node /app/cli/bin.js "$@"\n' > /usr/local/bin/cotal && chmod 755 /usr/local/bin/cotal
-USER node
+    printf '#!/bin/sh\nexec cotal-node /app/cli/bin.js "$@"\n' > /usr/local/bin/cotal && chmod 755 /usr/local/bin/cotal
+USER 1000:1000
+# A base image's entry point may write files, or start another program.
+ENTRYPOINT []
 STOPSIGNAL SIGTERM
 EXPOSE 9464
 # The image has no curl, and starting Node for each check would cost more CPU than an idle daemon uses.

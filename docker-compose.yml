@@ -13,10 +13,15 @@
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
 #   notifier        with the profile notify: sends notifications to the webhook of `cotal notify set`
 #   triggers        with the profile triggers: starts runs for the webhooks of `cotal run trigger`
+#
+# List those two profiles in COMPOSE_PROFILES, as deploy/setup does, so that `up` and `down` include them.
 name: cotal
 
+# The image of every service but the manager. `trust` builds it.
 x-image: &image
-  image: ${COTAL_IMAGE:-cotal:local}
+  image: ${COTAL_CORE_IMAGE:-${COMPOSE_PROJECT_NAME}-core:local}
+  # Anyone can publish an image under these names.
+  pull_policy: ${COTAL_PULL_POLICY:-never}
 
 # Hardening for every container that runs Cotal's code.
 x-tight: &tight
@@ -78,9 +83,8 @@ services:
     build:
       context: .
       args:
-        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
-        APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
-        NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
+        KIND: core
+        NODE_IMAGE: &node ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
     command: [node, services/trust/initialise.ts, broker]
     healthcheck: { disable: true }
     network_mode: none
@@ -252,7 +256,15 @@ services:
 
   manager:
     <<: *daemon
-    command: [node, --max-semi-space-size=4, services/manager/main.ts]
+    image: ${COTAL_IMAGE:-cotal:local}
+    build:
+      context: .
+      args:
+        NODE_IMAGE: *node
+        MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:24-bookworm-slim}}
+        APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
+        NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
+    command: [cotal-node, --max-semi-space-size=4, services/manager/main.ts]
     environment:
       <<: *space
       COTAL_MANAGER_KEYS: /keys/{space}
@@ -262,6 +274,7 @@ services:
       COTAL_MANAGER_PERSONAS: /personas
       COTAL_MANAGER_CAPACITY: ${COTAL_MANAGER_CAPACITY:-}
       COTAL_MANAGER_EXECUTION: ${COTAL_MANAGER_EXECUTION:-}
+      COTAL_MANAGER_MIN_FREE_MIB: ${COTAL_MANAGER_MIN_FREE_MIB:-}
       # The image's cache belongs to another user.
       NODE_COMPILE_CACHE: /managed/.compiled
     # agents.env has the agents' API keys.
@@ -340,7 +353,7 @@ services:
     depends_on:
       trust: { condition: service_completed_successfully, restart: true }
     healthcheck:
-      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9090/-/ready"]
+      test: [CMD, wget, -Y, "off", -q, -O, /dev/null, "http://127.0.0.1:9090/-/ready"]
       interval: 15s
       timeout: 5s
       start_period: 60s
@@ -357,6 +370,9 @@ services:
       COTAL_SERVER: nats://broker:4222
       COTAL_STATUS_URL: http://proxy:7480/status
       COTAL_CONSOLE_ADDRESS: http://console:7680
+      COTAL_WEBHOOK_SPACE: ${COTAL_WEBHOOK_SPACE:-main}
+      # Without it, the space is shared, and notifications do not link to this machine's loopback address.
+      COTAL_AUTH_DEV_ISSUER: *dev
       COTAL_CONSOLE_URL: ${COTAL_CONSOLE_URL:-http://127.0.0.1:${COTAL_CONSOLE_PORT:-7680}}
       HTTPS_PROXY: ${HTTPS_PROXY:-${https_proxy:-}}
       NO_PROXY: ${NO_PROXY:-${no_proxy:-}}

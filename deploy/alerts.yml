@@ -22,7 +22,7 @@ services:
       - ./deploy/alertmanager/routes.yml:/etc/alertmanager/routes.yml:ro
       - alertmanager:/alertmanager
     healthcheck:
-      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9093/-/ready"]
+      test: [CMD, wget, -Y, "off", -q, -O, /dev/null, "http://127.0.0.1:9093/-/ready"]
       interval: 15s
       timeout: 5s
       start_period: 60s

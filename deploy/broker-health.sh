@@ -4,7 +4,8 @@
 # container, so this stops the server once there is space again, and the restart policy starts it.
 MIN_FREE_KIB=65536
 
-get() { wget -q -O - "http://127.0.0.1:8222/$1"; }
+# BusyBox's wget ignores no_proxy, so -Y turns the proxy off.
+get() { wget -Y off -q -O - "http://127.0.0.1:8222/$1"; }
 has_started() { get 'healthz?js-server-only=true' >/dev/null; }
 is_jetstream_off() { get jsz | grep -q '"disabled": *true'; }
 has_space() { [ "$(df -Pk /data | awk 'NR == 2 { print $4 }')" -ge $MIN_FREE_KIB ]; }

@@ -1,8 +1,8 @@
-# Connects the manager to a repository. deploy/forge/token must have mode 600, so that agents cannot read it.
+# Connects the manager to a repository. The image links /forge to /secrets/forge, which agents cannot enter.
 # See docs/operations/team.md.
 services:
   manager:
-    volumes: ["./deploy/forge:/forge:ro"]
+    volumes: ["./deploy/forge:/secrets/forge:ro"]
     environment:
       COTAL_MANAGER_REPOSITORY: ${COTAL_MANAGER_REPOSITORY:?set it in .env to the clone URL}
       COTAL_MANAGER_BRANCH: ${COTAL_MANAGER_BRANCH:-}

@@ -81,7 +81,7 @@ test("A.05 starts without configuration, in read-only, unprivileged containers w
       CapAdd: service === "manager" ? ["CHOWN", "DAC_OVERRIDE", "KILL", "SETGID", "SETUID"] : null,
       SecurityOpt: ["no-new-privileges:true"],
     });
-    expect(service === "manager" ? ["root"] : ["node", "nobody", "1000:1000"]).toContain(one.Config.User);
+    expect(service === "manager" ? ["root"] : ["nobody", "1000:1000"]).toContain(one.Config.User);
     expect([service, isOneShot || (Memory > 0 && NanoCpus > 0)]).toEqual([service, true]);
     const volumes = one.Mounts.flatMap(({ Name, RW }) =>
       Name === undefined ? [] : [[Name.replace(`${project.name}_`, ""), RW]],

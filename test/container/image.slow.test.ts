@@ -1,4 +1,4 @@
-/** Builds the image. This file starts first, so that compose.slow.test.ts finds every layer in Docker's cache. */
+/** Builds the images. This file starts first, so that compose.slow.test.ts finds every layer in Docker's cache. */
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
@@ -6,16 +6,22 @@ import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { matching } from "../support/programs/cli.ts";
 import { checkout } from "../support/programs/documented.ts";
 import { connectStoreObserver } from "../support/spaces/store-observer.ts";
-import { IMAGE } from "./support/compose.ts";
+import { IMAGE, imageSettings } from "./support/compose.ts";
 import { startEnvironmentSpace } from "./support/environments.ts";
 
-test("the image builds, and its CLI runs without a network", { timeout: 1_200_000 }, async () => {
+test("both images build and run the CLI, and only the manager's has Git", { timeout: 1_200_000 }, async () => {
   // The cache depends on file modes, so this needs the same kind of copy as the Compose tests.
   const copy = checkout();
   onTestFinished(copy.remove);
-  const run = execa({ cwd: copy.root, env: { COTAL_IMAGE: IMAGE }, stdin: "ignore" });
-  await run`docker compose build trust`;
-  expect((await run`docker run --rm --network none ${IMAGE} cotal --version`).stdout).toBe(manifest.version);
+  const run = execa({ cwd: copy.root, env: imageSettings(), stdin: "ignore" });
+  await run`docker compose build`;
+  const describeImage = async (image: string): Promise<string[]> =>
+    (await run({ lines: true })`docker run --rm --network none ${image} sh -c ${"cotal --version; command -v git; :"}`)
+      .stdout;
+  expect(await Promise.all(Object.values(imageSettings()).map(describeImage))).toEqual([
+    [manifest.version, "/usr/bin/git"],
+    [manifest.version],
+  ]);
 });
 
 // These tests must run in order.

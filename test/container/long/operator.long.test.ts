@@ -177,7 +177,7 @@ test("A.03 a rolling upgrade under traffic loses nothing", async () => {
     (await project.containers())
       .filter((one) => DAEMON_SERVICES.some((name) => name === one.Config.Labels["com.docker.compose.service"]))
       .map(({ Image }) => Image);
-  const [old] = await image();
+  const old = await image();
   const broker = await madeAt("broker");
   const member = await agents.as("member");
   const before = await readBackIds(member);
@@ -191,9 +191,9 @@ test("A.03 a rolling upgrade under traffic loses nothing", async () => {
   const counted = await traffic.settle(() => readBackIds(member, before));
   expect(compare(counted)).toMatchObject(NOTHING_LOST);
   const after = await image();
-  expect(new Set(after).size).toBe(1);
+  expect(new Set(after).size).toBe(2);
   expect(after).toHaveLength(DAEMON_SERVICES.length);
-  expect(after[0]).not.toBe(old);
+  expect(after.filter((id) => old.includes(id))).toEqual([]);
   // Each daemon was recreated once and the broker never. Scheduled commands restart neither.
   expect(await madeAt("broker")).toEqual(broker);
   const made = await Promise.all(DAEMON_SERVICES.map(madeAt));

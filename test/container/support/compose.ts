@@ -2,7 +2,7 @@
  * Runs the compose project under a unique name. Testcontainers starts it and inspects and crashes its containers.
  * Commands that an operator would type, such as scaling and those in the manual, run through the Docker CLI.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
@@ -15,6 +15,8 @@ import { recordState, printed } from "../../support/harness/printed.ts";
 const ROOT = join(import.meta.dirname, "../../..");
 
 export const IMAGE = "cotal:test";
+/** The names of the manager's image and of the other services'. */
+export const imageSettings = (image = IMAGE) => ({ COTAL_IMAGE: image, COTAL_CORE_IMAGE: `${image}-core` });
 export const DAEMON_SERVICES: readonly string[] = DAEMON_NAMES.flatMap((name) => DAEMONS[name].containers);
 
 /** Matches error lines from the daemons, broker and Prometheus. */
@@ -58,6 +60,8 @@ export type ComposeOptions = {
   readonly root?: string;
   /** Extra settings, as in `.env`. */
   readonly settings?: Readonly<Record<string, string>>;
+  /** Also writes all settings to `.env`, where deploy/setup reads them. */
+  readonly writesEnvFile?: boolean;
 };
 
 export type Compose = {
@@ -87,12 +91,13 @@ export type Compose = {
   readonly down: () => Promise<void>;
 };
 
-export async function composeProject({ root = ROOT, settings = {} }: ComposeOptions = {}): Promise<Compose> {
+export async function composeProject(options: ComposeOptions = {}): Promise<Compose> {
+  const { root = ROOT, settings = {}, writesEnvFile = false } = options;
   const name = `cotal-test-${process.pid}`;
   const [port, prometheusPort] = [await freePort(), await freePort()];
   const env = {
     COMPOSE_PROJECT_NAME: name,
-    COTAL_IMAGE: IMAGE,
+    ...imageSettings(settings["COTAL_IMAGE"]),
     COTAL_BROKER_PUBLISH: `127.0.0.1:${port}`,
     COTAL_CONSOLE_PORT: String(await freePort()),
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
@@ -102,6 +107,13 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
     COTAL_EXCHANGE_PUBLISH: "127.0.0.1:0",
     ...settings,
   };
+  if (writesEnvFile)
+    writeFileSync(
+      join(root, ".env"),
+      Object.entries(env)
+        .map((pair) => `${pair.join("=")}\n`)
+        .join(""),
+    );
   const docker = await getContainerRuntimeClient();
   const run = execa({ cwd: root, env, stdin: "ignore", stripFinalNewline: false });
   const compose: Compose["compose"] = async (...args) => (await run("docker", ["compose", ...args])).stdout;

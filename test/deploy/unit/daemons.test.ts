@@ -35,7 +35,7 @@ describe.each(DAEMON_NAMES)("%s", (name) => {
   test("has a key volume that the initialiser fills and the image's user owns", () => {
     expect(service("spaces")).toContain(`- keys-${name}:/keys/${name}\n`);
     expect(compose).toContain(`\n  keys-${name}:\n`);
-    expect(read("Dockerfile")).toMatch(new RegExp(`install -d -o node .* /keys/${name} `));
+    expect(read("Dockerfile")).toMatch(new RegExp(`install -d -o 1000 .* /keys/${name} `));
   });
 
   test.each(own)("container %s runs it with only its own keys", (container) => {
