@@ -3,7 +3,9 @@ import { z } from "zod";
 import { type SpaceLocation, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
+import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import { ProcessIdentity, isAlive, ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
+import { isLoopback } from "../../../shared/identity/client/exchange.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 
 const DEFAULT_URL = "http://127.0.0.1:7680";
@@ -17,7 +19,14 @@ export function recordConsole(location: SpaceLocation, url: string): void {
   }
 }
 
-export function consoleUrl(location: SpaceLocation, configured?: string): string {
+/** Returns null if the space is shared and its console has only a loopback address, which nobody else can open. */
+export function consoleLink(location: SpaceLocation, path: string, configured?: string): string | null {
+  const link = consoleUrl(location, configured) + path;
+  const isShared = deploymentOf() !== "local" && process.env["COTAL_AUTH_DEV_ISSUER"] === "false";
+  return isShared && configured === undefined && URL.canParse(link) && isLoopback(new URL(link).hostname) ? null : link;
+}
+
+function consoleUrl(location: SpaceLocation, configured?: string): string {
   const running = Running.safeParse(parseJson(tryReadFile(webhookPaths(location).console) ?? "")).data;
   const local = running !== undefined && isAlive(running.process) ? running.url : DEFAULT_URL;
   return (configured ?? (process.env["COTAL_CONSOLE_URL"] || local)).replace(/\/+$/, "");

@@ -16,7 +16,7 @@ import { tryReadFile } from "../../../shared/core/files.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { isHeld, readSecret, readStored } from "../files.ts";
 import { standardHeaders } from "../signatures.ts";
-import { consoleUrl } from "./console-link.ts";
+import { consoleLink } from "./console-link.ts";
 import { EVENT_TYPES, type Event } from "./events.ts";
 
 export const WebhookSettings = z.object({
@@ -65,13 +65,14 @@ export function activeDestinations(location: SpaceLocation): Destination[] {
   return destinationsOf(location, isHeld(notifierLock) && existsSync(outbox("desktop")));
 }
 
-function textOf({ space }: SpaceLocation, { summary, command }: Event, link: string): string {
-  return `${summary}\nSee: cotal ${command}${space === DEFAULT_SPACE ? "" : ` --space ${space}`}\n${link}`;
+function textOf({ space }: SpaceLocation, { summary, command }: Event, link: string | null): string {
+  const text = `${summary}\nSee: cotal ${command}${space === DEFAULT_SPACE ? "" : ` --space ${space}`}`;
+  return link === null ? text : `${text}\n${link}`;
 }
 
 function webhookDestination(location: SpaceLocation, settings: WebhookSettings): Destination {
   const send: Destination["send"] = (id, event, signal) => {
-    const link = consoleUrl(location, settings.console) + event.path;
+    const link = consoleLink(location, event.path, settings.console);
     const [url, text] = [new URL(settings.url), textOf(location, event, link)];
     const isDiscord = DISCORD_PATH.test(url.pathname);
     // Otherwise Discord also reports success for a message that it did not save.
@@ -154,7 +155,7 @@ export function desktopArguments(program: string, title: string, text: string): 
 
 function desktopDestination(location: SpaceLocation): Destination {
   const send: Destination["send"] = (_, event, signal) => {
-    const text = textOf(location, event, consoleUrl(location) + event.path);
+    const text = textOf(location, event, consoleLink(location, event.path));
     const args = desktopArguments(DESKTOP_PROGRAM, `Cotal: ${location.space}`, text);
     return new Promise((resolve) => {
       execFile(DESKTOP_PROGRAM, args, { timeout: TIMEOUT_MS, ...(signal && { signal }) }, (error) => {
