@@ -102,7 +102,7 @@ function restoredRun({ host: _host, wake: _wake, ...run }: RunRow, journalToken 
   const paused = {
     code: "restored",
     message: "the space was restored from a backup, so any steps that the run took after the backup will repeat",
-    next: `continue with cotal run resume ${run.runId}, or cancel the run`,
+    next: `continue with cotal run resume ${run.runId}, or cancel the run; for a run of someone else, the operator adds --operator`,
   };
   // The journal was saved after the row, so it may record a later takeover, whose token the next driver must exceed.
   const fencingToken = Math.max(run.fencingToken, journalToken);

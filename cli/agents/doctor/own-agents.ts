@@ -1,7 +1,7 @@
 /** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
 import { groupFindings } from "../../../shared/agents/programs/launch-check.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import type { AgentInfo, PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -32,7 +32,11 @@ export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRun
       return {
         agents,
         brokenFiles,
-        findings: [...findings, ...personaFindings(personas), ...worktreeFindings(worktrees)],
+        findings: [
+          ...findings,
+          ...personaFindings(await byRepository(client, personas)),
+          ...worktreeFindings(worktrees),
+        ],
       };
     });
   } catch (thrown) {
@@ -71,6 +75,21 @@ export function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding
     return finding("warning", `read cotal logs ${name}`);
   }
   return state === "waiting" ? finding("note", "answer its request with cotal approvals") : [];
+}
+
+/** One manager that can start a persona is enough, unless the others work on other repositories. */
+async function byRepository(client: Agents, personas: readonly PersonaInfo[]): Promise<readonly PersonaInfo[]> {
+  const hasFindings = personas.some(({ checks = [] }) => checks.some(({ findings }) => findings.length > 0));
+  if (!hasFindings) return personas;
+  // An older manager does not have this command.
+  const { repositories = [] } = (await client.repositories().catch(() => undefined)) ?? {};
+  const names = [...new Set(repositories.map(({ name }) => name))];
+  if (names.length < 2) return personas;
+  const personasOf = async (repository: string): Promise<PersonaInfo[]> =>
+    (await client.personas(undefined, repository)).personas.map((persona) =>
+      Object.assign(persona, { name: `${persona.name} of ${repository}` }),
+    );
+  return (await Promise.all(names.map(personasOf))).flat();
 }
 
 function personaFindings(personas: readonly PersonaInfo[]): (Finding | Note)[] {

@@ -21,6 +21,7 @@ import { toDisplayError } from "../../core/output/system-errors.ts";
 import { frozenGateFindings } from "../../identity/doctor.ts";
 import { type CommandClient, operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../../core/connection/connect.ts";
+import { actorCredentials, actorSecretFile } from "../../identity/actor-secret.ts";
 import { readLogin } from "../../identity/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
 import { launcherPaths } from "../../../launcher/state/state-folder.ts";
@@ -43,6 +44,7 @@ import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.t
 import type { Output } from "../../core/output/output.ts";
 import { workflowFindings } from "../../workflows/doctor.ts";
 import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts";
+import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 
@@ -82,10 +84,7 @@ export async function diagnose(
   { credentials, out, everyService = false }: DiagnoseOptions = {},
 ): Promise<Diagnosis> {
   let own: OwnAgents | undefined;
-  const checkOwn =
-    out &&
-    (async (): Promise<OwnAgents> =>
-      (own = await checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) })));
+  const checkOwn = out && (async (): Promise<OwnAgents> => (own = await checkAgentsAsAnyone(target, out, credentials)));
   const deployment = deploymentOf(target.state);
   const hasLauncher = local && deployment === "local";
   const has: Record<Need, boolean> = {
@@ -131,6 +130,16 @@ export async function diagnose(
     notes: unique.filter((result) => result.level === "note"),
     checked: [...ran.map(({ name }) => name), ...(sawOwn ? ["personas"] : [])],
   };
+}
+
+/** In a team's deployment nobody is signed in beside the operator, but a trigger's actor can check the personas too. */
+async function checkAgentsAsAnyone(target: Target, out: Output, credentials?: Credentials): Promise<OwnAgents> {
+  const own = await checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) });
+  if (own.agents !== undefined || credentials !== undefined) return own;
+  const trigger = readTriggers(target).find(({ actor }) => existsSync(actorSecretFile(target, actor)));
+  return trigger === undefined
+    ? own
+    : checkOwnAgents({ target, out, credentials: actorCredentials(target, trigger.actor) });
 }
 
 function viaDaemon(daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>) {

@@ -55,6 +55,6 @@ export async function requireRun(
   throw notExecuted(
     ErrorCode.PermissionDenied,
     `you may review run ${runId}, but not change it`,
-    "ask the person who started it, or an admin",
+    "ask the person who started it or an admin; the operator can resume or cancel it with --operator",
   );
 }
