@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { checkAlerts } from "./helm/alert-checks.ts";
 import { createPrerequisites, startCluster } from "./helm/api-server.ts";
 import { localPods } from "./helm/local-pods.ts";
-import { checkDaemons, checkOtherPods, checkPodAdmission } from "./helm/object-checks.ts";
+import { checkDaemons, checkOtherPods, checkPodAdmission, checkTeamPods } from "./helm/object-checks.ts";
 import { POD_NAMES, checkProcesses } from "./helm/process-checks.ts";
 import { requirePrograms } from "./helm/programs.ts";
 import { RELEASE, readRelease } from "./helm/release.ts";
@@ -29,8 +29,16 @@ const values = (variant: string): string => `--values=${CHART}/ci/${variant}-val
 
 for (const variant of VARIANTS) helm("lint", "--strict", CHART, values(variant));
 helm("lint", "--strict", CHART, values("full"), `--values=${CHART}/values-small.yaml`, "--set=restoring=true");
-// As after `helm upgrade --reuse-values` from a chart that had neither value.
-assert.doesNotMatch(helm("template", CHART, values("full"), "--set=console=null,restoring=null"), /component: console/);
+// As after `helm upgrade --reuse-values` from a chart that lacked these values.
+assert.doesNotMatch(
+  helm(
+    "template",
+    CHART,
+    values("full"),
+    "--set=console=null,restoring=null,repositories=null,triggers=null,notifier=null",
+  ),
+  /component: console/,
+);
 for (const [setting, error] of Object.entries(INVALID_VALUES)) {
   assert.throws(() => helm("template", CHART, values("trial"), "--set", setting), error);
 }
@@ -43,15 +51,19 @@ const prepare = await localPods(sandbox, POD_NAMES);
 const install = (...args: readonly string[]): string =>
   helm("upgrade", "--install", RELEASE, CHART, "--set=storageClass=fast", ...args);
 
-install(values("trial"), "--set=broker.tlsSecret=broker-tls,extraCaConfigMap=private-ca");
+install(
+  values("trial"),
+  "--set=broker.tlsSecret=broker-tls,extraCaConfigMap=private-ca,triggers.enabled=true,notifier.enabled=true",
+);
 console.log("ok   the API server accepts the chart");
 await checkProcesses(cluster, prepare);
 
-const { secrets } = readRelease(cluster);
+// The Secret with the operator's credential exists only while a pod needs it.
+const keys = [...readRelease(cluster).secrets].filter(([name]) => name !== `${RELEASE}-operator`);
 for (const variant of VARIANTS) {
   install(values(variant));
   const release = readRelease(cluster);
-  for (const [name, files] of secrets) assert.deepEqual(release.secrets.get(name), files);
+  for (const [name, files] of keys) assert.deepEqual(release.secrets.get(name), files);
   checkDaemons(release);
   checkOtherPods(release);
   checkPodAdmission(cluster, release);
@@ -59,5 +71,7 @@ for (const variant of VARIANTS) {
   sandbox.run([...broker.command, "-t"], broker.env);
   console.log(`ok   ${variant}: the upgrade keeps the keys; settings, pods and the broker's configuration are valid`);
 }
+checkTeamPods(cluster, readRelease(cluster));
+console.log("ok   each repository has its own manager, image and token");
 checkAlerts(cluster);
 console.log("ok   alerts are limited to the release, link to the runbook, and fire on the metrics of Kubernetes");

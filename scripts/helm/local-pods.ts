@@ -10,7 +10,7 @@ import { freePort } from "../../test/support/broker/nats-server.ts";
 import { RELEASE, type Release, environment } from "./release.ts";
 import type { Env, Sandbox } from "./sandbox.ts";
 
-const CONTAINER_PORTS = ["4222", "6222", "7480", "7580", "8222", "9464"];
+const CONTAINER_PORTS = ["4222", "6222", "7480", "7580", "7780", "8222", "9464", "9465"];
 /** The pod's own address, a Service or another pod, with a port. */
 const ADDRESS = new RegExp(
   String.raw`(?:0\.0\.0\.0|127\.0\.0\.1|${RELEASE}-([a-z-]+)(-\d)?(?:\.${RELEASE}-pods)?):(\d+)`,
@@ -46,6 +46,7 @@ export async function localPods(sandbox: Sandbox, names: readonly string[]): Pro
       text
         .replace(mounted, (path) => sandbox.path(name, path))
         .replace(":{port}", ":7480")
+        .replace("--host 0.0.0.0 --port 7780", () => `--port ${localPort("7780")}`)
         .replace(ADDRESS, (_, component?: string, index?: string, port?: string) => {
           return `127.0.0.1:${localPort(port, component && component + (index ?? "-0"))}`;
         });
@@ -63,12 +64,14 @@ export async function localPods(sandbox: Sandbox, names: readonly string[]): Pro
       if (variable.endsWith("_PORT")) return localPort(value);
       return value === "0.0.0.0" ? "127.0.0.1" : localise(value);
     };
+    const healthPort = environment(pod)["COTAL_HEALTH_PORT"];
+    const programs: Env = { "nats-server": findBroker(process.env).path, "cotal-node": "node" };
     const probeUrls = [startupProbe, readinessProbe, livenessProbe].map((probe) =>
-      localise(probe?.exec?.command.at(-1) ?? `http://127.0.0.1:9464${probe?.httpGet?.path}`),
+      localise(probe?.exec?.command.at(-1) ?? `http://127.0.0.1:${healthPort}${probe?.httpGet?.path}`),
     );
     return {
       name,
-      command: command.map((word) => (word === "nats-server" ? findBroker(process.env).path : localise(word))),
+      command: command.map((word) => programs[word] ?? localise(word)),
       env: Object.fromEntries(Object.entries(environment(pod)).map(([key, value]) => [key, localValue(key, value)])),
       localise,
       probesPass: async () => (await Promise.all(probeUrls.map(respondsOk))).every(Boolean),

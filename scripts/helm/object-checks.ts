@@ -16,6 +16,7 @@ import { type Cluster, NAMESPACE } from "./api-server.ts";
 import { type PodSpec, RELEASE, type Release, environment } from "./release.ts";
 
 export const DAEMON_COMPONENTS = DAEMON_NAMES.flatMap((name) => DAEMONS[name].containers);
+export const WEBHOOK_COMPONENTS = ["triggers", "notifier"];
 
 const CONFIGS = {
   auth: authConfig,
@@ -34,7 +35,8 @@ export function checkDaemons(release: Release): void {
 }
 
 function checkDaemon(name: DaemonName, pod: PodSpec): void {
-  const command = ["node", `--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`, `services/${name}/main.ts`];
+  const node = name === "manager" ? "cotal-node" : "node";
+  const command = [node, `--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`, `services/${name}/main.ts`];
   assert.deepEqual(pod.containers[0].command, command);
 
   const env = environment(pod);
@@ -54,18 +56,51 @@ function checkDaemon(name: DaemonName, pod: PodSpec): void {
   assert.equal(pod.automountServiceAccountToken, false);
 }
 
+/** Each repository has its own manager, and the listener and the notifier have no keys. Needs `ci/full-values.yaml`. */
+export function checkTeamPods(cluster: Cluster, release: Release): void {
+  const managers = ["manager", "manager-acme-billing"].map((component) => {
+    const pod = release.pod(component);
+    checkDaemon("manager", pod);
+    const { repository, branch, forgePollMs } = managerConfig.read({ env: environment(pod) }).values;
+    const token = pod.volumes.find(({ name }) => name === "forge")?.secret?.secretName;
+    return [repository, branch, forgePollMs, token, pod.containers[0].image];
+  });
+  assert.deepEqual(managers, [
+    ["https://git.example.com/acme/shop.git", "develop", 30_000, "shop-token", "example.com/cotal-agents:1"],
+    ["https://git.example.com/Acme/Billing.git", undefined, 10_000, "billing-token", "example.com/cotal-python:1"],
+  ]);
+  for (const component of WEBHOOK_COMPONENTS) {
+    const { volumes, automountServiceAccountToken } = release.pod(component);
+    assert.deepEqual(
+      volumes.flatMap(({ secret }) => secret?.secretName ?? []),
+      [`${RELEASE}-operator`],
+    );
+    assert.equal(automountServiceAccountToken, false);
+  }
+  submitPods(cluster, release, "restricted", WEBHOOK_COMPONENTS);
+  submitPods(cluster, release, "baseline", ["manager-acme-billing"]);
+}
+
 /** Submits the pods that the controllers would create, under the Pod Security Standards. */
-export function checkPodAdmission({ kubectl, create }: Cluster, release: Release): void {
-  const submit = (level: string, components: readonly string[]): void => {
-    kubectl("label", "--overwrite", "namespace", NAMESPACE, `pod-security.kubernetes.io/enforce=${level}`);
-    const pods = components.map((name) => ({
-      apiVersion: "v1",
-      kind: "Pod",
-      metadata: { name },
-      spec: release.pod(name),
-    }));
-    create(pods, "--dry-run=server");
-  };
+function submitPods(
+  { kubectl, create }: Cluster,
+  release: Release,
+  level: string,
+  components: readonly string[],
+): void {
+  kubectl("label", "--overwrite", "namespace", NAMESPACE, `pod-security.kubernetes.io/enforce=${level}`);
+  const pods = components.map((name) => ({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name },
+    spec: release.pod(name),
+  }));
+  create(pods, "--dry-run=server");
+}
+
+export function checkPodAdmission(cluster: Cluster, release: Release): void {
+  const submit = (level: string, components: readonly string[]): void =>
+    submitPods(cluster, release, level, components);
   assert.throws(() => submit("restricted", ["manager"]), /violates PodSecurity/);
   submit("restricted", ["broker", "trust", "console", ...DAEMON_COMPONENTS.filter((name) => name !== "manager")]);
   submit("baseline", ["manager"]);

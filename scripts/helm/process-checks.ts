@@ -1,16 +1,19 @@
 /** Starts the installed chart's programs as local processes, and checks how they share keys and that the space works. */
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { existsSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { deliverAsGitHub, issueOpened } from "../../test/webhooks/support/webhooks.ts";
 import { type Cluster, NAMESPACE } from "./api-server.ts";
 import type { LocalPod, PreparePod } from "./local-pods.ts";
-import { DAEMON_COMPONENTS } from "./object-checks.ts";
+import { DAEMON_COMPONENTS, WEBHOOK_COMPONENTS } from "./object-checks.ts";
 import { RELEASE, readRelease } from "./release.ts";
 import type { Sandbox } from "./sandbox.ts";
 
 const TRUST = "trust-0";
 const BROKERS = ["broker-0", "broker-1", "broker-2"];
 const DAEMON_PODS = DAEMON_COMPONENTS.map((name) => `${name}-0`);
-export const POD_NAMES = [TRUST, ...BROKERS, ...DAEMON_PODS];
+const WEBHOOK_PODS = WEBHOOK_COMPONENTS.map((name) => `${name}-0`);
+export const POD_NAMES = [TRUST, ...BROKERS, ...DAEMON_PODS, ...WEBHOOK_PODS];
 
 export async function checkProcesses(cluster: Cluster, prepare: PreparePod): Promise<void> {
   const { sandbox } = cluster;
@@ -30,6 +33,8 @@ export async function checkProcesses(cluster: Cluster, prepare: PreparePod): Pro
   await waitForProbes(sandbox, daemons);
   checkCli(sandbox, trust);
   console.log("ok   three brokers and all daemons pass their probes, store a message and pass cotal doctor");
+  await checkWebhooks(cluster, prepare);
+  console.log("ok   a delivery to the triggers' listener starts a run, and the notifier reports its end");
 
   await Promise.all(POD_NAMES.map((name) => sandbox.stop(name)));
   const { secrets } = readRelease(cluster);
@@ -76,11 +81,39 @@ function checkKeySeparation(cluster: Cluster, { localise }: LocalPod): void {
   assert.throws(() => cluster.kubectl("get", "secret", "broker-tls", asTrust), /Forbidden/);
 }
 
-function checkCli(sandbox: Sandbox, { env, localise }: LocalPod): void {
-  // In the pod, the proxy container forwards this address.
-  const exchange = localise("/data/desk/run/exchange-main.json");
-  writeFileSync(exchange, localise(readFileSync(exchange, "utf8").replace("127.0.0.1", `${RELEASE}-auth-edge`)));
-  const cotal = (...args: readonly string[]): string => sandbox.run(["node", "cli/bin.js", ...args], env);
+/** In a pod, the proxy container forwards the exchange's address. */
+function redirectExchange({ localise }: LocalPod, file: string): void {
+  const text = readFileSync(localise(file), "utf8").replace(/127\.0\.0\.1:\d+/, `${RELEASE}-auth-edge:7480`);
+  writeFileSync(localise(file), localise(text));
+}
+
+/** A second trigger stands in for the receiver of notifications. */
+async function checkWebhooks(cluster: Cluster, prepare: PreparePod): Promise<void> {
+  const { sandbox } = cluster;
+  const release = readRelease(cluster);
+  const [triggers, notifier] = [prepare(release, "triggers-0"), prepare(release, "notifier-0")];
+  for (const pod of [triggers, notifier]) {
+    redirectExchange(pod, "/operator/exchange-main.json");
+    await sandbox.start(pod.name, pod.command, pod.env);
+  }
+  await waitForProbes(sandbox, [triggers, notifier]);
+  const shell = ({ env }: LocalPod, script: string): string =>
+    sandbox.run(["sh", "-ec", `cotal() { node cli/bin.js "$@"; }; ${script}`], env);
+  const secret = `whsec_${randomBytes(24).toString("base64")}`;
+  const secretOption = `--secret-file ${sandbox.write("webhook-secret", secret)}`;
+  const [first, second] = ["issues.js", "receiver.js"].map((name) => sandbox.write(name, "cotal.output(1);"));
+  const listener = triggers.localise("http://127.0.0.1:7780");
+  shell(triggers, `cotal run trigger set ${first} --event issues --sender alice ${secretOption}`);
+  shell(triggers, `cotal run trigger set ${second} --scheme standard --event run.completed --rate 1 ${secretOption}`);
+  shell(notifier, `echo ${listener}/receiver | cotal notify set --event run.completed ${secretOption}`);
+  assert.match(shell(triggers, "cotal doctor"), /No problems.*triggers/);
+  assert.equal((await deliverAsGitHub(`${listener}/issues`, secret, issueOpened("Crash"))).status, 202);
+  await sandbox.waitFor(notifier.name, () => shell(triggers, "cotal run list --as trigger").includes("receiver.js"));
+}
+
+function checkCli(sandbox: Sandbox, trust: LocalPod): void {
+  redirectExchange(trust, "/data/desk/run/exchange-main.json");
+  const cotal = (...args: readonly string[]): string => sandbox.run(["node", "cli/bin.js", ...args], trust.env);
   cotal("send", "#general", "hello from the chart", "--as", "alice");
   assert.match(cotal("history", "#general", "--as", "alice"), /hello from the chart/);
   cotal("doctor", "--space", "main");

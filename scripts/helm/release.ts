@@ -6,6 +6,7 @@ import type { Env } from "./sandbox.ts";
 export const RELEASE = "cotal";
 
 type Container = {
+  readonly image: string;
   readonly command: readonly string[];
   readonly env: readonly { name: string; value?: string }[];
   readonly volumeMounts: readonly { name: string; mountPath: string }[];

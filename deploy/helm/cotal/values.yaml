@@ -2,6 +2,7 @@
 # These values need three nodes. For a smaller cluster, start from values-small.yaml.
 
 # Build it from the Dockerfile. Use a new tag for each build, or pods are not replaced.
+# If you set `agents.image`, this can be the smaller image of `--build-arg KIND=core`.
 image: cotal:local
 imagePullSecrets: []
 
@@ -82,6 +83,8 @@ console:
   resources: { requests: { cpu: 25m, memory: 128Mi }, limits: { memory: 384Mi } }
 
 agents:
+  # The managers' image, with the agents' programs and your toolchain. By default, `image`.
+  image: ""
   # Per manager, for the workspace and the agents' conversations.
   storage: 20Gi
   # A Secret with the agents' environment variables, such as API keys.
@@ -89,10 +92,36 @@ agents:
   # A ConfigMap with a key NAME.md for each persona.
   personasConfigMap: ""
 
+# The repositories that agents work on. Each gets its own manager. The first uses the volumes of `manager`, so keep it first.
+repositories: []
+#  - url: https://git.example.com/acme/shop.git
+#    # A Secret whose key `token` has the forge's access token.
+#    tokenSecret: forge-token
+#    # Optional: the branch, more settings, and replacements for the values under `agents`.
+#    branch: main
+#    env: { COTAL_MANAGER_FORGE_POLL_MS: 10000 }
+#    image: example.com/cotal-python:1
+#    envSecret: shop-api-keys
+#    personasConfigMap: shop-personas
+
+# The triggers' listener and the notifier, for the first space. Each has the operator's credential, but no keys.
+triggers:
+  enabled: false
+  # Port 7780, without TLS.
+  service: { type: ClusterIP, annotations: {} }
+  storage: 1Gi
+  env: {}
+  resources: { requests: { cpu: 25m, memory: 128Mi }, limits: { memory: 512Mi } }
+notifier:
+  enabled: false
+  storage: 1Gi
+  env: {}
+  resources: { requests: { cpu: 25m, memory: 128Mi }, limits: { memory: 384Mi } }
+
 # An empty list allows nothing.
 networkPolicy:
   enabled: true
-  # Peers that may connect to the broker, the public exchange, the serving gateway and the console.
+  # Peers that may connect to the broker, the public exchange, the serving gateway, the console and the triggers.
   clients:
     - podSelector: { matchLabels: { cotal-client: "true" } }
   # Peers that may read the daemons' metrics.
@@ -109,7 +138,10 @@ networkPolicy:
     # To the identity provider.
     auth-edge:
       - ports: [{ port: 443 }]
-    # For agents: IPv4 addresses outside the private and link-local ranges.
+    # To your chat's webhook.
+    notifier:
+      - ports: [{ port: 443 }]
+    # For agents and the forge: IPv4 addresses outside the private and link-local ranges.
     manager:
       - to:
           - ipBlock:

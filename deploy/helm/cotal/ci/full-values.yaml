@@ -18,5 +18,13 @@ exchange: { tlsSecret: exchange-tls, service: { type: LoadBalancer } }
 broker: { tlsSecret: broker-tls, service: { type: LoadBalancer } }
 daemons:
   serving: { env: { COTAL_SERVING_MAX_INPUTS: 5000000 } }
-agents: { envSecret: api-keys, personasConfigMap: personas }
+agents: { image: "example.com/cotal-agents:1", envSecret: api-keys, personasConfigMap: personas }
+repositories:
+  - { url: "https://git.example.com/acme/shop.git", tokenSecret: shop-token, branch: develop }
+  - url: https://git.example.com/Acme/Billing.git
+    tokenSecret: billing-token
+    image: example.com/cotal-python:1
+    env: { COTAL_MANAGER_FORGE_POLL_MS: 10000 }
+triggers: { enabled: true }
+notifier: { enabled: true }
 monitoring: { enabled: true, labels: { release: prometheus }, runbookBaseUrl: "https://example.com/cotal/" }

@@ -1,6 +1,7 @@
 /**
  * The trust pod's program. It runs services/trust/initialise.ts, which creates keys and renews credentials, and copies
- * the broker's and each daemon's files into their Secrets. It is mounted from a ConfigMap, so it imports only Node.
+ * the broker's and each daemon's files into their Secrets. The triggers' listener and the notifier get the operator's
+ * credential. It is mounted from a ConfigMap, so it imports only Node.
  *
  * Invariants
  * 1. Nothing is copied from the `state` folder, which has the operator key and the accounts' identity keys.
@@ -11,7 +12,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -28,6 +29,7 @@ const SPACES = variable("COTAL_SPACES");
 const RELEASE = variable("RELEASE");
 const READY_FILE = variable("READY_FILE");
 const IS_RESTORING = variable("RESTORING") === "true";
+const WEBHOOK_SPACE = process.env["WEBHOOK_SPACE"];
 const BROKER_SECRET = `${RELEASE}-broker-trust`;
 
 type Secret = { readonly data?: Readonly<Record<string, string>> };
@@ -62,9 +64,10 @@ async function requestSecret(method: "GET" | "PUT", name: string, body?: Secret)
   return JSON.parse(answer) as Secret;
 }
 
-async function publish(name: string, folder: string): Promise<void> {
-  const files = readdirSync(folder).filter((file) => !file.endsWith(".tmp"));
-  const data = Object.fromEntries(files.map((file) => [file, readFileSync(join(folder, file), "base64")]));
+async function publish(name: string, folder: string, ...otherFiles: readonly string[]): Promise<void> {
+  const inFolder = readdirSync(folder).filter((file) => !file.endsWith(".tmp"));
+  const files = [...inFolder.map((file) => join(folder, file)), ...otherFiles];
+  const data = Object.fromEntries(files.map((file) => [basename(file), readFileSync(file, "base64")]));
   const secret = await requestSecret("GET", name);
   if (isDeepStrictEqual(secret.data ?? {}, data)) return;
   await requestSecret("PUT", name, { ...secret, data });
@@ -79,6 +82,14 @@ async function publishDaemonKeys(): Promise<void> {
       if (existsSync(join(folder, "space.json"))) await publish(`${RELEASE}-keys-${daemon}-${space}`, folder);
     }
   }
+}
+
+async function publishOperatorCredential(space: string): Promise<void> {
+  // This file is written last.
+  const exchange = join(DATA, "desk", "run", `exchange-${space}.json`);
+  if (!existsSync(exchange)) return;
+  const folder = join(DATA, "desk", "spaces", space);
+  await publish(`${RELEASE}-operator`, join(folder, "operator"), join(folder, "sentinel.jwt"), exchange);
 }
 
 function run(...args: readonly string[]): void {
@@ -110,6 +121,7 @@ async function sync(): Promise<void> {
     if (isDue) initialiseSpaces();
   } finally {
     await publishDaemonKeys();
+    if (WEBHOOK_SPACE !== undefined) await publishOperatorCredential(WEBHOOK_SPACE);
   }
 }
 

@@ -79,9 +79,32 @@ volumeClaimTemplates:
 {{ if (.Values.console).enabled }}true{{ end }}
 {{- end }}
 
+{{/* Returns those of `triggers` and `notifier` that are enabled, as a JSON list. */}}
+{{- define "cotal.webhookComponents" -}}
+{{- $enabled := list }}
+{{- if (.Values.triggers).enabled }}{{ $enabled = append $enabled "triggers" }}{{ end }}
+{{- if (.Values.notifier).enabled }}{{ $enabled = append $enabled "notifier" }}{{ end }}
+{{- toJson $enabled }}
+{{- end }}
+
 {{/* Takes (list $ COUNT). During a restore, only the brokers and the trust pod run. */}}
 {{- define "cotal.replicas" -}}
 {{ if (first .).Values.restoring }}0{{ else }}{{ last . }}{{ end }}
+{{- end }}
+
+{{/* The CLI expects each space's loopback exchange on 127.0.0.1. This container forwards it. */}}
+{{- define "cotal.exchangeProxy" -}}
+- name: proxy
+  image: {{ quote .Values.image }}
+  command:
+    - node
+    - launcher/container/proxy.ts
+    {{- range include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
+    - {{ $.Release.Name }}-auth-edge:{{ . }}
+    {{- end }}
+  env: {{- include "cotal.env" (list .) | nindent 4 }}
+  resources: { requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 256Mi } }
+  securityContext: {{- include "cotal.containerSecurity" list | nindent 4 }}
 {{- end }}
 
 {{/* Takes (list $ MAP...), and returns the `env` of a container that runs Cotal's image. Later maps win. */}}

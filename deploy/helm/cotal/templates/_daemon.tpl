@@ -74,18 +74,22 @@ NODE_COMPILE_CACHE: /managed/.compiled
 {{- end }}
 {{- end }}
 
-{{/* Ends with `volumeMounts`, so that the caller can add more. */}}
+{{/*
+Takes (list $ OWN COMPONENT), where OWN may have an `image` and an `env`. Ends with `volumeMounts`, so that the caller can
+add more.
+*/}}
 {{- define "cotal.daemonContainer" -}}
 {{- $values := (first .).Values }}
+{{- $own := index . 1 }}
 {{- $name := last . }}
 {{- $daemon := get $values.daemons $name }}
 {{- $program := include "cotal.program" $name }}
 {{- $semiSpaceMib := get (dict "provisioner" 8 "auth" 8 "workflow" 16 "serving" 8) $program | default 4 }}
 {{- $env := include "cotal.defaultEnv" . | fromYaml }}
 {{- $authEnv := eq $program "auth" | ternary $values.auth.env dict -}}
-image: {{ quote $values.image }}
-command: [node, --max-semi-space-size={{ $semiSpaceMib }}, services/{{ $program }}/main.ts]
-env: {{- include "cotal.env" (list (first .) $env $values.env $authEnv $daemon.env) | nindent 2 }}
+image: {{ $own.image | default $values.image | quote }}
+command: [{{ eq $name "manager" | ternary "cotal-node" "node" }}, --max-semi-space-size={{ $semiSpaceMib }}, services/{{ $program }}/main.ts]
+env: {{- include "cotal.env" (list (first .) $env $values.env $authEnv $daemon.env $own.env) | nindent 2 }}
 ports: [{ name: health, containerPort: 9464 }]
 # Not /readyz: a restart would not help a daemon that is waiting for its keys or the broker.
 startupProbe: { httpGet: { path: /livez, port: health }, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60 }

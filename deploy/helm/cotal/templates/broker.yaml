@@ -42,15 +42,15 @@ spec:
           # The monitoring port has no authentication, so it listens on loopback only.
           # The startup probe waits for streams to catch up, which delays the next step of a rolling update.
           startupProbe:
-            exec: { command: [wget, -qO, /dev/null, "http://127.0.0.1:8222/healthz"] }
+            exec: { command: [wget, -Y, "off", -qO, /dev/null, "http://127.0.0.1:8222/healthz"] }
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 180
           readinessProbe:
-            exec: { command: [wget, -qO, /dev/null, "http://127.0.0.1:8222/healthz?js-server-only=true"] }
+            exec: { command: [wget, -Y, "off", -qO, /dev/null, "http://127.0.0.1:8222/healthz?js-server-only=true"] }
             timeoutSeconds: 5
           livenessProbe:
-            exec: { command: [wget, -qO, /dev/null, "http://127.0.0.1:8222/healthz?js-enabled-only=true"] }
+            exec: { command: [wget, -Y, "off", -qO, /dev/null, "http://127.0.0.1:8222/healthz?js-enabled-only=true"] }
             periodSeconds: 30
             timeoutSeconds: 5
           resources: {{ toJson $broker.resources }}

@@ -28,7 +28,7 @@ spec:
           # Keep listening while the pod is removed from its Service.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           {{- end }}
-          {{- include "cotal.daemonContainer" $component | nindent 10 }}
+          {{- include "cotal.daemonContainer" (list $ dict $name) | nindent 10 }}
             {{- if $tlsSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}

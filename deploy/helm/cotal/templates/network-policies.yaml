@@ -18,9 +18,13 @@
 {{- $allPods := dict "podSelector" (dict "matchLabels" (include "cotal.releaseLabels" . | fromYaml)) }}
 {{- $pods := dict }}
 {{- $console := empty (include "cotal.hasConsole" .) | ternary list (list "console") }}
-{{- range concat (keys .Values.daemons) (list "broker" "trust") $console }}
+{{- $webhooks := include "cotal.webhookComponents" . | fromJsonArray }}
+{{- range concat (keys .Values.daemons) (list "broker" "trust") $console $webhooks }}
 {{- $_ := set $pods . (dict "podSelector" (dict "matchLabels" (include "cotal.labels" (list $ .) | fromYaml))) }}
 {{- end }}
+{{- $loopbackUsers := concat (list "manager" "trust") $webhooks }}
+{{- $loopbackPeers := list }}
+{{- range $loopbackUsers }}{{ $loopbackPeers = append $loopbackPeers (get $pods .) }}{{ end }}
 {{- range $name, $own := $pods }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -32,23 +36,27 @@ spec:
   ingress:
     {{- if hasKey $.Values.daemons $name }}
     {{- include "cotal.rule" (list "from" $policy.monitoring (list 9464)) }}
+    {{- else if has $name $webhooks }}
+    {{- include "cotal.rule" (list "from" $policy.monitoring (list 9465)) }}
     {{- end }}
     {{- if eq $name "broker" }}
     {{- include "cotal.rule" (list "from" (list $pods.broker) (list 6222)) }}
     {{- include "cotal.rule" (list "from" (list $allPods) (list 4222)) }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 4222)) }}
     {{- else if eq $name "auth-edge" }}
-    {{- include "cotal.rule" (list "from" (list $pods.manager $pods.trust) $loopbackPorts) }}
+    {{- include "cotal.rule" (list "from" $loopbackPeers $loopbackPorts) }}
     {{- include "cotal.rule" (list "from" $policy.clients $publicPorts) }}
     {{- else if eq $name "serving" }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 7580)) }}
+    {{- else if eq $name "triggers" }}
+    {{- include "cotal.rule" (list "from" $policy.clients (list 7780)) }}
     {{- else if eq $name "console" }}
     {{- include "cotal.rule" (list "from" (list $pods.trust) (list 7680)) }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 7680)) }}
     {{- end }}
   egress:
     {{- include "cotal.rule" (list "to" (list $pods.broker) (list (eq $name "broker" | ternary 6222 4222))) }}
-    {{- if has $name (list "manager" "trust") }}
+    {{- if has $name $loopbackUsers }}
     {{- include "cotal.rule" (list "to" (list (get $pods "auth-edge")) $loopbackPorts) }}
     {{- end }}
     {{- if and (eq $name "trust") $console }}

@@ -8,6 +8,9 @@ Empty Secrets, and the trust pod's permission to fill them. Keys therefore never
 {{- $secrets = append $secrets (printf "keys-%s-%s" (include "cotal.program" $name) .) | uniq }}
 {{- end }}
 {{- end }}
+{{- if include "cotal.webhookComponents" . | fromJsonArray }}
+{{- $secrets = append $secrets "operator" }}
+{{- end }}
 {{- range $secrets }}
 ---
 apiVersion: v1

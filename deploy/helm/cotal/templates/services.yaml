@@ -43,6 +43,9 @@ spec:
 {{- if include "cotal.hasConsole" . }}
 {{- include "cotal.service" (list . "console" "console" (list 7680) $internal) }}
 {{- end }}
+{{- if (.Values.triggers).enabled }}
+{{- include "cotal.service" (list . "triggers" "triggers" (list 7780) (.Values.triggers.service | default $internal)) }}
+{{- end }}
 {{- if or .Values.exchange.tlsSecret .Values.exchange.proxies }}
 {{- include "cotal.service" (list . "exchange" "auth-edge" $publicPorts .Values.exchange.service) }}
 {{- end }}

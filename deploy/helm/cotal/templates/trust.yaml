@@ -56,6 +56,9 @@ spec:
             {{- if .Values.extraCaConfigMap }}
             - { name: NODE_EXTRA_CA_CERTS, value: /etc/cotal/ca.crt }
             {{- end }}
+            {{- if include "cotal.webhookComponents" . | fromJsonArray }}
+            - { name: WEBHOOK_SPACE, value: {{ first .Values.spaces | quote }} }
+            {{- end }}
             # For the CLI.
             - { name: COTAL_SERVER, value: {{ include "cotal.brokerUrl" . | quote }} }
             - { name: COTAL_STATE, value: /data/desk }
@@ -73,18 +76,7 @@ spec:
             {{- if .Values.extraCaConfigMap }}
             - { name: extra-ca, mountPath: /etc/cotal, readOnly: true }
             {{- end }}
-        # The CLI expects each space's loopback exchange on 127.0.0.1.
-        - name: proxy
-          image: {{ quote .Values.image }}
-          command:
-            - node
-            - launcher/container/proxy.ts
-            {{- range include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
-            - {{ $release }}-auth-edge:{{ . }}
-            {{- end }}
-          env: {{- include "cotal.env" (list .) | nindent 12 }}
-          resources: { requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 256Mi } }
-          securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
+        {{- include "cotal.exchangeProxy" . | nindent 8 }}
       volumes:
         - { name: tmp, emptyDir: {} }
         - { name: program, configMap: { name: {{ $release }}-trust } }
