@@ -1,133 +1,164 @@
-/** Runs docs/operations/team.md, with a real Gitea as the forge and the identity provider. */
-import { once } from "node:events";
-import { appendFileSync, cpSync, readFileSync } from "node:fs";
-import { createServer } from "node:http";
+/** Runs docs/operations/team.md: set-up, two repositories, outages, a backup and a restore. */
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
+import { execa } from "execa";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { cli, startCli, stopAllProcesses } from "../../support/programs/cli.ts";
-import { blockWith, checkout, commandsOf } from "../../support/programs/documented.ts";
-import { startGitea } from "../../support/changes/gitea.ts";
-import { DECOY, coderPlan, createTeam, takeIssueToMerge } from "../../support/changes/issue-flow.ts";
+import { alertmanagerImage } from "../../../scripts/test/docker.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
+import { addToken } from "../../support/changes/gitea.ts";
+import { DECOY } from "../../support/changes/issue-flow.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
+import { stopAllProcesses } from "../../support/programs/cli.ts";
+import { blockWith, checkout, commandsOf } from "../../support/programs/documented.ts";
+import { alertSooner, scrapeOften, targets } from "../prometheus.ts";
+import { doctor } from "../support/compose-team.ts";
 import { composeProject } from "../support/compose.ts";
+import { PATIENT, personAt, repositoryOf, startForge, startReceiver, writeScriptedPersonas } from "../support/team.ts";
 
-/** Does what a browser does with Gitea's forms for signing in and for consent. */
-async function signInAtGitea(address, name, password) {
-  const cookies = new Map();
-  const visit = async (url, form) => {
-    const headers = { cookie: [...cookies.values()].join("; ") };
-    const response = await fetch(url, {
-      headers,
-      redirect: "manual",
-      ...(form && { method: "POST", body: new URLSearchParams(form) }),
+const TOOLCHAIN_IMAGE = "cotal-test-python:local";
+/** Like the official Python image, it has no Node, and another user may have the id 1000. */
+const TOOLCHAIN_DOCKERFILE = `FROM node:24-bookworm-slim
+RUN apt-get update -qq && apt-get install -qq --no-install-recommends python3 && rm -r /usr/local/bin/* && userdel node`;
+const PYTHON_TEST = `import unittest
+
+class Greeting(unittest.TestCase):
+    def test_says_hello(self):
+        with open("greeting.txt") as file:
+            self.assertIn("Hello", file.read())
+`;
+const SEARCHED = ["/personas", "/forge/", "/secrets", "/managed/main", "/workspace/.git"];
+
+test(
+  "two repositories' issues become merged pull requests, despite outages and a restore",
+  { timeout: 2_400_000 },
+  async () => {
+    const copy = checkout();
+    const { root } = copy;
+    onTestFinished(copy.remove);
+    scrapeOften(copy);
+    alertSooner(copy, "5s");
+    vi.stubEnv("NODE_EXTRA_CA_CERTS", undefined);
+    const project = await composeProject({
+      root,
+      writesEnvFile: true,
+      settings: {
+        COTAL_IMAGE: "cotal:test-team",
+        COTAL_EXCHANGE_PUBLISH: `127.0.0.1:${await freePort()}`,
+        COTAL_TRIGGERS_PORT: String(await freePort()),
+        COTAL_ALERTMANAGER_PUBLISH: `127.0.0.1:${await freePort()}`,
+        COTAL_ALERTMANAGER_IMAGE: alertmanagerImage(root),
+        COTAL_MANAGER_FORGE_POLL_MS: "2000",
+      },
     });
-    for (const cookie of response.headers.getSetCookie()) cookies.set(cookie.split("=")[0], cookie.split(";")[0]);
-    const [location, page] = [response.headers.get("location"), await response.text()];
-    if (location !== null) return visit(new URL(location, url));
-    return Object.fromEntries(
-      [...page.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map((match) => match.slice(1)),
-    );
-  };
-  const consent = await visit(new URL("/user/login", address), {
-    ...(await visit(address)),
-    user_name: name,
-    password,
-  });
-  await visit(new URL("/login/oauth/grant", address), { ...consent, granted: "true" });
-}
+    onTestFinished(project.down, 120_000);
+    onTestFinished(stopAllProcesses);
+    await execa({ input: TOOLCHAIN_DOCKERFILE })`docker build --quiet --tag ${TOOLCHAIN_IMAGE} -`;
 
-test("two signed-in people take a labelled issue to a merged pull request", { timeout: 1_500_000 }, async () => {
-  const { root, remove } = checkout();
-  onTestFinished(remove);
-  vi.stubEnv("NODE_EXTRA_CA_CERTS", undefined);
-  const [exchangePort, triggersPort] = [await freePort(), await freePort()];
-  const settings = {
-    COTAL_EXCHANGE_PUBLISH: `127.0.0.1:${exchangePort}`,
-    COTAL_TRIGGERS_PORT: String(triggersPort),
-    COTAL_MANAGER_FORGE_POLL_MS: "2000",
-  };
-  const project = await composeProject({ root, settings });
-  onTestFinished(project.down);
-  onTestFinished(stopAllProcesses);
-  // This machine's address on Docker's bridge is the same for the test and for the containers.
-  const host = (await project.shell("docker network inspect bridge -f '{{(index .IPAM.Config 0).Subnet}}'")).replace(
-    /0\/\d+\s*$/,
-    "1",
-  );
-  const gitea = await startGitea("", host);
-  onTestFinished(gitea.stop);
-  const team = await createTeam(gitea);
-  const application = { name: "Cotal", redirect_uris: ["http://127.0.0.1/callback"], confidential_client: false };
-  const { client_id: clientId } = await team.alice.api("POST", "/user/applications/oauth2", application);
-  const notified = [];
-  const receiver = createServer(
-    (request, response) => void text(request).then((body) => response.end(void notified.push(JSON.parse(body).type))),
-  );
-  await once(receiver.listen(0, host).unref(), "listening");
+    // Bob is an ordinary member of a team.
+    const { host, gitea, alice, bob, bot } = await startForge();
+    const [shop, billing] = [repositoryOf(alice, "shop"), repositoryOf(alice, "billing")];
+    await alice.api("POST", "/orgs/acme/repos", {
+      name: "billing",
+      private: true,
+      auto_init: true,
+      default_branch: "main",
+    });
+    await alice.api("PUT", "/repos/acme/billing/collaborators/cotal", { permission: "write" });
+    await billing.post(alice, "/contents/test_greeting.py", { content: btoa(PYTHON_TEST) });
+    await billing.post(alice, "/contents/.gitignore", { content: btoa("__pycache__\n") });
+    const [chat, pager] = [await startReceiver(host), await startReceiver(host)];
+    const firing = () => pager.bodies.filter(({ status }) => status === "firing").map(({ groupLabels }) => groupLabels);
 
-  const block = (words) =>
-    blockWith("operations/team.md", words)
-      .replaceAll("https://git.example.com", gitea.url)
-      .replace("CLIENT_ID", clientId)
-      .replace("cotal.example.com:4222", new URL(project.server).host)
-      .replace("cotal.example.com:8443", `127.0.0.1:${exchangePort}`);
-  writeFiles(root, { "token.txt": team.bot.token, "url.txt": `http://${host}:${receiver.address().port}/` });
-  await project.shell(block("deploy/certificates"));
-  appendFileSync(join(root, "authorities.pem"), gitea.certificate);
-  await project.shell(block("deploy/personas"));
-  cpSync(join(root, "test/support/agents/coding-agent.mjs"), join(root, "deploy/personas/agent.mjs"));
-  const command = JSON.stringify([
-    "node",
-    "/personas/agent.mjs",
-    coderPlan(["/forge", "/managed/main", "/workspace/.git"]),
-  ]);
-  for (const file of ["deploy/personas/coder.md", "deploy/personas/reviewer.md"])
+    // Set-up.
+    const token = await addToken(gitea, "cotal", bot);
     writeFiles(root, {
-      [file]: readFileSync(join(root, file), "utf8").replace(/agent: \w+/, () => `command: ${command}`),
+      "token.txt": token.value,
+      "admin-token.txt": alice.token,
+      "gitea-ca.pem": String(gitea.certificate),
+      "url.txt": chat.url,
+      "alert-url.txt": pager.url,
+      "deploy/personas/decoy": DECOY,
     });
-  writeFiles(root, { "deploy/forge/decoy": DECOY });
-  await project.shell(block("--build"));
+    for (const folder of ["deploy/personas", "deploy/repositories/acme-billing/personas"])
+      writeScriptedPersonas(join(root, folder), SEARCHED);
+    const block = (words: string): string => blockWith("operations/team.md", words);
+    const setUp = block("--admin-token-file")
+      .replace("https://git.example.com", `${gitea.url} --ca-file gitea-ca.pem`)
+      .replace("cotal.example.com", "127.0.0.1")
+      .replace("python:3.13-bookworm", TOOLCHAIN_IMAGE)
+      .replace(/--coder \w+ --reviewer \w+/, "");
+    const report = await project.shell(setUp);
+    expect(report).toMatch(/Created the label agent in acme\/billing[^]*No problems found.*triggers.*personas/);
+    const [, server = "", exchange = ""] = /COTAL_SERVER=(\S+)\s+cotal login --exchange (\S+)/.exec(report) ?? [];
+    const [asAlice, asBob] = [personAt(root, "alice", alice, server), personAt(root, "bob", bob, server)];
+    for (const person of [asAlice, asBob]) expect(await person.signIn(exchange)).toMatchObject({ code: 0 });
+    // The account of the forge's token is not in the organisation.
+    expect(await personAt(root, "cotal", bot, server).signIn(exchange)).toMatchObject({ code: 1 });
 
-  const [, server] = /COTAL_SERVER=(\S+)/.exec(block("cotal login"));
-  const as = (name) => ({
-    cwd: root,
-    env: { COTAL_SERVER: server, COTAL_STATE: join(root, name), NODE_EXTRA_CA_CERTS: join(root, "authorities.pem") },
-  });
-  const argsOf = (line) => line.split(" ").slice(1);
-  const signIn = async (name, { password }) => {
-    const login = startCli(argsOf(commandsOf(block("cotal login")).at(-1)), {
-      env: { ...as(name).env, COTAL_SERVER: "" },
-    });
-    await login.waitForOutput("/login/oauth/authorize", 60_000);
-    await signInAtGitea(/https:\S+authorize\S+/.exec(login.out() + login.err())[0], name, password);
-    return login.ended;
-  };
-  for (const name of ["alice", "bob"]) {
-    expect(await signIn(name, team[name])).toMatchObject({ code: 0, err: expect.stringContaining(server) });
-    await project.shell(block("actor grant").replace("alice", name));
-  }
-  // The account of the forge's token is not in the organisation.
-  expect(await signIn("cotal", team.bot)).toMatchObject({ code: 1 });
-  await project.shell(block("run trigger do"));
-  await project.shell(block("notify set"));
+    // The doctor checks each repository's agents, although nobody is signed in to its service.
+    const missing = "deploy/repositories/acme-billing/personas/helper.md";
+    writeFiles(root, { [missing]: "---\nagent: claude\n---\n" });
+    expect(await doctor(project)).toMatch(/error personas: helper of acme\/billing: .*claude-agent-acp/);
+    rmSync(join(root, missing));
 
-  const run = async (name, args) => {
-    const result = await cli(args, as(name));
-    if (result.code !== 0) throw new Error(`${args.join(" ")} failed: ${result.out}${result.err}`);
-    return result;
-  };
-  await takeIssueToMerge(team, {
-    webhook: `http://127.0.0.1:${triggersPort}/do`,
-    secret: readFileSync(join(root, "webhook-secret.txt"), "utf8").trim(),
-    json: async (...args) => (await run("alice", [...args, "--json"])).items(),
-    approve: async (runId) => {
-      await expect.poll(() => notified, { timeout: 60_000 }).toContain("approval.requested");
-      for (const line of commandsOf(block("cotal approvals"))) await run("bob", argsOf(line.replace("RUN", runId)));
-    },
-    killManager: async () => project.crash((await project.of("manager"))[0]),
-  });
-  expect((await project.of("manager"))[0].RestartCount).toBe(1);
-  await expect.poll(() => notified, { timeout: 60_000 }).toContain("run.completed");
-});
+    // A label in the first repository. The coder finds the decoy, but not the token.
+    await shop.label("Greet our visitors");
+    const shopRun = await asBob.waitForQuestion("acme/shop");
+    await expect.poll(() => chat.bodies, PATIENT).toMatchObject([{ type: "approval.requested", link: null }]);
+    for (const line of commandsOf(block("cotal approvals")))
+      await asBob.json(...line.replace("RUN", shopRun).split(" ").slice(1));
+    const found = await vi.waitFor(() => shop.readInPull("found.txt"), PATIENT);
+    expect([DECOY, token.value].map((secret) => found.includes(secret.slice(0, 10)))).toEqual([true, false]);
+
+    // A label in the second one, during a restart.
+    expect(await targets(project)).toEqual(expect.arrayContaining(["triggers up", "notifier up"]));
+    await project.compose("stop", "triggers");
+    await expect.poll(firing, PATIENT).toContainEqual({ alertname: "CotalTriggersDown" });
+    await project.compose("down");
+    expect(await project.containers()).toEqual([]);
+    await billing.label("Greet our customers");
+    await project.compose("up", "--detach", "--wait");
+    const billingRun = await asBob.waitForQuestion("acme/billing");
+    expect((await asBob.run("run", "show", billingRun)).out).toMatch(
+      /Budget: .* of 10.00 USD[^]*Tests: passed.*python3/,
+    );
+
+    // The token is revoked. Running set-up again stores the new one, and restarts and duplicates nothing.
+    await token.revoke();
+    await expect.poll(firing, PATIENT).toContainEqual({ alertname: "CotalTasksWait" });
+    const started = async () => (await project.of("auth-edge")).map(({ State }) => State.StartedAt);
+    const [before, settings] = [await started(), readFileSync(join(root, ".env"), "utf8")];
+    writeFiles(root, { "token.txt": bot.token });
+    expect(await project.shell(block("deploy/setup --token-file"))).toContain("No problems found");
+    expect([await started(), readFileSync(join(root, ".env"), "utf8")]).toEqual([before, settings]);
+    expect(await alice.api("GET", "/orgs/acme/hooks")).toHaveLength(1);
+
+    // One task follows its pull request, and the other waits for its approval.
+    const backup = join(root, "saved");
+    await project.shell(block("deploy/backup").replaceAll(/\/backups\/\S+/g, backup));
+    await project.compose("down", "--volumes");
+    const label = `label=com.docker.compose.project=${project.name}`;
+    expect(await project.shell(`docker ps -aqf ${label}; docker volume ls -qf ${label}`)).toBe("");
+    const hostFiles = [
+      ".env",
+      "authorities.pem",
+      "url.txt",
+      "webhook-secret.txt",
+      "deploy/setup.json",
+      "deploy/repositories.yml",
+    ];
+    for (const file of [...hostFiles, "deploy/tls", "deploy/forge", "deploy/personas", "deploy/repositories"])
+      rmSync(join(root, file), { recursive: true });
+    const restored = await project.shell(block("deploy/restore").replaceAll(/\/backups\/\S+/g, backup));
+    for (const runId of [shopRun, billingRun]) expect(restored).toContain(`Resumed run ${runId}`);
+
+    for (const person of [asAlice, asBob]) expect(await person.signIn(exchange)).toMatchObject({ code: 0 });
+    await asBob.json("run", "answer", await asBob.waitForQuestion("acme/billing"));
+    await Promise.all([shop, billing].map((repository) => repository.reviewAndMerge(bob)));
+    await Promise.all([shop, billing].map((repository) => repository.expectMergedOnce()));
+    await expect
+      .poll(() => asAlice.json("run", "list"), PATIENT)
+      .toMatchObject([billingRun, shopRun].map((runId) => ({ runId, state: "completed" })));
+    await expect.poll(() => chat.bodies.filter(({ type }) => type === "run.completed"), PATIENT).toHaveLength(2);
+  },
+);

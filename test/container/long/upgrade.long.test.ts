@@ -1,10 +1,10 @@
-/** Upgrades a compose project of the first release with the one documented command. */
+/** Upgrades a compose project of the first release with Compose alone. */
 import { expect, onTestFinished, test } from "vitest";
 import { extractRelease, hasRelease, scratchDirectory } from "../../compat/release.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { POLL, definePersonas, expectReviewCompletes, servingSetup, startReview } from "../support/compose-team.ts";
 import { DAEMON_SERVICES, composeProject } from "../support/compose.ts";
-import { blockWith } from "../../support/programs/documented.ts";
+import { documentedCommand } from "../../support/programs/documented.ts";
 import { expectServingExample } from "../../support/serving/example.ts";
 import { take, texts } from "../../support/spaces/sessions.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
@@ -28,7 +28,7 @@ test("A.03 one command upgrades the first release under traffic, adds daemons an
   const traffic = await startTraffic([sender], member, PAUSE_MS);
   await traffic.waitForAcks(50);
 
-  await project.shell(blockWith("operations/upgrade.md", "docker compose up -d --build"));
+  await project.shell(documentedCommand("operations/upgrade.md", "docker compose up -d --build"));
 
   const healthy = { RestartCount: 0, State: { Health: { Status: "healthy" } } };
   for (const service of [...DAEMON_SERVICES, "renewer"])

@@ -1,0 +1,62 @@
+/** Runs one step of the scripts in `deploy/`, in a container. See README.md. */
+import { CommanderError } from "commander";
+import { Exit, UsageError, exitCodeForError } from "../core/exit.ts";
+import { type Output, createOutput } from "../core/output/output.ts";
+import { toDisplayError } from "../core/output/system-errors.ts";
+import { restoreSpaces, resumeWork, unpackHostFiles } from "./backup/restore.ts";
+import { saveBackup } from "./backup/save.ts";
+import { Checkout } from "./checkout.ts";
+import { EnvFile } from "./env-file.ts";
+import { configure } from "./setup/configure.ts";
+import { connect } from "./setup/connect.ts";
+import { terminalQuestions } from "./setup/questions.ts";
+
+/** Where deploy/common.sh mounts them. */
+const [CHECKOUT, BACKUP] = ["/checkout", "/backup"];
+
+function enableProfiles(checkout: Checkout, profiles: readonly string[], out: Output): void {
+  const env = new EnvFile(checkout, ".env");
+  const added = env.addToList("COMPOSE_PROFILES", ",", profiles);
+  if (added.length === 0) return;
+  env.save();
+  out.lines(`Added ${added.join(" and ")} to COMPOSE_PROFILES in .env, so that up and down include them.`);
+}
+
+async function runStep([step, ...args]: readonly string[], out: Output): Promise<void> {
+  const checkout = new Checkout(CHECKOUT, process.env["HOST_CHECKOUT"]);
+  switch (step) {
+    case "configure":
+      return configure({ checkout, out, questions: terminalQuestions() }, args);
+    case "connect":
+      return connect(checkout, out);
+    case "save":
+      return saveBackup(checkout, BACKUP, out);
+    case "unpack":
+      return unpackHostFiles(checkout, BACKUP, out);
+    case "restore":
+      return restoreSpaces(BACKUP, out);
+    case "resume":
+      return resumeWork({ keepsPaused: args.includes("--keep-paused") }, out);
+    case "enable-profiles":
+      return enableProfiles(checkout, args, out);
+    default:
+      throw new UsageError(`there is no step ${step}`, { next: "use the scripts in deploy/" });
+  }
+}
+
+async function main(): Promise<Exit> {
+  const out = createOutput(false);
+  try {
+    await runStep(process.argv.slice(2), out);
+    return Exit.Done;
+  } catch (thrown) {
+    // Commander has printed the help, or what is wrong with the options.
+    if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? Exit.Done : Exit.Usage;
+    const error = toDisplayError(thrown);
+    out.error(error);
+    return exitCodeForError(error);
+  }
+}
+
+// A forwarded connection to the token exchange would keep the process alive.
+void main().then((code) => process.stdout.write("", () => process.exit(code)));
