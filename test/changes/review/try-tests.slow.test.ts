@@ -44,15 +44,27 @@ describe("a reviewer's test", () => {
     expect(resultsOf(trials)).toEqual(["does-not-build", "does-not-build", "does-not-build", "fails", "fails"]);
   });
 
-  test("is not blamed for a test that fails anyway, and has not passed if the check never ran it", async () => {
-    const files = { ...PROJECT, "test/red.test.js": nodeTest("assert.fail()") };
-    // The operator hides the runner, so the whole check runs.
-    const { tryTests } = await changed("true && node --test test/*.test.js", files, PARTIAL_FIX);
-    const elsewhere = { ...TESTS.true, path: "test/large.spec.js" };
-    expect(resultsOf(await tryTests([TESTS.true, TESTS.false, elsewhere]))).toEqual([
+  test(
+    "is not blamed for a test that fails anyway, and has not passed if the check never ran it",
+    { tags: "long" },
+    async () => {
+      const files = { ...PROJECT, "test/red.test.js": nodeTest("assert.fail()") };
+      // The operator hides the runner, so the whole check runs.
+      const { tryTests } = await changed("true && node --test test/*.test.js", files, PARTIAL_FIX);
+      const elsewhere = { ...TESTS.true, path: "test/large.spec.js" };
+      expect(resultsOf(await tryTests([TESTS.true, TESTS.false, elsewhere]))).toEqual([
+        "fails",
+        "passes",
+        expect.stringMatching(/^not-run other tests fail/),
+      ]);
+    },
+  );
+
+  test("is not a reproduction if only a linter in the test command rejects it", async () => {
+    const { tryTests } = await changed("! grep -r '[-]1' test && node --test", PROJECT, PARTIAL_FIX);
+    expect(resultsOf(await tryTests([TESTS.false, TESTS.true]))).toEqual([
+      expect.stringMatching(/^not-run.*linter/),
       "fails",
-      "passes",
-      expect.stringMatching(/^not-run other tests fail/),
     ]);
   });
 
@@ -73,7 +85,7 @@ describe("a reviewer's test", () => {
     ]);
   });
 
-  test("is judged in the same way with pytest", async () => {
+  test("is judged in the same way with pytest", { tags: "long" }, async () => {
     const files = { "median.py": "def median(n):\n    return n[0]\n", "test_one.py": "def test_one():\n    pass\n" };
     const typo = "def median(n):\n    return n[0] if n else nn\n";
     const { tryTests } = await changed("/usr/bin/python3 -m pytest", files, { "median.py": typo });

@@ -1,6 +1,7 @@
 /** Decides what one run shows about a test that was added to a commit, by comparing it with a run without that test. */
 import type { TestTrial } from "../../../../shared/changes/contract/review.ts";
 import { countBuildErrors } from "./build-errors.ts";
+import { namesFailedTest, ranTests } from "./check-output.ts";
 import { type CheckResult, type FullRun, hasPassed } from "./check.ts";
 import { compareFailures, doubtPrintedFailures } from "./compare-runs.ts";
 import { excerptOfFailure } from "./excerpt.ts";
@@ -26,6 +27,13 @@ export function resultOfRun(checked: CheckResult, comparison: Comparison): TestT
   if (run.exitCode === undefined) return { ...notRun(run.reason ?? "the tests did not finish"), output };
   if (countBuildErrors(run.output, files) > countBuildErrors(control.output, files))
     return { result: "does-not-build", output };
+
+  // A linter in the same command may only dislike the new file.
+  if (ranTests(control.output) && !namesFailedTest(run))
+    return {
+      ...notRun("the test command fails without naming a failed test, as when a linter rejects the file"),
+      output,
+    };
 
   const failures = compareFailures(control, run);
   if (failures === "new") return { result: "fails", output };

@@ -17,6 +17,7 @@ import { commitFiles, commitFilesOf } from "../worktrees/add-files.ts";
 import { type Tools, commandDirectory, discardChanges } from "../worktrees/checkouts.ts";
 import type { Preparation, WorktreeRecord } from "../worktrees/records.ts";
 import { prepareTemporary, withTemporaryCheckout } from "../worktrees/temporary.ts";
+import { namesFailedTest } from "./check-output.ts";
 import { type CheckResult, type FullRun, runCheck } from "./check.ts";
 import { kindOf } from "./observe/file-kinds.ts";
 import { findRunner } from "./runner.ts";
@@ -141,7 +142,7 @@ async function firstRun(
   if (selection !== undefined) {
     const [{ run }, trial] = await runWith(selection);
     // A failure without a failed test may come from the selection, as when too little of the code is covered.
-    const isUnexplained = trial.result === "fails" && run.failures === undefined && (run.counts?.failed ?? 0) === 0;
+    const isUnexplained = run.exitCode !== undefined && trial.result !== "does-not-build" && !namesFailedTest(run);
     if (!isUnexplained) return { trial, repeat: repeater(selection) };
   }
   return { trial: (await runWith(whole))[1], repeat: repeater(whole) };
