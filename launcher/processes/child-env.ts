@@ -1,6 +1,7 @@
 /** Builds the environment of child processes. Secrets are passed as file paths, never as values. */
 import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { LIFETIME_LIMIT } from "../../shared/core/keys/lifetimes.ts";
+import { STRICT_VARIABLE } from "../../shared/core/strict.ts";
 import { assetPath } from "../program-path.ts";
 
 const CACHE = assetPath("node_modules/.cache/cotal");
@@ -19,11 +20,12 @@ export const DESKTOP_VARIABLE = "COTAL_NOTIFY_DESKTOP";
 const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
 /**
- * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, the
- * choice of desktop notifications, and the settings for clients that send too many requests.
+ * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, strict
+ * mode, the choice of desktop notifications, and the settings for clients that send too many requests.
  */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
+  name === STRICT_VARIABLE ||
   name === DESKTOP_VARIABLE ||
   FLOOD_SETTING.test(name) ||
   (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");

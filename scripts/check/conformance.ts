@@ -1,16 +1,17 @@
 /**
  * Checks the conformance table against the tests. A row is
- * `| Rule | Status | Requirement | Coverage | Tests | Notes |`, and a total is `| STATUS | COUNT | Meaning |`.
+ * `| Rule | Status | Requirement | Coverage | Tests | Notes |`, and a total is
+ * `| STATUS | FROM THE SPECIFICATIONS | OTHER | ALL | Meaning |`.
  *
  * Invariants
  * 1. Every required rule has a row, and no rule has two.
  * 2. Each rule's id appears in a test title, and in each test file that the row names. Otherwise the Tests cell
  *    says `not tested: <reason>`, or `—` with the reason in the last column.
  * 3. Every file that a row names exists.
- * 4. A row has one of the four statuses. A rule that conforms has a test, and any other has a reason in its notes.
- * 5. The totals are those of the rows.
- * 6. CI does not run long tests (titles.ts). A rule that has no others cannot conform, and its Coverage cell says so.
- * 7. A rule is listed once in the rows `| KIND | Meaning | RULES |`, unless it conforms.
+ * 4. A row has a known status. A rule that is met has a test, and any status but "conforms" has a reason in its notes.
+ * 5. The totals are those of the rows, counted apart for the rules that come from a specification's text.
+ * 6. CI does not run long tests (titles.ts). A rule that has no others is not met, and its Coverage cell says so.
+ * 7. A rule is listed once in the rows `| KIND | Meaning | RULES |`, unless it is met.
  */
 import { RULE_ID, type TitledRules, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -18,7 +19,11 @@ import { type Finding, type Tree } from "./tree.ts";
 const TABLE = "docs/appendix/conformance.md";
 const REQUIRED = "docs/appendix/required-rules.json";
 const COLUMNS = 6;
-const STATUSES: readonly string[] = ["conforms", "partial", "deviates", "not implemented"];
+/** The statuses of a rule that is met, at least with a setting or because it has nothing to apply to. */
+const MET: readonly string[] = ["conforms", "strict only", "feature absent"];
+const STATUSES: readonly string[] = [...MET, "partial", "deviates", "not implemented"];
+/** Matches the rules from the text of the wire specification, such as W9.12, and of Serving, such as S.05. */
+const FROM_SPECIFICATION = /^[WS]/;
 const KINDS: readonly string[] = ["internal", "safer", "left open", "gap"];
 const FILE_NAME = /(?:[\w.-]+\/)+[\w.-]+\.[a-z]+/g;
 
@@ -57,17 +62,21 @@ export function checkConformance(tree: Tree): Finding {
 
 function checkStatus({ cells: [, status = "", , , , notes = ""] }: Row, untested: boolean): string[] {
   if (!STATUSES.includes(status)) return [`has the status "${status}"; use one of: ${STATUSES.join(", ")}`];
-  if (status === "conforms") return untested ? ['is not tested, so its status cannot be "conforms"'] : [];
-  return /\w/.test(notes) ? [] : [`has the status "${status}" and no reason in its notes`];
+  if (untested && MET.includes(status)) return [`is not tested, so its status cannot be "${status}"`];
+  return status === "conforms" || /\w/.test(notes) ? [] : [`has the status "${status}" and no reason in its notes`];
 }
 
 function checkTotals(rules: readonly Row[], allRows: readonly Row[]): string[] {
   return [...STATUSES, "total"].flatMap((label) => {
-    const count = rules.filter(({ cells }) => label === "total" || cells[1] === label).length;
+    const counted = rules.filter(({ cells }) => label === "total" || cells[1] === label);
+    const specified = counted.filter(({ id }) => FROM_SPECIFICATION.test(id)).length;
+    const counts = [specified, counted.length - specified, counted.length].join(", ");
     const stated = allRows.find(({ id }) => id === label);
-    if (stated === undefined) return [`${TABLE}: the totals have no row "${label}"; its count is ${count}`];
-    if (stated.cells[1] === String(count)) return [];
-    return [`${TABLE}:${stated.line}: "${label}" is given as ${stated.cells[1]}, but the count is ${count}`];
+    if (stated === undefined) return [`${TABLE}: the totals have no row "${label}"; its counts are ${counts}`];
+    const given = stated.cells.slice(1, 4).join(", ");
+    return given === counts
+      ? []
+      : [`${TABLE}:${stated.line}: "${label}" is given as ${given}, but the counts are ${counts}`];
   });
 }
 
@@ -75,7 +84,7 @@ function checkKinds(rules: readonly Row[], allRows: readonly Row[]): string[] {
   const listed = allRows.filter(({ id }) => KINDS.includes(id)).flatMap(({ cells }) => cells[2]?.match(RULE_ID) ?? []);
   return rules.flatMap(({ id, line, cells }) => {
     const count = listed.filter((other) => other === id).length;
-    const expected = cells[1] === "conforms" ? 0 : 1;
+    const expected = MET.includes(cells[1] ?? "") ? 0 : 1;
     return count === expected ? [] : [`${TABLE}:${line}: ${id} is listed under ${count} kinds instead of ${expected}`];
   });
 }
@@ -100,7 +109,7 @@ function checkRow(
     problems.push(`is in no title of ${withoutId.join(", ")}, but in ${[...filesWithId].join(", ")}`);
   }
   const isLongOnly = filesWithId.size > 0 && !titled.idsInCi.has(row.id);
-  if (isLongOnly && row.cells[1] === "conforms") problems.push("conforms, so it needs a test that is not `.long`");
+  if (isLongOnly && MET.includes(row.cells[1] ?? "")) problems.push("is met, so it needs a test that is not `.long`");
   else if (isLongOnly && !row.cells[3]?.includes(".long"))
     problems.push("has only `.long` tests; say so under Coverage");
   return { untested: false, problems };

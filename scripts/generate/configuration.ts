@@ -122,6 +122,7 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
   ["COTAL_DEPLOYMENT", "unset", "`compose` or `kubernetes`, so that hints name its commands. Both set it."],
   ["COTAL_HELM_RELEASE", "unset", "`NAMESPACE/RELEASE`, for the `kubectl` commands in hints. The Helm chart sets it."],
   ["COTAL_HELM_DAEMONS", "unset", "The daemons that `cotal doctor` expects to answer. The Helm chart sets it."],
+  ["COTAL_STRICT", "`false`", "Turns on [strict mode](protocol.md#strict-mode), also in the SDK."],
   ["NO_COLOR", "unset", "Any value disables coloured output."],
   [
     "NODE_EXTRA_CA_CERTS",
@@ -152,7 +153,7 @@ export function generateConfiguration(): Generated[] {
     "`COTAL_SERVING_*` (except their key folders and port file), and `COTAL_MANAGER_CAPACITY`, `COTAL_MANAGER_KEEP_AWAKE`,",
     "`COTAL_MANAGER_EXECUTION`, `COTAL_MANAGER_WORKSPACE`, `COTAL_MANAGER_WORKTREES`, `COTAL_MANAGER_PERSONAS`,",
     "`COTAL_MANAGER_MIN_FREE_MIB`, `COTAL_MANAGER_REPOSITORY`, `COTAL_MANAGER_BRANCH` and `COTAL_MANAGER_FORGE*`. It also passes on",
-    "`COTAL_MAX_CREDENTIAL_SECONDS`, `COTAL_FLOOD_RESPONSE` and each daemon's `COTAL_<DAEMON>_REQUEST_RATE`.\n",
+    "`COTAL_MAX_CREDENTIAL_SECONDS`, `COTAL_STRICT`, `COTAL_FLOOD_RESPONSE` and each daemon's `COTAL_<DAEMON>_REQUEST_RATE`.\n",
     "## Ports\n",
     `Under \`cotal up\` the broker listens on 127.0.0.1, on port ${DEFAULT_PORT} unless you pass \`--port\`. The state directory`,
     "remembers the port. Each daemon serves `/livez`, `/readyz` and `/metrics` on its own port, which it logs.",

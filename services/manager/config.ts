@@ -1,6 +1,6 @@
 /** Settings of the manager. */
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
-import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { STRICT, line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
 import { DEFAULT_MIN_FREE_MIB } from "./changes/waits/disk.ts";
@@ -55,12 +55,13 @@ const SETTINGS = {
     doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 20999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
     example: "/data/.homes",
   }),
-  execution: setting<"local" | "none" | undefined>({
+  execution: setting<"local" | "forward" | "none" | undefined>({
     env: "COTAL_MANAGER_EXECUTION",
-    schema: oneOf(["local", "none"]).optional(),
-    doc: "With `none`, this manager runs no agents and only forwards requests to other managers. With `local`, it runs agents. The first start saves the value (default `local`) in the data directory. It cannot change afterwards.",
-    example: "none",
+    schema: oneOf(["local", "forward", "none"]).optional(),
+    doc: "With `local`, this manager runs agents. With `forward`, it runs none and passes requests to other managers. With `none` and `COTAL_STRICT`, it refuses them; without that, `none` means `forward`. The first start saves whether it runs agents (by default it does), which cannot change afterwards.",
+    example: "forward",
   }),
+  isStrict: STRICT,
   retire: setting({
     env: "COTAL_MANAGER_RETIRE",
     schema: onOff,

@@ -31,8 +31,8 @@ export async function stopUnadoptedRunners(data: string): Promise<void> {
 }
 
 /**
- * The execution mode says whether the instance runs agents (`local`) or not (`none`). If unset, the stored one applies.
- * It never changes (§9), because a switch to `none` would leave the instance's agents unmanaged.
+ * The execution mode says whether the instance runs agents (`local`) or not (`forward`, `none`). If it is unset, the
+ * stored answer applies. That never changes (§9), because the instance's agents would be left unmanaged.
  */
 export function claimInstance(
   scope: Pick<SpaceScope, "onClose">,
@@ -41,9 +41,11 @@ export function claimInstance(
   scope.onClose(lockDirectory(data, "give each manager its own COTAL_MANAGER_DATA"));
   const [idFile, marker] = [join(data, "instance"), join(data, "no-execution")];
   const isNew = !existsSync(idFile) && !existsSync(join(data, "agents"));
-  if (isNew && execution === "none") writePrivate(marker, "");
-  const stored = existsSync(marker) ? "none" : "local";
-  if (stored === (execution ?? stored)) return { instanceId: readOrCreateUid(idFile), runsAgents: stored === "local" };
+  if (isNew && (execution === "none" || execution === "forward")) writePrivate(marker, "");
+  const runsAgents = !existsSync(marker);
+  if (execution === undefined || runsAgents === (execution === "local"))
+    return { instanceId: readOrCreateUid(idFile), runsAgents };
+  const stored = runsAgents ? "local" : "forward or none";
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `the manager in ${data} was created with execution ${stored}, which cannot be changed`,

@@ -27,7 +27,7 @@ import { addedPort } from "../../shared/identity/keys/added-spaces.ts";
 
 export type JoinedSpace = {
   readonly settings: ManagerSettings;
-  /** False if the manager was created with the execution mode `none`. */
+  /** False if the manager was created with the execution mode `forward` or `none`. */
   readonly runsAgents: boolean;
   readonly instance: Awaited<ReturnType<typeof joinWithoutKeys>>;
   readonly transport: RequestTransport;

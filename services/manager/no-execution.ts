@@ -1,5 +1,6 @@
-/** The operations of a manager with `execution: none` (§9). It reads no persona, resolves no path and starts nothing. */
+/** A manager that runs no agents (§9). It reads no persona file, resolves no path and starts nothing. */
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import type { HandlerTable } from "../../shared/endpoints/server/handlers.ts";
 import { type HostApi, OPERATION_NAMES, type Operation } from "./host-api.ts";
 
 const NO_EXECUTION = "ai.cotal.manager.no-execution";
@@ -24,4 +25,26 @@ export function operationsWithoutExecution(instanceId: string): HostApi {
     repositories: () => [],
     status: () => ({ instanceId, execution: "none", capacity: 0, agents: 0, states: {}, brokenPersonas: 0 }),
   };
+}
+
+/** Reads, and the commands that other managers depend on. Any other command, also a future one, is refused. */
+const ANSWERED_WITHOUT_FORWARDING: ReadonlySet<string> = new Set([
+  "status",
+  "slots",
+  "ps",
+  "personas",
+  "peer",
+  "relay",
+  "remote-list",
+  "remote-remove",
+]);
+
+/** For `execution: none` in strict mode: refuses launches and other work on agents, instead of forwarding them. */
+export function withoutForwarding(handlers: HandlerTable): HandlerTable {
+  return Object.fromEntries(
+    Object.entries(handlers).map(([name, handler]) => [
+      name,
+      ANSWERED_WITHOUT_FORWARDING.has(name) ? handler : refuseExecution,
+    ]),
+  );
 }

@@ -30,7 +30,7 @@ import { holdingSlots } from "./host/standby.ts";
 import { hostOperations } from "./host/operations.ts";
 import { instanceReads } from "./instance-reads.ts";
 import { type JoinedSpace, joinSpace } from "./join-space.ts";
-import { operationsWithoutExecution } from "./no-execution.ts";
+import { operationsWithoutExecution, withoutForwarding } from "./no-execution.ts";
 import { remoteHandlers } from "./relay/commands.ts";
 import { type RoutingContext, assertAdmin } from "./routing/access.ts";
 import { authorityClient } from "./routing/authorities.ts";
@@ -70,16 +70,24 @@ export async function openSpace(
     : operationsWithoutExecution(services.executor.instanceId);
   void repeatMaintenance(routing, REPAIR_MS, () => retireStrandedAgents(routing));
   const buckets = bucketAccess(scope, instance);
-  void repeatMaintenance(routing, REPAIR_MS, () => removeIdleUploads(buckets));
+  const forwards = settings.execution !== "none" || !settings.isStrict;
+  if (forwards && settings.execution === "none") {
+    scope.log.warn("Without COTAL_STRICT, a manager with execution none forwards requests", {
+      next: "set COTAL_MANAGER_EXECUTION=forward to keep that, or COTAL_STRICT=true to refuse them",
+    });
+  }
+  if (forwards) void repeatMaintenance(routing, REPAIR_MS, () => removeIdleUploads(buckets));
+  const ownReads = instanceReads(local, routing.workspace, (caller) => assertAdmin(routing, caller));
+  const handlers = {
+    ...managerHandlers(routing),
+    ...attachHandlers(routing),
+    ...transferHandlers(routing, buckets, callOn(transport)),
+    ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(transport)) }),
+  };
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Manager,
-    handlers: {
-      ...managerHandlers(routing),
-      ...attachHandlers(routing),
-      ...transferHandlers(routing, buckets, callOn(transport)),
-      ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(transport)) }),
-    },
-    instanceHandlers: instanceReads(local, routing.workspace, (caller) => assertAdmin(routing, caller)),
+    handlers: forwards ? handlers : withoutForwarding({ ...handlers, ps: ownReads.ps }),
+    instanceHandlers: ownReads,
     // Each lane has its own concurrency limit, so clients cannot block requests from other managers.
     lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,

@@ -1,6 +1,6 @@
 /** Settings of the provisioner. */
 import { setting } from "../../shared/daemon/process/config.ts";
-import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { BROKER_MODE, STRICT, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 
@@ -8,6 +8,7 @@ const DEFAULT_LIMITS = { concurrency: 128, perCaller: 32 };
 
 export const provisionerConfig = defineDaemonConfig("provisioner", DEFAULT_LIMITS, {
   mode: BROKER_MODE,
+  isStrict: STRICT,
   replicas: setting({
     env: "COTAL_REPLICAS",
     schema: wholeNumber(1, 3),

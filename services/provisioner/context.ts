@@ -63,6 +63,8 @@ export type SpaceContext = {
   /** Orders what instances commit against their takeovers: goals and results, and records and checkpoints. */
   readonly commits: Readonly<Record<"results" | "state", CommitLog>>;
   readonly settings: SpaceSettings;
+  /** The setting `COTAL_STRICT`. */
+  readonly isStrict?: boolean;
   readonly authority: Authority | undefined;
   readonly registration: Registration | undefined;
   /** Limits the rate of registrations per owner. */

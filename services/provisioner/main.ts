@@ -9,7 +9,7 @@ import { journalTelemetry } from "./actions/telemetry.ts";
 import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 void runSpaceDaemon("provisioner", provisionerConfig, (context) => {
-  const { mode, replicas, serveSeconds } = context.values;
+  const { mode, isStrict, replicas, serveSeconds } = context.values;
   const telemetry = recordTelemetry(context);
   const timers = timerTelemetry(context);
   const journal = journalTelemetry(context);
@@ -34,6 +34,7 @@ void runSpaceDaemon("provisioner", provisionerConfig, (context) => {
       onStreamHealth: streamHealth(scope.space),
       onAuthMode: (auth) => spaceInfo.set({ space: scope.space, auth }, 1),
       replicas: replicas === 3 ? 3 : 1,
+      isStrict,
       serveSeconds: limitLifetime(serveSeconds),
     });
 });

@@ -49,6 +49,7 @@ export type ProvisionerOptions = RecordWriterHooks & {
   readonly replicas: 1 | 3;
   /** Lifetime of a custom endpoint's credential. */
   readonly serveSeconds: number;
+  readonly isStrict: boolean;
 };
 
 /** Endpoint registrations per owner. Lets all of its instances start at once, but slows a crash loop. */
@@ -93,6 +94,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const operatorFront = await connect("desk", await credential("provisioner-desk", identity.front, incarnation));
   const context: Omit<SpaceContext, "commits"> = {
     ...base,
+    isStrict: options.isStrict,
     purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
     authority: access.authority && { ...access.authority, cleaner },
@@ -136,6 +138,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
   const context: Omit<SpaceContext, "commits"> = {
     ...base,
+    isStrict: options.isStrict,
     purger: undefined,
     authority: undefined,
     registration: undefined,

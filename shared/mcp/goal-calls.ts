@@ -57,7 +57,11 @@ export async function awaitGoal(goal: Goal, cancelled: AbortSignal, answered?: s
   }
   if (status?.state === "succeeded") return formatObject({ result: status.data ?? null });
   if (status !== undefined && isFinal(status)) throw goalFailure(status);
-  const resume = status?.checkpoint === undefined ? "" : ', or "resume" with the answer as args';
-  const next = `call cotal_invoke with this goal and the command "wait" or "cancel"${resume}`;
+  const next = `call cotal_invoke with this goal and the command "wait" or "cancel"${howToAnswer(status)}`;
   return formatObject({ goal: goal.id, state: status?.state ?? "accepted", progress, prompt: status?.prompt, next });
+}
+
+function howToAnswer(status: GoalStatus | undefined): string {
+  if (status?.approval !== undefined) return `; a person must answer it with cotal approve ${status.approval}`;
+  return status?.checkpoint === undefined ? "" : ', or "resume" with the answer as args';
 }

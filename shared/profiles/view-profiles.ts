@@ -11,6 +11,7 @@
 import { followerRows } from "../actions/permissions.ts";
 import { jsAck, jsApi, objectChunks, objectMeta } from "../core/contract/broker-subjects.ts";
 import { dmDurable, objectStream, spaceNames, transferBucket, transferObject } from "../core/contract/names.ts";
+import { spaceSubjects } from "../core/contract/subjects.ts";
 import { EndpointName, endpointSubjects, DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
 import { Account, type Row, pub, sub, type HolderScope, inbox } from "../core/contract/permission-row.ts";
 import { callerRows } from "../endpoints/permissions.ts";
@@ -38,10 +39,15 @@ const front = Account.Front;
 
 export function managerCallerRows(scope: ManagerCallerScope): Row[] {
   const ep = endpointSubjects(scope.space);
+  const { epc } = spaceNames(scope.space);
   const commands = scope.capabilities.includes(Scope.Spawn) ? commandsFor("pinned-spawner") : [];
   return [
     ...callerRows(scope),
     pub(front, ep.oneGrant(EndpointName.Delivery, "artifacts", scope.holder), "§9 contract reads"),
+    // The command above needs digests, which this view cannot get, because it may not describe the delivery service.
+    ...[jsApi.messageGet(epc), jsApi.directGet(epc), jsApi.directGetLast(epc, spaceSubjects(scope.space).epcAll)].map(
+      (subject) => pub(front, redirected(scope.space, subject), "§9 contract reads by subject"),
+    ),
     ...(commands.length > 0 ? followerRows(scope, EndpointName.Manager) : []),
     ...[DESCRIBE, ...commands.map(({ name }) => name)].map((command) =>
       pub(

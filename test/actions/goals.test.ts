@@ -91,7 +91,8 @@ describe.concurrent("an action", () => {
     ["returns-too-much", async () => ({ text: "x".repeat(MAX_GOAL_BYTES) }), "failed", "resource-exhausted"],
   ])("that %s ends with a stored error", async ([id, job, state, code], { expect }) => {
     const error = await failure((await submit(id, job)).result());
-    expect(error).toMatchObject({ code, outcome: "executed", details: [{ kind: GOAL_DETAIL, id, state }] });
+    const outcome = state === "failed" ? "executed" : "unknown";
+    expect(error).toMatchObject({ code, outcome, details: [{ kind: GOAL_DETAIL, id, state }] });
   });
 
   test("W136A.06 is uncertain after its readiness deadline", async ({ expect }) => {
@@ -229,6 +230,7 @@ describe.concurrent("a checkpoint", () => {
     const unwanted = await dave.submit(endpoint, "run", { text: "unwanted" });
     const queued = await dave.submit(endpoint, "run", { text: "queued" });
     expect((await unwanted.cancel()).state).toBe("cancelled");
+    expect((await failure(unwanted.result())).outcome).toBe("unknown");
     expect((await failure(asking.resume({ value: 7 }))).code).toBe("bad-request");
     await asking.resume({ value: "Ada" });
     expect((await failure(asking.resume({ value: "Grace" }))).code).toBe("conflict");

@@ -23,7 +23,7 @@ import { type AgentInfo, type Agents, agentsOf, attach } from "../../shared/agen
 import { agentExchange } from "../../shared/identity/client/agent-exchange.ts";
 import type { UserCredentials } from "../../shared/identity/client/identity.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
-import { addBuiltinEndpoint, builtinDigests } from "../../shared/endpoints/client/builtin-digests.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { createLog } from "../../shared/daemon/process/log.ts";
 import { notExecuted } from "../../shared/core/contract/errors.ts";
@@ -132,6 +132,10 @@ test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and r
   for (const cwd of [".", "missing"])
     await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
   expect(readdirSync(launcherPaths(space.state).managed("main"))).not.toContain("agents");
+  // Without strict mode it still forwards requests and stores personas.
+  await expect(space.agents.spawn({ persona: "helper", on: "missing" })).rejects.toMatchObject(NOT_FOUND);
+  for (const text of ["---\nagent: scripted\n---\nHello", null])
+    expect((await space.session.call("manager", "persona-set", { name: "new", text })).data.changed).toBe(true);
 });
 
 test("W9.12 W10.11 W10.15 a stock client finds its owner's manager, and spawns there through the view", async () => {
@@ -139,9 +143,11 @@ test("W9.12 W10.11 W10.15 a stock client finds its owner's manager, and spawns t
   expect(await postAs(person("ana"), "/manager-instances")).toMatchObject({ managers: [{ instanceId, ready: true }] });
   const view = await openManagerView(space.url, person("ana"));
   expect(view.instance).toBe(instanceId);
-  const digests = (await view.describe()).clusters.map(({ digest }) => digest);
-  const artifacts = { endpoint: "delivery", command: "artifacts", ...builtinDigests("delivery", "artifacts") };
-  expect(await view.invoke(artifacts, { digests })).toMatchObject({ data: { artifacts: [{ digest: digests[0] }] } });
+  const { clusters, commands } = await view.describe();
+  const manifest = await view.readContract(clusters[0].digest);
+  expect(await view.readContract(manifest.root)).toMatchObject({ urn: clusters[0].urn });
+  const { inputDigest } = commands.find(({ name }) => name === "spawn");
+  expect((await view.readContract((await view.readContract(inputDigest)).root)).properties).toHaveProperty("persona");
   expect(await view.call("status")).toMatchObject({ data: { managers: [{ instanceId }] } });
   expect(await view.call("models")).toMatchObject({ data: { models: expect.any(Array) } });
   expect((await view.call("resolve-cwd", { cwd: "." })).data.cwd).toMatch(/laptop$/);
@@ -240,8 +246,10 @@ test("a remote manager tears down the worktree of a run that ends without an age
 test.each([
   ["local", "none"],
   ["none", "local"],
+  ["local", "forward"],
+  ["forward", "local"],
 ] as const)("W9.22 a manager that was created with execution %s cannot change to %s", (first, second) => {
-  const claim = (execution: "local" | "none" | undefined) => {
+  const claim = (execution: "local" | "forward" | "none" | undefined) => {
     using releases = new DisposableStack();
     return claimInstance(
       { onClose: (release) => releases.defer(release) },
@@ -251,6 +259,8 @@ test.each([
   const created = claim(first);
   expect(() => claim(second)).toThrow("cannot be changed");
   expect(claim(undefined)).toEqual(created);
+  expect(created.runsAgents).toBe(first === "local");
+  expect(claim(first === "none" ? "forward" : first)).toEqual(created);
 });
 
 test("a remote agent takes part in a workflow", () => expectWorkflowTurn(laptop));

@@ -74,6 +74,17 @@ test("watch prints records and events, and exits with 4 if too few arrive", asyn
   expect((await watch("--count", "1", "--timeout", "0.2")).code).toBe(4);
 });
 
+test("watch refuses a kind, an event or an endpoint that does not exist", async () => {
+  const run = (...args: string[]) => space.run("watch", ...args, "--as", "deploy");
+  const refusal = (text: string) => ({ code: 1, err: expect.stringContaining(text) });
+  expect(await run(DEPLOY, "relaese")).toMatchObject(refusal("has no record kind relaese"));
+  expect(await run(DEPLOY, "relaese", "--once")).toMatchObject(refusal("release, svc"));
+  expect(await run(DEPLOY, "--event", "deplyed")).toMatchObject(refusal("has no event deplyed"));
+  expect(await run("com.example.deplyo", "svc", "--once")).toMatchObject(refusal("there is no endpoint"));
+  expect(await run(DEPLOY, "--event", "failed", "--once")).toMatchObject({ code: 0, out: "" });
+  expect(await run("delivery", "svc", "--once")).toMatchObject({ code: 0, out: expect.stringContaining("spec") });
+});
+
 test("a restore keeps records, answers, waiting approvals and their holders", async () => {
   const releases = host.records(release);
   await releases.setStatus(await releases.create("kept", { image: "1" }), "running");

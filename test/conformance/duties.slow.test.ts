@@ -157,8 +157,8 @@ test("W12.01 duty 8: it writes its own presence key, and no other", async () => 
   watch.unsubscribe();
 });
 
-test("W12.01 duty 9: replies come to the inbox of its own lifecycle and connection", () => {
-  expect(alice.me.inboxPrefix).toMatch(new RegExp(`^_INBOX_${alice.me.uid}_[A-Za-z0-9]{22,64}$`));
+test("W12.01 duty 9: replies come to the inbox of its own key", () => {
+  expect(alice.me.inboxPrefix).toMatch(/^_INBOX_U[A-Z2-7]{55}$/);
 });
 
 test("W12.01 duty 10: unknown fields are ignored, at every level", async () => {

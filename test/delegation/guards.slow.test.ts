@@ -1,4 +1,6 @@
 /** Guarded and priced commands, the signatures of their traits, and receipts. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, assert, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
@@ -16,6 +18,7 @@ import { factFilter, submitterOf } from "../../shared/actions/contract/subjects.
 import { applyLimits } from "../../shared/delegation/contract/guards.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { aborted, collect } from "../support/endpoints/jobs-endpoint.ts";
+import { runCommand } from "../support/programs/cli.ts";
 import { failure, refusal } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
@@ -117,9 +120,14 @@ async function held(id: string): Promise<Approval> {
   return approval;
 }
 
-async function expectDenied(id: string, work: Promise<unknown>, words: string): Promise<void> {
-  const { code, message } = await failure(work);
-  expect([code, message]).toEqual(["permission-denied", expect.stringContaining(words)]);
+async function expectDenied(
+  id: string,
+  work: Promise<unknown>,
+  words: string,
+  expected = "not-executed",
+): Promise<void> {
+  const { code, message, outcome } = await failure(work);
+  expect([code, message, outcome]).toEqual(["permission-denied", expect.stringContaining(words), expected]);
   expect(runs).not.toContain(id);
 }
 
@@ -189,8 +197,10 @@ test("W136A.13 an allow that comes after the timeout or a cancellation has no ef
   answer.resolve({ decision: "allow" });
   const approval = await held("cancelled");
   expect((await failure(goal.resume({ checkpoint: approval.token }))).code).toBe("permission-denied");
+  await expect.poll(goal.status).toMatchObject({ state: "waiting", approval: approval.id });
   await goal.cancel();
   expect((await goal.outcome()).state).toBe("cancelled");
+  expect((await failure(goal.result())).outcome).toBe("not-executed");
   expect((await failure(approvalsOf(boss).approve(approval))).code).toBe("conflict");
   expect(runs.filter((id) => id === "late" || id === "cancelled")).toEqual([]);
 });
@@ -278,8 +288,13 @@ test("PG.01 a paid action runs, and its receipt verifies with the anchor alone",
   const refused = await alice.goals.open(SHOP, "unpaid").status();
   expect(signing.inspectReceipt(refused.receipt ?? "").outcome).toEqual({ ok: false, code: "permission-denied" });
 
+  const verifyUnpaid = (requireSuccess: boolean) =>
+    signing.verifyReceipt(refused.receipt ?? "", anchor, { space: "main", requireSuccess });
+  expect(verifyUnpaid(false).requestId).toBe("unpaid");
+  expect(refusal(() => verifyUnpaid(true)).message).toContain("its goal ended with permission-denied");
+
   const { receipt = "", data: result } = await (await submit("paid", "buy", pay("paid"))).outcome();
-  const expected = { space: "main", args: { id: "paid" }, result };
+  const expected = { space: "main", args: { id: "paid" }, result, requireSuccess: true };
   const { sourceSeq, outcome, ts } = signing.verifyReceipt(receipt, anchor, expected);
   expect(outcome).toEqual({ ok: true });
   const reason = (text: string, anchorChanges: object, changes: object = {}) =>
@@ -298,6 +313,36 @@ test("PG.01 a paid action runs, and its receipt verifies with the anchor alone",
   await until("the receipt is on its own subject", async () => (await stored()).length > 0);
   expect((await stored()).map(({ data }) => Buffer.from(data).toString())).toEqual([receipt]);
   expect(await reasonOf(hostShop({ receiptKey: newKey("user") }))).toBe("unknown-key");
+});
+
+test("the CLI names cotal approve for a held goal, and can require that a receipt shows success", async () => {
+  const file = (name: string, text = ""): string => {
+    writeFileSync(join(space.state, name), text, { mode: 0o600 });
+    return join(space.state, name);
+  };
+  const minted = await space.mint({ actor: "carol", capabilities: [SHOP] });
+  const carol = await connect(login(minted));
+  onTestFinished(carol.close);
+  const creds = file("carol.creds", minted.text);
+  const cotal = (...args: string[]) =>
+    runCommand([...args, "--creds", creds, "--state", space.state, "--server", space.url]);
+
+  hold("shown");
+  const goal = await carol.submit(SHOP, "order", { id: "shown" }, { id: "shown" });
+  const approval = await held("shown");
+  await expect
+    .poll(async () => (await cotal("goal", "show", "shown")).out)
+    .toContain(`Waiting: shown (an approver answers with cotal approve ${approval.id})`);
+  await approvalsOf(boss).approve(approval.id);
+
+  const unpaid = await carol.submit(SHOP, "buy", { id: "free" });
+  const verify = async (of: typeof goal, ...flags: string[]) =>
+    (await cotal("receipt", "verify", file("receipt.json", (await of.outcome()).receipt), ...flags)).code;
+  expect([
+    await verify(unpaid),
+    await verify(unpaid, "--require-success"),
+    await verify(goal, "--require-success"),
+  ]).toEqual([0, 1, 0]);
 });
 
 test("W133.06 the guard's call and the stored receipt have the submission's trace context", async () => {
@@ -376,8 +421,9 @@ test("W136A.13 a hold outlasts its instance and the provisioner, and an allow do
   rules.clear();
   rules.set("allowed", () => ({ decision: "deny", reason: "no longer" }));
   shop = await hostShop({ verifyPayment: async ({ price }, { auth }) => auth === `coupon ${JSON.stringify(price)}` });
-  await expectDenied("allowed", allowed.result(), "no longer");
-  await expectDenied("dropped", dropped.result(), "while down");
+  // The second attempt cannot tell how far the first one got.
+  await expectDenied("allowed", allowed.result(), "no longer", "unknown");
+  await expectDenied("dropped", dropped.result(), "while down", "unknown");
   await expect.poll(kept.status).toMatchObject({ state: "waiting", attempt: 2 });
   await approvalsOf(boss).approve(await held("kept"));
   expect(await kept.result()).toEqual({ id: "kept", count: 4 });

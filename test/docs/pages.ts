@@ -9,7 +9,7 @@ export const ROOT = join(import.meta.dirname, "..", "..");
 const SHARED_SPACES = [
   ["docs/guides/changes.md", "docs/guides/sandbox.md", "docs/guides/plans.md", "docs/guides/console.md"],
   ["docs/guides/approvals.md", "docs/guides/endpoints.md", "docs/guides/handles.md"],
-  ["docs/guides/notifications.md", "docs/guides/records.md"],
+  ["docs/guides/notifications.md", "docs/guides/guards.md", "docs/guides/records.md"],
   ["docs/guides/actions.md", "docs/guides/receipts.md", "docs/guides/sessions.md"],
   ["docs/guides/triggers.md", "docs/operations/storage.md"],
   ["docs/operations/local.md", "docs/operations/doctor.md", "docs/guides/messaging.md", "docs/operations/anchors.md"],

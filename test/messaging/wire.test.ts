@@ -45,8 +45,8 @@ test("W10.02 W6.16: the first subscription is in the own inbox, and an idle agen
   await until("a pull went out", () => of("PUB").some((line) => line.includes("MSG.NEXT")));
   await until("a heartbeat went out", () => [...of("PUB"), ...of("HPUB")].some((line) => line.includes("$KV.")));
   const subscriptions = of("SUB").map((line) => line.split(" ")[1] ?? "");
-  expect(subscriptions[0]).toMatch(new RegExp(`^_INBOX_${view.uid}_${view.inboxNonce}\\.`));
-  const foreign = subscriptions.filter((subject) => subject.startsWith("_INBOX") && !subject.includes(view.inboxNonce));
+  expect(subscriptions[0]).toMatch(new RegExp(`^_INBOX_${view.userKey}\\.`));
+  const foreign = subscriptions.filter((subject) => subject.startsWith("_INBOX") && !subject.includes(view.userKey));
   expect(foreign).toEqual([]);
   expect(subscriptions.filter((subject) => subject.includes("presence"))).toEqual([]);
   expect(lines.join("\n")).not.toContain("CONSUMER.CREATE");

@@ -86,6 +86,7 @@ test("S.05 S.16 S.17 S.36 a hundred identical commands through two gateways admi
     rejected: { diagnostic: { witness: { original: status.commitment } } },
   };
   expect(await caller.settle(caller.sign(1, "b"))).toMatchObject(conflict);
+  expect(await caller.settle(caller.sign(1, "a", { revision: 99 }))).toMatchObject(conflict);
   expect(await caller.settle(caller.sign(2, "b", {}, 0))).toMatchObject({ reason: "sequence_conflict" });
   await caller.offer(caller.sign(3, "hold"));
   await admin("publish", { endpoint: "com.example.other", codec: 2 });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { withSecret } from "../../cli/signed-in.ts";
+import { probeService, stateText } from "../../cli/user-services/commands/service.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
@@ -368,6 +369,36 @@ test("W131S.32 revoking a person disconnects the service that has a secret of th
   await callAuth("actor-revoke", owner.me.principal);
   await Promise.all([closed, session.closed]);
   expect([await codeOf(logIn()), await codeOf(connect(options))]).toEqual(["unauthenticated", DENIED]);
+});
+
+test("a host says that its owner was revoked, and the list no longer shows its service as ready", async () => {
+  const owner = await approver("emil");
+  onTestFinished(owner.close);
+  const endpoint = await assigned("orphaned", owner);
+  const troubles: string[] = [];
+  const host = await sdk.hostEndpoint(await issueSecret(owner, "notes", "emil.secret"), {
+    endpoint,
+    clusters: [clusterOf([command("read")])],
+    handlers: { read: async () => "read" },
+    service: { onProposal: ({ approval = "" }) => void approvalsOf(owner).approve(approval) },
+    onTrouble: ({ message }) => troubles.push(message),
+  });
+  onTestFinished(host.drain);
+  await callAuth("actor-revoke", owner.me.principal);
+  expect((await host.closed)?.code).toBe(DENIED);
+  expect(troubles).toContainEqual(expect.stringContaining(`the service ${endpoint} cannot sign in: `));
+  const { out, err } = await cotal("service", "list", "--operator");
+  expect(out.split("\n").find((row) => row.includes(endpoint))).toContain(" not answering ");
+  expect(err).toContain("was revoked");
+});
+
+test("a refused probe shows its error instead of the state ready", async () => {
+  const shown = async (call: Session["call"]) =>
+    stateText({ state: "ready", ...(await probeService(call, "delivery")) });
+  expect(await shown(ann.call)).toBe("ready");
+  // The broker refuses this command to a member.
+  const refused = await shown((_endpoint, _command, args) => ann.call("auth", "service-authority", args ?? {}));
+  expect(refused).toMatch(/^unknown \(permission-denied: /);
 });
 
 test("a person's own actor gets no secret, and no file is overwritten", async () => {

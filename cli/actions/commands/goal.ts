@@ -144,6 +144,7 @@ function waitingText({
   state,
   prompt,
   checkpoint,
+  approval,
   decidedAt,
   goalId,
   attempt,
@@ -153,6 +154,7 @@ function waitingText({
   }
   if (state === "cancelling") return "Cancelling.";
   if (state !== "waiting" || prompt === undefined) return undefined;
+  if (approval !== undefined) return `Waiting: ${prompt} (an approver answers with cotal approve ${approval})`;
   return `Waiting: ${prompt}${checkpoint === undefined ? "" : ` (answer with cotal goal resume ${id})`}`;
 }
 

@@ -13,6 +13,7 @@ import { operatorCredentials, withClient } from "../../core/connection/operator.
 import { withSession } from "../../core/connection/session.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { DOCKER_DEFAULTS, type DockerOptions, containerName, dockerProvider } from "../environments/docker.ts";
+import { allowsPlaintext } from "../environments/exchange.ts";
 import { type EnvironmentHost, createEnvironment, removeEnvironment } from "../environments/lifecycle.ts";
 import { UsageError, argument } from "../../core/exit.ts";
 import { lifetimeOption } from "../../core/json-argument.ts";
@@ -74,6 +75,7 @@ async function create(invocation: Invocation<CreateOptions>, given = ""): Promis
   const sessionOptions = await agentSessionOptions(invocation);
   const { target } = sessionOptions;
   const { broker: server = target.server, exchange = exchangeAt(target, exchangeUrl(loginOf(target))).url } = options;
+  const plaintext = allowsPlaintext(exchange);
   const { network = LOOPBACK_URL.test(server) ? "host" : DOCKER_DEFAULTS.network, ttl: ttlMs = DEFAULT_TTL_MS } =
     options;
   if (network === "host") out.note("The container shares this machine's network, including its loopback ports.");
@@ -81,7 +83,7 @@ async function create(invocation: Invocation<CreateOptions>, given = ""): Promis
   const { id, expires } = await withClient(target, operatorCredentials(target), ({ call }) =>
     withSession(sessionOptions, (session) => {
       const { space, principal } = session.me;
-      const access = { space, server, exchange, plaintext: exchange.startsWith("http:"), owner: principal.owner };
+      const access = { space, server, exchange, plaintext, owner: principal.owner };
       return createEnvironment({ provider, call }, { persona, agent, ttlMs, access }, agentsOf(session).spawn);
     }),
   );

@@ -18,13 +18,21 @@ import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "../../endpoints/commands/endpoints.ts";
 import { withGoal } from "../../actions/commands/goal.ts";
 
-type VerifyOptions = { readonly anchor?: string; readonly args?: string; readonly result?: string };
+type VerifyOptions = {
+  readonly anchor?: string;
+  readonly args?: string;
+  readonly result?: string;
+  readonly requireSuccess?: boolean;
+};
 
 export function registerReceipt(program: Command): void {
   const group = program
     .command("receipt")
     .description("Print and verify the receipts that endpoints sign for finished goals.")
-    .addHelpText("after", examples("receipt show order7 > receipt.json", "receipt verify receipt.json"));
+    .addHelpText(
+      "after",
+      examples("receipt show order7 > receipt.json", "receipt verify receipt.json --require-success"),
+    );
   handle(
     group
       .command("show <goal>")
@@ -37,6 +45,7 @@ export function registerReceipt(program: Command): void {
       .command("verify <file>")
       .description("Check the signature of a receipt in a file, or - for standard input.")
       .option("--anchor <file>", "work offline, with the output of cotal anchor list --json")
+      .option("--require-success", "also check that the goal succeeded; a failed or unpaid one has a receipt too")
       .option("--args <json>", "also check that the request had these arguments: JSON or @FILE")
       .option("--result <json>", "also check that it had this result: JSON or @FILE"),
     verify,
@@ -66,9 +75,10 @@ async function verify({ options, out, target: getTarget }: Invocation<VerifyOpti
         )
       : readAnchors(options.anchor).findLast((candidate) => candidate.keyId === keyId);
   const [args, result] = [await jsonArgument("--args", options.args), await jsonArgument("--result", options.result)];
-  const receipt = verifyReceipt(text, anchor, { space: target.space, args, result });
+  const { requireSuccess } = options;
+  const receipt = verifyReceipt(text, anchor, { space: target.space, args, result, requireSuccess });
   const { endpoint, command, requestId, caller, outcome, ts } = receipt;
-  const ending = outcome.ok ? "succeeded" : `ended with ${outcome.code}`;
+  const ending = outcome.ok ? "succeeded" : `did not succeed (${outcome.code})`;
   out.item(
     { kind: "receipt", valid: true, receipt },
     oneLine(`Valid receipt: ${endpoint} ${command} ${ending} at ${isoTimestamp(ts)}.`),

@@ -15,6 +15,7 @@ import { oneLine } from "../../core/output/text.ts";
 import { isoTimestamp } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { parseTimeoutSeconds } from "../../messaging/commands/tail.ts";
+import { assertWatchable } from "./watched-name.ts";
 
 type Options = {
   readonly event?: string;
@@ -61,13 +62,14 @@ async function watch(invocation: Invocation<Options>, endpoint = "", kind?: stri
   }
   const target = invocation.target();
   const credentials = await memberCredentials(target, options, out);
-  return withSession({ target, credentials, out, isLongRunning: false }, (session) =>
-    print(invocation, (signal) =>
+  return withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
+    await assertWatchable(session, { endpoint, kind, event, follow: !once }, out);
+    return print(invocation, (signal) =>
       kind === undefined
         ? eventLines(session, endpoint, { signal, follow: !once, event, after })
         : recordLines(session, endpoint, kind, { signal, follow: !once, id }),
-    ),
-  );
+    );
+  });
 }
 
 async function print(

@@ -6,11 +6,12 @@ import { isNoRespondersError } from "../../../shared/endpoints/client/call-error
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type Services, servicesOf } from "../../../shared/user-services/client.ts";
+import type { ServiceStatus } from "../../../shared/user-services/contract.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { collectList } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
-import { tableWithHeader } from "../../core/output/text.ts";
+import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "../../endpoints/commands/endpoints.ts";
 
@@ -64,31 +65,54 @@ async function withServices<T>(
   );
 }
 
-const isUnanswered = (thrown: unknown): boolean =>
-  isNoRespondersError(thrown) || toCotalError(thrown).code === ErrorCode.DeadlineExceeded;
+/** `down` means that no instance answered. `problem` is any other failure, after which the state is not known. */
+type Probed = { readonly down?: true; readonly problem?: { readonly code: string; readonly message: string } };
+
+/** `ready` is only an instance's last report. One that was killed or disconnected could not report that. */
+export async function probeService(call: Call, endpoint: string): Promise<Probed> {
+  try {
+    await call(endpoint, DESCRIBE, undefined);
+    return {};
+  } catch (thrown) {
+    const { code, message } = toCotalError(thrown);
+    const isUnanswered = isNoRespondersError(thrown) || code === ErrorCode.DeadlineExceeded;
+    return isUnanswered ? { down: true } : { problem: { code, message } };
+  }
+}
+
+export function stateText({
+  state,
+  approval,
+  down,
+  problem,
+}: Pick<ServiceStatus, "state" | "approval"> & Probed): string {
+  if (down) return "not answering";
+  if (problem !== undefined) return oneLine(`unknown (${problem.code}: ${problem.message})`);
+  return approval === undefined ? state : `${state} (cotal approve ${approval})`;
+}
 
 async function list(invocation: Invocation<Options>): Promise<void> {
   const { out } = invocation;
-  const found = await withServices(invocation, async (services, _qualify, call) => {
-    const all = await services.list();
-    // `ready` is only an instance's last report. One that was killed or disconnected could not report that.
-    const isDown = (endpoint: string): Promise<boolean> =>
-      call(endpoint, DESCRIBE, undefined).then(() => false, isUnanswered);
-    return mapConcurrent(all, PROBES_AT_ONCE, async (service) => ({
+  const found = await withServices(invocation, async (services, _qualify, call) =>
+    mapConcurrent(await services.list(), PROBES_AT_ONCE, async (service) => ({
       ...service,
-      down: service.state === "ready" && (await isDown(service.endpoint)) ? true : undefined,
-    }));
-  });
+      ...(service.state === "ready" ? await probeService(call, service.endpoint) : {}),
+    })),
+  );
   for (const service of found) out.item({ kind: "service", ...service });
-  const rows = found.map(({ endpoint, name, state, approval, host, commands, down }) => [
-    endpoint,
-    name,
-    down ? "not answering" : approval === undefined ? state : `${state} (cotal approve ${approval})`,
-    host,
-    commands.join(", "),
+  const rows = found.map((service) => [
+    service.endpoint,
+    service.name,
+    stateText(service),
+    service.host,
+    service.commands.join(", "),
   ]);
   if (rows.length === 0) out.note("No services. A program proposes one with the service option of hostEndpoint.");
   else out.lines(...tableWithHeader(["ENDPOINT", "NAME", "STATE", "HOST", "COMMANDS"], rows));
+  if (found.some(({ down }) => down))
+    out.note(
+      "A service that is not answering has crashed, or its actor or owner was revoked. See its program's output.",
+    );
 }
 
 async function allow(invocation: Invocation<Options>, endpoint = "", actor = ""): Promise<void> {

@@ -15,6 +15,7 @@ import type {
   GoalAnswer,
   GoalArgs,
   GoalEvent,
+  GoalStatus,
   GoalsAnswer,
   GoalsArgs,
 } from "../../../shared/actions/contract/goal-shapes.ts";
@@ -30,6 +31,10 @@ import {
   progressFilter,
   submitterOf,
 } from "../../../shared/actions/contract/subjects.ts";
+import { approvalId } from "../../../shared/checkpoints/client/approvals.ts";
+import { CheckpointSpec } from "../../../shared/checkpoints/rows.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import { isPruned } from "../../../shared/core/broker/storage/stored-headers.ts";
@@ -53,11 +58,21 @@ export async function goal(mediator: Mediator, caller: Caller, args: GoalArgs): 
   // `id` is a request id, or else a goal id.
   const decision = (await readDecision(mediator, ref)) ?? (await readGoalDecision(mediator, { ...ref, goalId: id }));
   if (decision === undefined) return {};
-  const status = await readGoalStatus(mediator, ref, decision);
+  const status = await withApproval(mediator, await readGoalStatus(mediator, ref, decision));
   if (eventsAfter === undefined || status.goalId === undefined) return { status };
   // Events are read after the status, so a terminal status comes with all of them.
   const maxBytes = maxReplyBytes(mediator, SNAPSHOT_BYTES) - Buffer.byteLength(JSON.stringify(status));
   return { status, ...(await readProgress(mediator, { ...ref, goalId: status.goalId }, eventsAfter, maxBytes)) };
+}
+
+/** Adds the id of the approval that a goal is waiting for. A checkpoint with a holder is answered with `resume`. */
+async function withApproval(mediator: Mediator, status: GoalStatus): Promise<GoalStatus> {
+  const { endpoint, state, checkpoint: token } = status;
+  if (state !== "waiting" || token === undefined) return status;
+  const key = recordKey("cp", { endpoint, token }, "spec");
+  const spec = (await bucketOf(mediator, "records").readIfValid(key, CheckpointSpec))?.value;
+  const needsApprover = spec?.approval !== undefined && spec.holder === undefined;
+  return needsApprover ? { ...status, approval: approvalId({ endpoint, token }) } : status;
 }
 
 async function readProgress(

@@ -20,7 +20,7 @@ import {
   goalStatusOf,
   resultFact,
 } from "../../../shared/actions/contract/facts.ts";
-import { type GoalOutcome, goalErrorOf, isTerminal } from "../../../shared/actions/contract/goal.ts";
+import { type GoalOutcome, goalErrorOf, isTerminal, outcomeDetail } from "../../../shared/actions/contract/goal.ts";
 import {
   type GoalRef,
   type SubmissionRef,
@@ -153,9 +153,8 @@ export async function forcedOutcome(
     return { state: "expired", error: goalErrorOf(retiredTarget(target)) };
   }
   const refusal = await laterHandleRefusal(journal, work);
-  if (refusal !== undefined)
-    return { state: "failed", error: { code: ErrorCode.PermissionDenied, message: refusal.message } };
-  if ((await authorize(journal, work, requires)) !== undefined) return undefined;
-  const message = `the caller no longer has the capability ${requires}`;
-  return { state: "failed", error: { code: ErrorCode.PermissionDenied, message } };
+  if (refusal === undefined && (await authorize(journal, work, requires)) !== undefined) return undefined;
+  const message = refusal?.message ?? `the caller no longer has the capability ${requires}`;
+  const details = [outcomeDetail(status?.attempt !== 0)];
+  return { state: "failed", error: { code: ErrorCode.PermissionDenied, message, details } };
 }

@@ -110,8 +110,8 @@ export function serveRequests(journal: Journal, deps: RequestDeps): ServedReques
       if (message.data.length > maxBytes) throw badRequest(`the request exceeds ${maxBytes} bytes`);
       const contract = { ...DESCRIBE_CONTRACT, ...RESERVED_DIGESTS.get(subject.command) };
       const { op } = parsed.request;
-      // Released clients send no digests.
-      const { inputDigest, outputDigest } = (op.inputDigest ?? op.outputDigest) === undefined ? contract : op;
+      const hasDigests = (op.inputDigest ?? op.outputDigest) !== undefined;
+      const { inputDigest, outputDigest } = hasDigests || journal.requiresDigests === true ? op : contract;
       checkRequest(subject, { ...parsed.request, op: { ...op, inputDigest, outputDigest } }, contract, self);
       return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args, id) };
     }).catch((thrown: unknown) => errorReply(id, toCotalError(thrown)));

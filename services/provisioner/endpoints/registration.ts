@@ -55,6 +55,7 @@ export async function registerService(
   assertCustomEndpointName(endpoint);
   // `registration` holds the ledger and signing key. An open space has neither.
   const { registration } = context;
+  if (requestedId !== undefined) assertTakeoverAllowed(context);
   enforceRateLimit(context, owner);
   const published = artifactFetcher(context);
   const spec = specOf(endpoint, owner, [...new Set(clusterDigests)]);
@@ -91,6 +92,16 @@ export async function registerService(
   await registration.ledger.open({ ...pending, endpoint, registrationRevision });
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
   return { ...answer, credential: await recordAndMint(context, registration, mintInput) };
+}
+
+/** §13.1 forbids a takeover that cannot revoke its predecessor. The refusal comes first, so that one keeps serving. */
+function assertTakeoverAllowed({ isStrict, settings: { auth } }: SpaceContext): void {
+  if (isStrict !== true || auth === "user") return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    "a space without sign-in cannot revoke an instance's credential, so strict mode allows no takeover",
+    "omit the instance ID to register a new instance",
+  );
 }
 
 /** Sets `activation` for a virtual endpoint: one that has only pools, and so needs no running instance. */

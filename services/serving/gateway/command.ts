@@ -89,17 +89,18 @@ async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): 
  */
 async function authorize({ store, access }: Realm, caller: Caller, send: Send): Promise<{ readonly cancels?: number }> {
   const command = callerCommand(send);
+  const readOperation = () =>
+    store.readOutcome(caller.service, servingKey.operation(caller.principal, command.operation));
   if (command.kind === "cancel") {
-    const operation = await store.readOutcome(
-      caller.service,
-      servingKey.operation(caller.principal, command.operation),
-    );
+    const operation = await readOperation();
     await access.require(caller, "command", operation?.value.target);
     return operation?.value.phase === "pending" ? { cancels: operation.value.correlation } : {};
   }
   const binding = await store.binding(caller.service, command.revision);
-  await access.require(caller, "command", binding?.application);
-  // A future revision could name an application that the caller may not use.
-  if (binding === undefined) throw refuse("revision_mismatch");
+  const existing = binding === undefined ? await readOperation() : undefined;
+  await access.require(caller, "command", binding?.application ?? existing?.value.target);
+  // A future revision could name an application that the caller may not use. An existing operation cannot reach it:
+  // its record is never removed, so the processor rejects the command as a conflict.
+  if (binding === undefined && existing === undefined) throw refuse("revision_mismatch");
   return {};
 }

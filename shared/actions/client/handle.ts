@@ -8,6 +8,7 @@ import { GOAL_DETAIL, type GoalAnswer, type GoalArgs, GoalStatus } from "../cont
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import { ENVELOPE_VERSION, replyError } from "../../endpoints/contract/wire/envelope.ts";
+import { OUTCOME_DETAIL } from "../contract/goal.ts";
 import { GoalCommand, type Submitter, progressFilter } from "../contract/subjects.ts";
 import { callOn } from "../../endpoints/client/caller.ts";
 import type { RequestTransport } from "../../endpoints/client/transport.ts";
@@ -40,16 +41,26 @@ export async function unlessTransient<T>(nc: NatsConnection, pending: Promise<T>
   }
 }
 
+type GoalEnd = Pick<GoalStatus, "state" | "error" | "data">;
+
+/** Whether the handler of a finished goal ran. */
+function outcomeOf({ state, error, data }: GoalEnd): Outcome {
+  const stated = error?.details?.find(({ kind }) => kind === OUTCOME_DETAIL)?.["outcome"];
+  if (state === "rejected" || stated === Outcome.NotExecuted) return Outcome.NotExecuted;
+  if (state === "succeeded") return Outcome.Executed;
+  // A failed goal has data only if retention has replaced its error. A goal can reach the other states in its queue.
+  const hasHandlerFailed = state === "failed" && stated === undefined && data === undefined;
+  return hasHandlerFailed ? Outcome.Executed : Outcome.Unknown;
+}
+
 /** The error for a goal that did not succeed. Its details include the goal's id and state. */
-export function goalFailure({
-  endpoint,
-  id,
-  state,
-  error,
-}: Pick<GoalStatus, "endpoint" | "id" | "state" | "error">): CotalError {
+export function goalFailure(status: GoalEnd & Pick<GoalStatus, "endpoint" | "id">): CotalError {
+  const { endpoint, id, state, error } = status;
   const cause = error ?? { code: ErrorCode.Internal, message: `the goal ended as ${state}` };
-  const outcome = state === "rejected" ? Outcome.NotExecuted : Outcome.Executed;
-  const details = [...(cause.details ?? []), { kind: GOAL_DETAIL, endpoint, id, state }];
+  const outcome = outcomeOf(status);
+  // The detail is dropped, because it would be false for another goal whose handler throws this error.
+  const ownDetails = (cause.details ?? []).filter(({ kind }) => kind !== OUTCOME_DETAIL);
+  const details = [...ownDetails, { kind: GOAL_DETAIL, endpoint, id, state }];
   return replyError({ v: ENVELOPE_VERSION, id, ok: false, error: { ...cause, outcome, details } });
 }
 

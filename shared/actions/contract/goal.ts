@@ -56,6 +56,29 @@ export function goalErrorOf(thrown: CotalError): GoalError {
   return { ...error, message: keepStart(message, MAX_MESSAGE_LENGTH) };
 }
 
+/**
+ * Kind of the detail `{ outcome }` in a goal's error, which says that its handler did not run (`not-executed`), or that
+ * an earlier attempt may have run it (`unknown`).
+ */
+export const OUTCOME_DETAIL = "ai.cotal.goal.outcome";
+
+export const outcomeDetail = (mayHaveRun: boolean) => ({
+  kind: OUTCOME_DETAIL,
+  outcome: mayHaveRun ? Outcome.Unknown : Outcome.NotExecuted,
+});
+
+/** Marks an error that ends an attempt before the handler starts. Attempts count from 1. */
+export function refusedBeforeHandler(error: CotalError, attempt: number): CotalError {
+  const { code, message, next, details, extension } = error;
+  const detail = outcomeDetail(attempt > 1);
+  return new CotalError(code, message, {
+    outcome: detail.outcome,
+    details: [...details, detail],
+    ...(next === undefined ? {} : { next }),
+    ...(extension === undefined ? {} : { extension }),
+  });
+}
+
 /** Thrown by an action that cannot tell whether its work succeeded. The goal ends as `uncertain`. */
 export class UncertainOutcome extends CotalError {
   constructor(message: string, options: Pick<CotalErrorOptions, "next" | "details"> = {}) {

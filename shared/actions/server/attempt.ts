@@ -24,7 +24,7 @@ import { dataSubject } from "../../endpoints/contract/wire/data-subjects.ts";
 import { callerOf } from "../../endpoints/contract/wire/rails.ts";
 import { type Instruction, MAX_PROMPT_LENGTH, type Work } from "../contract/executor.ts";
 import type { AcceptanceFact } from "../contract/facts.ts";
-import { type GoalOutcome, MAX_PROGRESS_BYTES } from "../contract/goal.ts";
+import { type GoalOutcome, MAX_PROGRESS_BYTES, refusedBeforeHandler } from "../contract/goal.ts";
 import { type Executor, progressTopic } from "../contract/subjects.ts";
 import { parseArgs, parseResult } from "../../endpoints/server/payloads.ts";
 import type { ServedCommand } from "../../endpoints/server/command-table.ts";
@@ -156,15 +156,20 @@ export class Attempt {
     const { fact, command } = this.delivery;
     const { name } = command.compiled.declaration;
     const context = this.#context(attempt);
+    let hasStarted = false;
     try {
       if (fact.target !== undefined) await this.#deps.checkTarget?.(fact.target, context.caller);
       const args = await parseArgs(command.compiled, fact.request.args);
       await this.#deps.guard?.(name, args, context);
+      hasStarted = true;
       const data = await command.handle(args as never, context);
       return succeeded(await parseResult(command.compiled, data));
     } catch (thrown) {
       const errorOf: CallerErrorOf = this.#deps.callerErrorOf ?? toCotalError;
-      return failed(thrown, context.signal, (cause) => errorOf(cause, name, fact.id));
+      return failed(thrown, context.signal, (cause) => {
+        const error = errorOf(cause, name, fact.id);
+        return hasStarted ? error : refusedBeforeHandler(error, attempt);
+      });
     }
   }
 

@@ -7,6 +7,7 @@
 import { z } from "zod";
 import { type Setting, type SettingValues, setting } from "./config.ts";
 import { LOG_LEVELS } from "./log.ts";
+import { STRICT_VARIABLE } from "../../core/strict.ts";
 import { LIFETIME_LIMIT } from "../../core/keys/lifetimes.ts";
 
 /** Builds a schema from a function that returns `undefined` for invalid input. */
@@ -124,6 +125,14 @@ export const COMMON_SETTINGS = {
     example: "true",
   }),
 } satisfies Record<string, Setting<unknown>>;
+
+export const STRICT = setting({
+  env: STRICT_VARIABLE,
+  schema: onOff,
+  default: false,
+  doc: "Enforces the rules of the specification that released clients or deployments may break. See [strict mode](protocol.md#strict-mode).",
+  example: "true",
+});
 
 /** For daemons that also support open spaces. */
 export const BROKER_MODE = setting({

@@ -8,7 +8,13 @@ import { artifactRefused } from "../contract/refusals.ts";
 import { type ArtifactKey, keyIdOf, signArtifact, verifyArtifact } from "./artifacts.ts";
 
 /** What a receipt must be for. Its arguments and result are compared only if they are given. */
-export type ReceiptExpectation = { readonly space: string; readonly args?: unknown; readonly result?: unknown };
+export type ReceiptExpectation = {
+  readonly space: string;
+  readonly args?: unknown;
+  readonly result?: unknown;
+  /** Refuses the receipt of a goal that did not succeed. A failed or unpaid goal has a genuine receipt too. */
+  readonly requireSuccess?: boolean | undefined;
+};
 
 const DEFAULT_PROOF_TTL_MS = 3_600_000;
 
@@ -33,10 +39,13 @@ export const inspectReceipt = (text: string): Receipt => parseArtifact(Receipt, 
  */
 export function verifyReceipt(text: string, anchor: Anchor | undefined, expected: ReceiptExpectation): Receipt {
   const receipt = inspectReceipt(text);
-  const { space, args, result } = expected;
+  const { space, args, result, requireSuccess = false } = expected;
   const { signer, endpoint, ts } = receipt;
   const check = { what: "the receipt", space, ...signer, names: [endpoint], at: ts / 1000 };
   verifyArtifact(receipt, anchor, { ...check, role: "receipts" });
+  if (requireSuccess && !receipt.outcome.ok) {
+    throw artifactRefused("mismatch", `the receipt is genuine, but its goal ended with ${receipt.outcome.code}`);
+  }
   if (args !== undefined && canonicalDigest(args) !== receipt.argsDigest) {
     throw artifactRefused("mismatch", "the receipt is for other arguments");
   }

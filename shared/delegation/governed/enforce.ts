@@ -5,6 +5,7 @@
  * guard can hold a request for days. Payment comes last, so that a denied request is not charged.
  */
 import { setMaxListeners } from "node:events";
+import { refusedBeforeHandler } from "../../actions/contract/goal.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
 import { traitsOf } from "../client/traits.ts";
 import { ErrorCode, Outcome, notExecuted, withOutcome } from "../../core/contract/errors.ts";
@@ -80,7 +81,7 @@ function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handle
   const enforcing: Handler = async (args, call) => {
     const allowed = await admit(args, call).catch((thrown: unknown) => {
       const error = hidingExceptions(host.onTrouble)(thrown, command.document.name, call.requestId);
-      throw withOutcome(error, Outcome.NotExecuted);
+      throw isGoal(call) ? refusedBeforeHandler(error, call.attempt) : withOutcome(error, Outcome.NotExecuted);
     });
     return handle(allowed as never, call);
   };

@@ -21,7 +21,9 @@ import {
   principal,
   checkName,
 } from "../../core/contract/principals.ts";
-import { inboxPrefix } from "../../core/contract/broker-subjects.ts";
+import { inboxOf, inboxPrefix } from "../../core/contract/broker-subjects.ts";
+import { isStrict } from "../../core/strict.ts";
+import { subscribeSubjects } from "../keys/user-jwt.ts";
 import { spaceToken } from "../../core/contract/subjects.ts";
 import { roleDurable } from "../../core/contract/names.ts";
 import type { LinkSecret } from "../contract/join-link.ts";
@@ -156,7 +158,7 @@ function fromCredential(options: IdentityOptions, source: Extract<Credentials, {
   let parsed: Credential | undefined;
   const read = (): Credential => ("file" in source ? readCredsFile(source.file) : (parsed ??= parseCreds(source.text)));
   // `view` is the identity and permissions that the credential states. It is not a view in the sense of `asks`.
-  const { view } = read();
+  const { view, jwt } = read();
   if (options.space !== undefined && spaceToken(options.space) !== view.space) {
     throw identityMismatchError(
       `the credential is for space ${view.space}, but the space option is ${options.space}`,
@@ -169,6 +171,10 @@ function fromCredential(options: IdentityOptions, source: Extract<Credentials, {
       "mint a credential with the role that you want to serve",
     );
   }
+  // §10 names the inbox after the key, which credentials from earlier versions do not permit. A session cannot change
+  // its inbox, so one that may outlive a renewal of its file, and so of its key, uses the inbox of its lifecycle.
+  const keyInbox = inboxOf(view.userKey);
+  const usesKeyInbox = ("text" in source || isStrict()) && subscribeSubjects(jwt).includes(`${keyInbox}.>`);
   return {
     mode: "auth",
     space: view.space,
@@ -177,26 +183,36 @@ function fromCredential(options: IdentityOptions, source: Extract<Credentials, {
     uid: view.uid,
     name: options.name ?? view.name ?? view.principal.actor,
     ...(view.role === undefined ? {} : { role: view.role }),
-    inboxPrefix: inboxPrefix(view.uid, view.inboxNonce),
-    authenticator: reloadingAuthenticator(read, view.connId, dotForm(view.principal)),
+    inboxPrefix: usesKeyInbox ? keyInbox : inboxPrefix(view.uid, view.inboxNonce),
+    authenticator: reloadingAuthenticator(read, view, usesKeyInbox),
     allowSubscribe: view.allowSubscribe,
     allowPublish: view.allowPublish,
   };
 }
 
 /**
- * nats.js requests the JWT and then the signature. Both must come from the same read of the file. `connId` combines the
- * original credential's lifecycle UID and inbox nonce.
+ * nats.js requests the JWT and then the signature. Both must come from the same read of the file. `connId` combines a
+ * credential's lifecycle UID and inbox nonce.
  */
-function reloadingAuthenticator(read: () => Credential, connId: string, id: string): Authenticator {
+function reloadingAuthenticator(
+  read: () => Credential,
+  original: Credential["view"],
+  needsSameKey: boolean,
+): Authenticator {
   let current: Credential | undefined;
   return {
     jwt: () => {
       current = read();
       const { view } = current;
-      if (dotForm(view.principal) !== id || view.connId !== connId) {
+      if (dotForm(view.principal) !== dotForm(original.principal) || view.connId !== original.connId) {
         throw identityMismatchError(
           "the credential file now contains a different identity",
+          "open a new session with it",
+        );
+      }
+      if (needsSameKey && view.userKey !== original.userKey) {
+        throw identityMismatchError(
+          "the credential file now has another key, and in strict mode the session's inbox depends on its key",
           "open a new session with it",
         );
       }

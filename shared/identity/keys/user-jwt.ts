@@ -55,6 +55,9 @@ function readClaims(jwt: string): z.infer<typeof Claims> {
 /** The subjects that a user JWT may publish to. */
 export const publishSubjects = (jwt: string): readonly string[] => readClaims(jwt).nats.pub?.allow ?? [];
 
+/** The subjects that a user JWT may subscribe to. */
+export const subscribeSubjects = (jwt: string): readonly string[] => readClaims(jwt).nats.sub?.allow ?? [];
+
 /** Parses a Cotal user JWT. Throws `unauthenticated` for any other JWT. */
 export function readUserJwt(jwt: string): CredentialView {
   const claims = readClaims(jwt);

@@ -48,7 +48,7 @@ import { anchorsOf } from "../../delegation/client/anchors.ts";
 import type { ReceiptOptions } from "../../delegation/governed/context.ts";
 import { assertEnforceable, enforceTraits } from "../../delegation/governed/enforce.ts";
 import { checkReceiptKey, receiptSigner } from "../../delegation/governed/receipts.ts";
-import { type ApprovedService, type ServiceOptions, awaitApproval } from "./user-service.ts";
+import { type ApprovedService, type ServiceOptions, awaitApproval, reportLostLogin } from "./user-service.ts";
 import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 import { HANDLE_CHECK_CLUSTER, presentedOn } from "../../delegation/contract/commands.ts";
 import type { Responder } from "../../endpoints/server/answer.ts";
@@ -127,7 +127,15 @@ export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoi
   if (hosted.service !== undefined) assertNoSessions(contract);
   if (hosted.checkTarget === undefined) assertDefaultCheckSuffices(contract);
   await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
-  const session = await connect({ presence: false, ...options });
+  const onServiceEvent = hosted.service && reportLostLogin(hosted);
+  const session = await connect({
+    presence: false,
+    ...options,
+    onEvent: (event) => {
+      onServiceEvent?.(event);
+      options.onEvent?.(event);
+    },
+  });
   try {
     return await registerAndServe(options, session, hosted, contract);
   } catch (thrown) {

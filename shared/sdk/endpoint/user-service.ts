@@ -2,6 +2,7 @@
 import { pollInterval } from "../../core/async/timings.ts";
 import { pause } from "../../core/async/wait.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
+import type { SessionEvent } from "../../messaging/client/events.ts";
 import type { Session } from "../session/types.ts";
 import { callService } from "../../user-services/client.ts";
 import { RegisterAnswer } from "../../spaces/contract/provisioner-shapes.ts";
@@ -35,6 +36,27 @@ export type ApprovedService = {
 
 const POLL_MS = pollInterval(1000);
 const LOOKUP_MS = 10_000;
+
+const LOGIN_REFUSALS: readonly ErrorCode[] = [ErrorCode.Unauthenticated, ErrorCode.PermissionDenied];
+
+/**
+ * Returns a listener for the session's events, which reports that the service's actor can no longer sign in. The session
+ * may keep trying for as long as its token lasts. Without `onTrouble`, the report goes to standard error.
+ */
+export function reportLostLogin({ endpoint, onTrouble }: Hosted): (event: SessionEvent) => void {
+  let reported: string | undefined;
+  return (event) => {
+    if (event.type === "up") reported = undefined;
+    if (event.type !== "retrying" && event.type !== "unrenewed" && event.type !== "closed") return;
+    const { error } = event;
+    if (error === undefined || !LOGIN_REFUSALS.includes(error.code) || error.message === reported) return;
+    reported = error.message;
+    const next = "sign in again, or ask the operator whether its actor or owner was revoked";
+    const trouble = notExecuted(error.code, `the service ${endpoint} cannot sign in: ${error.message}`, next);
+    if (onTrouble === undefined) process.stderr.write(`cotal: ${trouble.message}; ${next}\n`);
+    else onTrouble(trouble);
+  };
+}
 
 /** Proposes the service unless it is approved already, and waits for the answer. Safe to repeat. */
 export async function awaitApproval(

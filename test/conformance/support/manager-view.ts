@@ -1,5 +1,5 @@
 /** The `manager-caller` view on unmodified nats.js, and the probes of its permissions. */
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import { registerAsPerson } from "../../../cli/agents/manager/registration.ts";
 import { Link } from "../../../services/manager/remote/link.ts";
@@ -41,7 +41,18 @@ export async function openManagerView(server, user, managerInstanceId) {
     const reply = await call("spawn", args, { class: "journal", id, goalId: id });
     return reply.ok ? (await Array.fromAsync(results))[0].json() : reply;
   };
-  return { ...client, instance, describe, call, spawn };
+  /** Reads a contract document in each of the three ways that libraries have, and checks its digest. */
+  const readContract = async (digest) => {
+    const query = { last_by_subj: `cotal.main.epc.${digest.slice("sha256:".length)}` };
+    const found = await Promise.all([
+      client.jsm.streams.getMessage("EPC_main", query),
+      client.jsm.direct.getMessage("EPC_main", query),
+      client.nc.request("$JS.API.DIRECT.GET.EPC_main", JSON.stringify(query), { timeout: 20_000 }),
+    ]);
+    for (const { data } of found) expect(`sha256:${createHash("sha256").update(data).digest("hex")}`).toBe(digest);
+    return found[0].json();
+  };
+  return { ...client, instance, describe, call, spawn, readContract };
 }
 
 async function connectRemoteManager(server, user, name) {
@@ -79,6 +90,14 @@ export async function expectViewsSeparated(server, user, rival) {
     pub(`epj.manager.spawn.${view.caller}`),
     { ...sub("ep.inst.manager.*.spawn.>"), queue: "journal" },
   ];
+  const api = (request) => ({ op: "pub", subject: `cotal.main.jsapi.${request}` });
+  // Contracts are public to every view of a manager. A remote manager has no permission for the stream.
+  const ofViews = ["STREAM.MSG.GET.EPC_main", "DIRECT.GET.EPC_main", "DIRECT.GET.EPC_main.cotal.main.epc.00"].map(api);
+  const otherStreams = ["STREAM.MSG.GET.EPF_main", "DIRECT.GET.KV_cotal_presence_main", "STREAM.INFO.EPC_main"].map(
+    api,
+  );
+  expect(await createProber(view.nc).refused([...ofViews, ...otherStreams])).toEqual(otherStreams);
+  expect(await createProber(manager.nc).refused(ofViews)).toEqual(ofViews);
   const all = [...ofView, ...ofManager, ...ofNeither];
   const refusedTo = ({ nc }) => createProber(nc).refused(all);
   expect(await refusedTo(view)).toEqual([...ofManager, ...ofNeither]);

@@ -39,3 +39,11 @@ test("each guide has an example that is run in its first 30 lines", () => {
   });
   expect(late).toEqual([]);
 });
+
+test("no two pages assign the same endpoint name, so that they work in one space in any order", () => {
+  /** Matches `com.example.math` in `cotal endpoint assign com.example.math`. */
+  const assignedName = /(?<=cotal endpoint assign )\S+/g;
+  const names = PAGES_BY_SPACE.flat().flatMap((page) => [...new Set(readPage(page).match(assignedName))]);
+  expect(names).toContain("com.example.deploy");
+  expect(names).toEqual([...new Set(names)]);
+});

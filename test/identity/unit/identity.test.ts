@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { resolveIdentity } from "../../../shared/identity/client/identity.ts";
 import { resolveTarget } from "../../../shared/sdk/session/options.ts";
 import { connect } from "../../../shared/sdk/index.ts";
@@ -22,7 +22,7 @@ const uid = generateLifecycleUid(randomBytes);
 const inboxNonce = generateNonce(randomBytes);
 let text = "";
 
-async function mint(actor: string, nonce = inboxNonce, role?: string): Promise<string> {
+async function mint(actor: string, nonce = inboxNonce, role?: string, hasKeyInbox = false): Promise<string> {
   const signer = newKey("account");
   const key = newKey("user");
   const { jwt } = await mintUser({
@@ -38,6 +38,7 @@ async function mint(actor: string, nonce = inboxNonce, role?: string): Promise<s
       space: "main",
       holder: { principal: principal(OWNER, actor), uid },
       inboxNonce: nonce,
+      plainInbox: hasKeyInbox ? key.publicKey : undefined,
       allowSubscribe: ["general"],
       allowPublish: ["general"],
       ...NO_COMMANDS,
@@ -91,6 +92,29 @@ describe("a static credential", () => {
     expect(refusal(() => source.jwt()).code).toBe(ErrorCode.FailedPrecondition);
     writeFileSync(file, await mint("alice", generateNonce(randomBytes)));
     expect(refusal(() => source.jwt()).code).toBe(ErrorCode.FailedPrecondition);
+  });
+
+  test("W10.02 names the inbox after its key, which for a file needs strict mode", async () => {
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const file = join(folder, "keyed.creds");
+    const keyed = await mint("alice", inboxNonce, undefined, true);
+    writeFileSync(file, keyed);
+    const resolve = (source: { file: string } | { text: string }) =>
+      resolveIdentity({ credentials: { kind: "static", ...source } }, randomBytes);
+    const [ofKey, ofLifecycle] = [expect.stringMatching(/^_INBOX_U[A-Z2-7]{55}$/), `_INBOX_${uid}_${inboxNonce}`];
+    expect([resolve({ text: keyed }).inboxPrefix, resolve({ file }).inboxPrefix]).toEqual([ofKey, ofLifecycle]);
+
+    vi.stubEnv("COTAL_STRICT", "true");
+    const me = resolve({ file });
+    // `text` is like a credential from an earlier version, which does not permit that inbox.
+    expect([me.inboxPrefix, resolve({ text }).inboxPrefix]).toEqual([ofKey, ofLifecycle]);
+    const source = me.authenticator as { jwt: () => string };
+    expect(keyed).toContain(source.jwt());
+    writeFileSync(file, await mint("alice", inboxNonce, undefined, true));
+    expect(refusal(() => source.jwt()).message).toContain("another key");
+
+    vi.stubEnv("COTAL_STRICT", "1");
+    expect(refusal(() => resolve({ file })).message).toContain("neither true nor false");
   });
 
   test("rejects an invalid credential without echoing it", () => {

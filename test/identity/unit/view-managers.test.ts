@@ -68,7 +68,10 @@ describe("W10.11 manager selection", () => {
       (command) => `cotal.main.ep.inst.manager.${id("h")}.${command}.${owner}.${actor}.${lifecycleUid}.*`,
     );
     const contracts = `cotal.main.ep.one.delivery.artifacts.${owner}.${actor}.${lifecycleUid}.*`;
-    expect(jwt.pub.toSorted()).toEqual([...asked, contracts].toSorted());
+    const reads = ["STREAM.MSG.GET.EPC_main", "DIRECT.GET.EPC_main", "DIRECT.GET.EPC_main.cotal.main.epc.*"].map(
+      (request) => `cotal.main.jsapi.${request}`,
+    );
+    expect(jwt.pub.toSorted()).toEqual([...asked, contracts, ...reads].toSorted());
   });
 
   test("two host managers are ambiguous unless one is named", async () => {
@@ -191,7 +194,7 @@ describe("W10.11 a named manager must be eligible at the exchange and every conn
     const { bearer, claims } = await auth.bearer(body, Public);
     expect(claims.act).toMatchObject({ actor: "robot", managerInstanceId: id("o") });
     // Without `spawn` it may describe and read contracts, and nothing else.
-    expect(minted(await auth.connect(bearer)).pub).toHaveLength(2);
+    expect(minted(await auth.connect(bearer)).pub).toHaveLength(5);
     expect(reasonOf(await auth.ask({ ...body, managerInstanceId: id("f") }, Public))).toBe("401 manager-not-live");
   });
 });

@@ -84,6 +84,8 @@ export function managerCaller(who: Who, { manager, other }: Named, spawns: boole
     `cotal.${s}.ep.inst.manager.${instance}.${command}.${caller(who)}.${nonce}`;
   const follows = (whose: string): Line[] =>
     sub(...["epf.manager.dec", "epf.manager.goal", "epe.manager.*.*.goal"].map((at) => `cotal.${s}.${at}.${whose}.>`));
+  // The broker redirects these two requests to the `jsapi` subjects below.
+  const contractReads = [`$JS.API.STREAM.MSG.GET.EPC_${s}`, `$JS.API.DIRECT.GET.EPC_${s}`];
   const never = ["slots", "stop", "cancel", ...(spawns ? [] : ["spawn", "status", "models", "resolve-cwd", "ps"])];
   return [
     {
@@ -91,14 +93,20 @@ export function managerCaller(who: Who, { manager, other }: Named, spawns: boole
       must: [
         ...callerMust(who),
         ...callsOf("delivery", who, "artifacts"),
+        ...pub(
+          ...[`STREAM.MSG.GET.EPC_${s}`, `DIRECT.GET.EPC_${s}`, `DIRECT.GET.EPC_${s}.cotal.${s}.epc.*`].map(
+            (request) => `cotal.${s}.jsapi.${request}`,
+          ),
+        ),
         ...(spawns ? follows(caller(who)) : []),
         ...pub(...called.map((command) => asked(manager, command, "*"))),
       ],
       deny: callerDeny(who),
       mustNot: [
-        ...noPeer(who),
+        ...noPeer(who).filter(({ subject }) => !contractReads.includes(subject)),
         ...uncalled(who, ["delivery.artifacts"]),
         ...follows(caller(who.stranger)),
+        ...pub(`cotal.${s}.jsapi.STREAM.MSG.GET.EPF_${s}`, `cotal.${s}.jsapi.DIRECT.GET.KV_cotal_presence_${s}`),
         ...pub(`cotal.${s}.epj.manager.spawn.${caller(who)}`),
         ...pub(...never.map((command) => asked(manager, command, NONCE))),
         ...pub(...called.flatMap((command) => [asked(other, command, NONCE), asked("*", command, NONCE)])),

@@ -449,6 +449,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
       rail,
       asked("describe"),
       "pub cotal.main.ep.one.delivery.artifacts.<me>.*",
+      "pub cotal.main.jsapi.STREAM.MSG.GET.EPC_main",
+      "pub cotal.main.jsapi.DIRECT.GET.EPC_main",
+      "pub cotal.main.jsapi.DIRECT.GET.EPC_main.cotal.main.epc.*",
     ];
 
     test("W9.12 has the one instance's describe, its replies and its inbox, and nothing of an agent's", () => {

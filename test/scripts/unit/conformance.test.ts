@@ -7,13 +7,15 @@ const TEST = "test/unit/a.test.ts";
 
 function totalsOf(rows: string) {
   const count = (text: string) => rows.split(text).length - 1;
-  const byStatus = ["conforms", "partial", "deviates", "not implemented"].map(
-    (status) => `| ${status} | ${count(`| ${status} |`)} | |\n`,
+  const line = (label: string, rules: number) => `| ${label} | ${rules} | 0 | ${rules} | |\n`;
+  const byStatus = ["conforms", "strict only", "feature absent", "partial", "deviates", "not implemented"].map(
+    (status) => line(status, count(`| ${status} |`)),
   );
-  return `${byStatus.join("")}| total | ${count("| W99.")} | |\n\n`;
+  return `${byStatus.join("")}${line("total", count("| W99."))}\n`;
 }
 
-const kindsOf = (rows: string) => `| gap | | ${[...new Set(rows.match(/W99\.\d+(?= \| (?!conforms))/g))].join(", ")} |`;
+const kindsOf = (rows: string) =>
+  `| gap | | ${[...new Set(rows.match(/W99\.\d+(?= \| (?!conforms|strict only|feature absent))/g))].join(", ")} |`;
 
 // These ids belong to no section, so the real check ignores them.
 function check(
@@ -107,6 +109,10 @@ describe("conformance", () => {
     ["partial", "lacks a limit", []],
     ["deviates", "uses a lock", []],
     ["not implemented", "has no route", []],
+    ["strict only", "needs the setting", []],
+    ["feature absent", "has no such host", []],
+    ["strict only", "—", ["no reason in its notes"]],
+    ["feature absent", "—", ["no reason in its notes"]],
     ["partial", "—", ["no reason in its notes"]],
     ["deviates", "", ["no reason in its notes"]],
     ["not implemented", "—", ["no reason in its notes"]],
@@ -152,14 +158,17 @@ describe("conformance", () => {
 
   test("refuses totals that are wrong or missing", () => {
     const row = "| W99.01 | deviates | asks | all | not tested: later | uses a lock |";
-    expect(check(row, "", [], "| conforms | 1 |\n| partial | 0 |\n| deviates | 0 |\n| total | 2 |\n").problems).toEqual(
-      [
-        expect.stringContaining(':1: "conforms" is given as 1, but the count is 0'),
-        expect.stringContaining(':3: "deviates" is given as 0, but the count is 1'),
-        expect.stringContaining('no row "not implemented"; its count is 0'),
-        expect.stringContaining(':4: "total" is given as 2, but the count is 1'),
-      ],
-    );
+    const totals = totalsOf(row).replace("| deviates | 1 | 0 |", "| deviates | 0 | 1 |").replace("| partial |", "| |");
+    expect(check(row, "", [], totals).problems).toEqual([
+      expect.stringContaining('no row "partial"; its counts are 0, 0, 0'),
+      expect.stringContaining(':5: "deviates" is given as 0, 1, 1, but the counts are 1, 0, 1'),
+    ]);
+  });
+
+  test("counts the rules of the two specifications apart from the others", () => {
+    const ids = ["W99.01", "S.99", "PA.99", "F9.01", "A.99"];
+    const rows = ids.map((id) => `| ${id} | partial | asks | all | not tested: later | untested |`).join("\n");
+    expect(check(rows, "", [], "").problems).toContainEqual(expect.stringContaining('"total"; its counts are 2, 3, 5'));
   });
 
   test.each([

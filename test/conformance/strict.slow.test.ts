@@ -1,0 +1,62 @@
+/** The rules that need `COTAL_STRICT`. Other tests with the same ids show what happens without it. */
+import { expect, onTestFinished, test } from "vitest";
+import { defineAction, defineCluster, hostEndpoint, startWorker, z } from "../../shared/sdk/endpoint/index.ts";
+import { aborted } from "../support/endpoints/jobs-endpoint.ts";
+import { textPool } from "../support/endpoints/pool-endpoint.ts";
+import { startManagedSpace } from "../support/spaces/managed-space.ts";
+import { startMembers } from "./support/members.ts";
+
+const STRICT = { COTAL_STRICT: "true" };
+const SHOP = "com.example.shop";
+
+test("W133.02 W131.07 a strict static space requires digests, and refuses a takeover", async () => {
+  const space = await startMembers({ auth: "static", env: STRICT });
+  onTestFinished(space.stop);
+  await space.call("endpoint-assign", { endpoint: SHOP, owner: space.owner });
+  const login = { servers: [space.url], credentials: await space.sdkCredentials("shop", { capabilities: ["serve"] }) };
+  const pack = textPool("pack", { leaseMs: 600_000 });
+  const commands = [defineAction({ name: "ship", output: z.string() }), pack];
+  const hosted = {
+    endpoint: SHOP,
+    clusters: [defineCluster({ urn: `${SHOP}.v1`, revision: 1, commands })],
+    handlers: { ship: (_, { signal }) => aborted(signal) },
+  };
+  const host = await hostEndpoint(login, hosted);
+  space.defer(host.drain);
+
+  const takeover = hostEndpoint(login, { ...hosted, instanceId: host.instanceId });
+  await expect(takeover).rejects.toMatchObject({ code: "failed-precondition", outcome: "not-executed" });
+
+  const capabilities = [SHOP, `${SHOP}:worker`];
+  const stock = await space.stock("stock", { capabilities });
+  expect(await stock.invoke({ endpoint: SHOP, command: "describe" })).toMatchObject({
+    subject: expect.stringContaining(`.${host.instanceId}.1.`),
+  });
+  for (const command of ["cancel", "resume", "lease", "commit"]) {
+    expect((await stock.invoke({ endpoint: SHOP, command }, {})).error.code).toBe("contract-mismatch");
+    // The empty arguments are checked after the digests.
+    expect((await stock.call(SHOP, command, {})).error.code).toBe("bad-request");
+  }
+
+  const session = await space.sdk("ann", { capabilities });
+  const goal = await session.submit(SHOP, "ship", undefined);
+  expect((await goal.cancel({ mode: "terminate" })).state).toBe("cancelled");
+  const worker = await startWorker(session, { endpoint: SHOP, pool: pack }, async (what) => `packed ${what}`);
+  space.defer(worker.drain);
+  expect(await (await session.submit(SHOP, "pack", "box")).result()).toBe("packed box");
+});
+
+test("W9.23 W9.24 a strict manager with execution none refuses work on agents instead of forwarding it", async () => {
+  const space = await startManagedSpace({ ...STRICT, COTAL_MANAGER_EXECUTION: "none" });
+  onTestFinished(space.stop);
+  const { agents, session } = space;
+  const refusal = { code: "failed-precondition", message: "this manager runs no agents" };
+  // A manager that forwards would look for this manager and this agent, and store this persona.
+  await expect(agents.spawn({ persona: "helper", on: "laptop" })).rejects.toMatchObject(refusal);
+  await expect(agents.despawn("helper")).rejects.toMatchObject(refusal);
+  await expect(agents.definePersona("new", "---\nagent: scripted\n---\nHello")).rejects.toMatchObject(refusal);
+  for (const command of ["models", "turn-yield"])
+    await expect(session.call("manager", command, {})).rejects.toMatchObject(refusal);
+  expect(await agents.managers()).toMatchObject({ managers: [{ execution: "none", capacity: 0 }] });
+  expect((await session.call("manager", "ps", {})).data).toEqual({ agents: [], unreachable: [] });
+});
