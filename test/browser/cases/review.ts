@@ -205,7 +205,7 @@ export function reviewCases(): void {
       const args = [...plannedReview({ reviews }), "--check", "false", "--json", "--state", space.state];
       const result = (await cli(args, { cwd: space.workspace })).items().at(-1);
       expect(result).toMatchObject({ kind: "review", passed: false });
-      await page.goto(`/runs/${result.runId}`);
+      await page.goto(`/runs/${String(result.runId)}`);
       await expectText(page, ".review .notice.bad", "Not passed: the tests fail.");
       await expectText(page, ".line:has-text('two') + .finding", "Opinion");
       await expectMarkupAsText(".finding");

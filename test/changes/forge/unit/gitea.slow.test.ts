@@ -322,3 +322,28 @@ test.runIf(TESTS_GITEA)("a run's steps wait while the token is revoked, and any 
   expect(await followed).toMatchObject({ data: { items: [{ text: "alice writes:\nWritten meanwhile" }] } });
   expect(context.waits.tokenProblems()).toEqual([]);
 });
+
+test.runIf(TESTS_GITEA)(
+  "a team's manager fetches a pull request from a fork for its review, also after the merge",
+  { tags: "long" },
+  async () => {
+    const { root, repo, seed, settings } = await newRepository("alice", "reviewed");
+    const { perform, diff } = openForgeWorkspace(root, settings);
+    const patient = { timeout: 60_000, interval: 500 };
+    await bob.api("POST", `${repo}/forks`, {});
+    const base = git(seed, "rev-parse", "HEAD");
+    const commit = commitFiles(seed, { "a.txt": "two\n" });
+    git(seed, "push", `${signedIn(bob)}/bob/reviewed.git`, "main");
+    await vi.waitFor(() => bob.api("POST", `${repo}/pulls`, { title: "Two", head: "bob:main", base: "main" }), patient);
+    const fetchPull = (number = 1) => perform({ kind: "pull-request", args: { pull: { number } } });
+
+    const pull = await vi.waitFor(() => fetchPull(), patient);
+    expect([pull, pull.branch]).toMatchObject([{ author: "bob", isOwn: false, isOpen: true, base, commit }, undefined]);
+    const change = await diff("review", undefined, { review: { base, commit }, untrusted: "accepted" });
+    expect(change.files).toEqual(["a.txt"]);
+    await expect(fetchPull(2)).rejects.toThrow("has no pull request 2");
+
+    await vi.waitFor(() => alice.api("POST", `${repo}/pulls/1/merge`, { Do: "merge" }), patient);
+    expect(await fetchPull()).toMatchObject({ isOpen: false, base, commit });
+  },
+);
