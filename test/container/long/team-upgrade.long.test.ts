@@ -41,6 +41,8 @@ test(
     onTestFinished(project.down, 120_000);
     onTestFinished(stopAllProcesses);
     const { host, gitea, alice, bob, bot } = await startForge();
+    // That release cannot follow a pull request with less.
+    await alice.api("PUT", "/repos/acme/shop/collaborators/cotal", { permission: "admin" });
     const application = { name: "Cotal", redirect_uris: ["http://127.0.0.1/callback"], confidential_client: false };
     const { client_id: clientId } = (await alice.api("POST", "/user/applications/oauth2", application)) as {
       client_id: string;
