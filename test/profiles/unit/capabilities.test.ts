@@ -69,12 +69,13 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
     expect(added([{ ...say, modes: ["any"] }], false, true)).toEqual([]);
   });
 
-  test("serve allows only registration and caller lookup at the provisioner", () => {
-    expect(added([], true).toSorted()).toEqual(
-      ["caller-view", "checkpoint", "handle-check", "record", "register", "trait-check"].map(
+  test("serve allows only registration and caller lookup at the provisioner, and offering a session", () => {
+    expect(added([], true).toSorted()).toEqual([
+      "front pub cotal.main.ep.one.auth.session-offer.<me>.*",
+      ...["caller-view", "checkpoint", "handle-check", "record", "register", "trait-check"].map(
         (command) => `front pub cotal.main.ep.one.provisioner.${command}.<me>.*`,
       ),
-    );
+    ]);
   });
 
   test.each(["provisioner", "auth", "*", "com.*", "com_example_echo"])("no row for the endpoint %s", (endpoint) => {
