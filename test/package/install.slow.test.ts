@@ -57,7 +57,10 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     expect(sources).toContain("dist/workflows/do.ts");
     // The workflows import these.
     expect(sources.filter((file) => !file.startsWith("dist/workflows/")).toSorted()).toEqual([
+      "dist/shared/changes/contract/evidence-text.ts",
       "dist/shared/changes/contract/forge-text.ts",
+      "dist/shared/changes/contract/printable.ts",
+      "dist/shared/changes/contract/review-text.ts",
       "dist/shared/core/contract/shorten.ts",
     ]);
     const notices = readFileSync(join(installed, "dist", "THIRD-PARTY-NOTICES.txt"), "utf8");
