@@ -36,7 +36,7 @@ const OTHERS =
   "attach console despawn logs ps spawn " +
   "approvals approve deny hook watch " +
   "ask backup call cast channels completion deprovision describe dm do doctor down endpoints help history init join leave " +
-  "login logout mint pending pool restore scatter send status submit tail trace up who whoami";
+  "login logout mint pending pool restore scatter review send status submit tail trace up who whoami";
 
 const PAGES = globSync(["README.md", "docs/**/*.md", "{shared,services}/**/README.md"], { cwd: ROOT });
 
