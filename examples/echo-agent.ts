@@ -5,7 +5,7 @@
  *
  * It runs as the signed-in user's actor `echo`. To use a credentials file instead:
  *
- *     npx cotal mint --owner acme --actor echo --subscribe general --publish general --out echo.creds
+ *     cotal mint --owner acme --actor echo --subscribe general --publish general --out echo.creds
  *     npx node examples/echo-agent.ts nats://127.0.0.1:4222 echo.creds
  */
 import { connect } from "cotal";

@@ -1,15 +1,15 @@
 /**
  * A custom endpoint with two typed commands. To run it:
- *     npx cotal endpoint assign com.example.echo --owner me
- *     npx cotal actor grant echo --capability serve
+ *     cotal endpoint assign com.example.echo --owner me
+ *     cotal actor grant echo --capability serve
  *     npx node examples/echo-endpoint.ts
  *
  * To use a credentials file instead:
- *     npx cotal mint --owner acme --actor echo --capability serve --out echo.creds
+ *     cotal mint --owner acme --actor echo --capability serve --out echo.creds
  *     npx node examples/echo-endpoint.ts nats://127.0.0.1:4222 echo.creds
  *
  * Any actor with the capability `com.example.echo` can then call it:
- *     npx cotal call com.example.echo say --args '{"text":"hello"}'
+ *     cotal call com.example.echo say --args '{"text":"hello"}'
  */
 import { AuthzMode, defineCluster, handlersOf, hostEndpoint, z } from "cotal/endpoint";
 import { signedIn } from "cotal/signed-in";

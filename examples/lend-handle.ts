@@ -1,6 +1,6 @@
 /**
  * Alice lends Bob one command of an endpoint, and takes it back. Start `echo-endpoint.ts` first, then:
- *     npx cotal actor grant alice --capability com.example.echo
+ *     cotal actor grant alice --capability com.example.echo
  *     npx node examples/lend-handle.ts
  */
 import { connect } from "cotal";

@@ -40,7 +40,7 @@ const NOT_RUN = {
   "npm pack": "needs a registry; see test/package/readme.long.test.ts",
   "npm install --global ./": "needs a registry; see test/package/readme.slow.test.ts",
   "npm install /": "needs a registry; see test/package/install.slow.test.ts",
-  "npx cotal login --exchange": "needs a browser and a provider; see cli-login-provider.test.ts",
+  "cotal login --exchange": "needs a browser and a provider; see cli-login-provider.test.ts",
 };
 
 const runnable = (block: string): string =>
@@ -48,13 +48,10 @@ const runnable = (block: string): string =>
     .filter((command) => !Object.keys(NOT_RUN).some((prefix) => command.startsWith(prefix)))
     .join("\n");
 
-/** In the guides, replaces `npx cotal` with the test build, which avoids npm's start-up time for each command. */
-const NPX = 'npx() { [ "$1" = cotal ] && shift && node "$CLI" "$@"; }';
-
 const ADD_REMOTE = 'git clone --bare . .git/origin.git && git remote add origin "$PWD/.git/origin.git"';
 
 /** Creates an empty project that depends on this checkout, with its own state directory and port. */
-async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
+async function createProject(needsAllDaemons: boolean) {
   const directory = mkdtempSync(join(tmpdir(), "cotal-manual-"));
   const space = localSpaceAt(join(directory, "state"), await freePort());
   onTestFinished(async () => {
@@ -71,7 +68,7 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
   mkdirSync(bin);
   writeFileSync(join(bin, "cotal"), '#!/bin/sh\nexec node "$CLI" "$@"\n', { mode: 0o755 });
   const env = {
-    PATH: [...(isReadme ? [bin] : []), dirname(process.execPath), process.env["PATH"]].join(delimiter),
+    PATH: [bin, dirname(process.execPath), process.env["PATH"]].join(delimiter),
     CLI: programFile("cli/main"),
     COTAL_STATE: space.state,
     COTAL_SERVER: undefined,
@@ -92,7 +89,7 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
 
   function shell(script: string, cwd = directory) {
     const commands = adapt(script);
-    const child = execa("bash", ["-eo", "pipefail", "-c", `${NPX}\n${commands}`], {
+    const child = execa("bash", ["-eo", "pipefail", "-c", commands], {
       cwd,
       env,
       stdin: "ignore",
@@ -115,7 +112,7 @@ async function createProject(isReadme: boolean, needsAllDaemons: boolean) {
 
   async function pressY(script: string): Promise<string> {
     const options = { cwd: directory, env: { ...process.env, ...env, COTAL_SERVER: "" } };
-    const terminal = startTerminal(["bash", "-c", `${NPX}\n${adapt(script)}\necho "[exit $?]"`], options);
+    const terminal = startTerminal(["bash", "-c", `${adapt(script)}\necho "[exit $?]"`], options);
     onTestFinished(terminal.kill);
     const maxAnswers = script.endsWith("at each question") ? Infinity : 1;
     let answers = 0;
@@ -165,11 +162,10 @@ test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title
   const scripts = blocks.flatMap(({ language, text }) => (language === "sh" ? [runnable(text)] : []));
   expect(scripts.join("")).not.toBe("");
   const { directory, space, shell, pressY } = await createProject(
-    pages.includes("README.md"),
     /cotal (?:do|review|init|spawn|run|serving|pool|console)\b/.test(scripts.join("\n")),
   );
   if (scripts.some((script) => script.includes(" --pr"))) await shell(ADD_REMOTE).expectSuccess();
-  if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
+  if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("cotal up --detach").expectSuccess();
 
   const background: ReturnType<typeof shell>[] = [];
   let launcher: ReturnType<typeof shell> | undefined;
@@ -184,7 +180,7 @@ test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title
     if (script.endsWith("# keeps running")) {
       // The test build has no web console.
       const cli = script.includes("cotal console") ? join(ROOT, "cli/main.ts") : "$CLI";
-      const program = shell(`exec ${script.replace(/^npx cotal/, () => `node "${cli}"`)}`);
+      const program = shell(`exec ${script.replace(/^cotal/, () => `node "${cli}"`)}`);
       background.push(program);
       await program.expectOutput(/Ready|Ctrl-C/);
       output = program.output();
@@ -241,6 +237,7 @@ test.each(Object.entries(NOT_RUN))("`%s` is documented but not run: it %s", (pre
   expect(commands.filter((command) => command.startsWith(prefix))).toHaveLength(1);
 });
 
-test("the README never uses npx, which downloads an unrelated package where Cotal is not installed", () => {
-  expect(codeBlocks("README.md").filter(({ text }) => text.includes("npx cotal"))).toEqual([]);
+test("no example uses npx cotal, which downloads an unrelated package where Cotal is not installed", () => {
+  const blocks = PAGES_BY_SPACE.flat().flatMap(codeBlocks);
+  expect(blocks.filter(({ text }) => text.includes("npx cotal"))).toEqual([]);
 });

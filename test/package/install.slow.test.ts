@@ -21,6 +21,9 @@ const MODULES = join(import.meta.dirname, "..", "..", "node_modules");
 /** git-url.long.test.ts imports this file with that query. */
 const isTarball = !import.meta.url.endsWith("?git");
 
+/** The manual assumes a global installation, and these tests install the package in a project. */
+const withLocalCotal = (script: string): string => script.replaceAll(/(?<=^|[\s(])cotal /g, "node_modules/.bin/cotal ");
+
 describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
   let scratch: string;
   let project: Project;
@@ -94,7 +97,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     "a service goes from proposal to first call by the guide's commands",
     async ({ onTestFinished }) => {
       const block = (text: string): string => blockWith("guides/services.md", text);
-      const shell = (text: string) => project.run("bash", "-ec", block(text).replaceAll("npx ", "node_modules/.bin/"));
+      const shell = (text: string) => project.run("bash", "-ec", withLocalCotal(block(text)));
       await shell("endpoint assign");
       writeFileSync(join(project.directory, "notes.mjs"), block("// notes.mjs").replace("127.0.0.1:4222", server));
       const service = execa("node", ["notes.mjs"], {
@@ -181,8 +184,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
 
   // Last, because it replaces the grant of `cli`.
   test.runIf(isTarball)("a remote manager runs an agent by the guide's commands", async ({ onTestFinished }) => {
-    const block = (text: string): string =>
-      blockWith("guides/remote-manager.md", text).replaceAll("npx ", "node_modules/.bin/");
+    const block = (text: string): string => withLocalCotal(blockWith("guides/remote-manager.md", text));
     await project.run("bash", "-ec", block("actor grant"));
     const manager = execa("bash", ["-c", `exec ${block("# keeps running")}`], {
       cwd: project.directory,

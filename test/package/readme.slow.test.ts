@@ -10,6 +10,6 @@ test("a tarball lands a task by the README's lines, without scripts or downloads
   cpSync(await sharedTarball(home), join(home, `cotal-${manifest.version}.tgz`));
   await shell(`npm_config_ignore_scripts=true ${readmeLine("npm install --global ./")}`);
   expect(await expectTaskLands()).not.toContain("Downloading");
-  // The guides write npx cotal, which must find this installation.
+  // Earlier manuals wrote npx cotal, which must find this installation.
   expect(await shell("npx --no --offline -- cotal broker show")).toContain(join(home, "global"));
 });

@@ -82,8 +82,8 @@ test("A.12 every command that users are told to run exists", () => {
   const wrong: string[] = [];
   let typed = 0;
   for (const page of PAGES) {
-    // Match only code: after a backtick or npx, on its own line, or in a container command.
-    const told = /(?:`|npx |^ {4}|cli |spaces )cotal ([a-z]+)(?: ([a-z]+))?/gm;
+    // Match only code: after a backtick, at the start of a line, or in a container command.
+    const told = /(?:`|^ {4}|^|cli |spaces )cotal ([a-z]+)(?: ([a-z]+))?/gm;
     for (const [text, name = "", second] of readFileSync(join(ROOT, page), "utf8").matchAll(told)) {
       typed += 1;
       const own = GROUPS[name]?.split(" ");

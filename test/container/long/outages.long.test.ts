@@ -105,10 +105,7 @@ test("one command adds a space and leaves every container as it is", async () =>
 });
 
 test("the manual's first run completes", async () => {
-  const commands = `${blockWith("operations/deploy.md", "cotal run start")} --detach`.replaceAll(
-    "npx cotal",
-    "node cli/bin.js",
-  );
+  const commands = `${blockWith("operations/deploy.md", "cotal run start")} --detach`;
   await project.shell(`export COTAL_STATE=${project.state} COTAL_SERVER=${project.server}\n${commands}`);
   const agents = agentsOf(() => project);
   const owner = await agents.as("cli");

@@ -14,6 +14,9 @@ import { recordState, printed } from "../../support/harness/printed.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 
+/** Stands in for the global installation that the manual assumes on the host. */
+const COTAL = 'cotal() { node cli/bin.js "$@"; }';
+
 export const IMAGE = "cotal:test";
 /** The names of the manager's image and of the other services'. */
 export const imageSettings = (image = IMAGE) => ({ COTAL_IMAGE: image, COTAL_CORE_IMAGE: `${image}-core` });
@@ -148,7 +151,8 @@ export async function composeProject(options: ComposeOptions = {}): Promise<Comp
     },
     compose,
     shell: async (commands, ends = 0) => {
-      const { exitCode: code, stdout: out, stderr: err } = await run("sh", ["-e", "-c", commands], { reject: false });
+      const script = `${COTAL}\n${commands}`;
+      const { exitCode: code, stdout: out, stderr: err } = await run("sh", ["-e", "-c", script], { reject: false });
       printed("shell", `${out}${err}`);
       if (code === ends) return out;
       throw new Error(`${commands}\nended with ${code ?? "a signal"}: ${out}\n${err}`);

@@ -14,8 +14,8 @@ export type ExampleSetup = {
   readonly server: string;
 };
 
-/** Avoids npm's start-up time for each command. */
-const NPX = 'npx() { shift; node node_modules/cotal/cli/bin.js "$@"; }';
+/** Stands in for a global installation. */
+const COTAL = 'cotal() { node node_modules/cotal/cli/bin.js "$@"; }';
 
 const block = (text: string): string => blockWith("guides/serving.md", text);
 
@@ -23,7 +23,7 @@ const block = (text: string): string => blockWith("guides/serving.md", text);
 export async function expectServingExample({ directory, env, server }: ExampleSetup): Promise<void> {
   const options = { cwd: directory, env, extendEnv: false, stdin: "ignore" } as const;
   const shell = async (script: string): Promise<string> =>
-    (await execa("bash", ["-eo", "pipefail", "-c", `${NPX}\n${script}`], options)).stdout;
+    (await execa("bash", ["-eo", "pipefail", "-c", `${COTAL}\n${script}`], options)).stdout;
   for (const name of ["builds.mjs", "trigger.mjs"])
     writeFileSync(join(directory, name), block(`// ${name}`).replace("nats://127.0.0.1:4222", server));
 
@@ -38,9 +38,9 @@ export async function expectServingExample({ directory, env, server }: ExampleSe
   const [runId = "", ...repeats] = (await shell(block("serving send"))).split("\n");
   expect(repeats).toEqual([runId, runId]);
   expect(await shell(block("node trigger.mjs"))).toBe(`completed ${runId}`);
-  const runs = (await shell("npx cotal run list --as builds --json")).split("\n");
+  const runs = (await shell("cotal run list --as builds --json")).split("\n");
   expect(runs).toEqual([expect.stringContaining(runId)]);
   await until("the run has posted", async () =>
-    (await shell("npx cotal history builds")).includes("Commit 9fceb02 is ready"),
+    (await shell("cotal history builds")).includes("Commit 9fceb02 is ready"),
   );
 }
