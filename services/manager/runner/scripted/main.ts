@@ -1,6 +1,6 @@
 /** The `scripted` preset: an ACP agent that follows a fixed script, so that Cotal can be tried without an API key. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import type {
   PromptResponse,
   RequestPermissionResponse,
@@ -8,8 +8,9 @@ import type {
   ToolCallUpdate,
 } from "@agentclientprotocol/sdk";
 import { pause } from "../../../../shared/core/async/wait.ts";
+import type { Edit } from "./edits.ts";
 import { openPeer, toolCaller } from "./json-rpc.ts";
-import { type Abilities, type Line, respond } from "./script.ts";
+import { type Abilities, type EditOutcome, type Line, respond } from "./script.ts";
 import { EDIT_OPTION } from "../../../../shared/agents/programs/programs.ts";
 import { agentLabel } from "../../../../shared/agents/contract/persona-label.ts";
 
@@ -42,7 +43,7 @@ const abilities: Abilities = {
   },
   askPermission: (title, command) =>
     requestPermission({ kind: "execute", title, ...(edits && { rawInput: { command } }) }),
-  appendLine: edits ? appendLine : undefined,
+  edit: edits ? editFile : undefined,
 };
 
 async function requestPermission(toolCall: Omit<ToolCallUpdate, "toolCallId">): Promise<boolean> {
@@ -57,14 +58,17 @@ async function requestPermission(toolCall: Omit<ToolCallUpdate, "toolCallId">): 
   return outcome.outcome === "selected" && outcome.optionId === "allow";
 }
 
-async function appendLine(file: string, line: string): Promise<boolean> {
+async function editFile({ file, apply }: Edit): Promise<EditOutcome> {
   const path = resolve(file);
   const oldText = existsSync(path) ? readFileSync(path, "utf8") : null;
-  const newText = `${oldText ?? ""}${line}\n`;
+  const newText = apply(oldText ?? "");
+  if (newText === undefined) return "no-match";
   const content = [{ type: "diff" as const, path, oldText, newText }];
   const isAllowed = await requestPermission({ kind: "edit", title: `Edit ${file}`, locations: [{ path }], content });
-  if (isAllowed) writeFileSync(path, newText);
-  return isAllowed;
+  if (!isAllowed) return "denied";
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, newText);
+  return "edited";
 }
 
 /**

@@ -1,4 +1,5 @@
-/** What the scripted agent does in place of a language model. It runs no command, and writes a file only for `cotal do`. */
+/** What the scripted agent does in place of a language model. It runs no command, and writes files only for `cotal do`. */
+import { type Edit, appendLine, dictatedEdits } from "./edits.ts";
 import type { CallTool } from "./json-rpc.ts";
 
 /** The message that a turn is for, from a JSON line in the prompt. `name` is its sender's name. */
@@ -10,12 +11,14 @@ export type Line = {
   readonly schema?: Record<string, string>;
 };
 
+export type EditOutcome = "edited" | "denied" | "no-match";
+
 export type Abilities = {
   readonly name: string;
   readonly callTool: CallTool;
   readonly askPermission: (title: string, command: string) => Promise<boolean>;
-  /** Present under `cotal do`. Asks to add a line to a file, and returns whether that was allowed. */
-  readonly appendLine?: ((file: string, line: string) => Promise<boolean>) | undefined;
+  /** Present under `cotal do`. Asks for permission to edit a file, and edits it if that is allowed. */
+  readonly edit?: ((edit: Edit) => Promise<EditOutcome>) | undefined;
   readonly sleep: (ms: number) => Promise<void>;
 };
 
@@ -76,7 +79,7 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
 export async function respond(agent: Abilities, line: Line, isReply: boolean): Promise<string> {
   const text = (line.text ?? "").replace(/^(?:@\w+[:,]? |\[scripted\] )/, "").trim();
   if (isReply) return `${line.name} says: ${text}`;
-  if (line.kind === "denial" && agent.appendLine !== undefined) return `That was denied: ${text}`;
+  if (line.kind === "denial" && agent.edit !== undefined) return `That was denied: ${text}`;
   if (line.schema !== undefined) {
     const fields = Object.entries(line.schema).map(([field, type]) => [
       field,
@@ -86,7 +89,7 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
     await agent.callTool("cotal_answer", { value });
     return `I answered ${value}`;
   }
-  if (line.kind === "turn" && agent.appendLine !== undefined) return recordTask(agent, text);
+  if (line.kind === "turn" && agent.edit !== undefined) return takeTask(agent, agent.edit, text);
   const reply = await followCommand(agent, text);
   if (reply !== undefined) return reply;
   if (line.kind === "turn") return `${agent.name} pretended to do this: ${text || "its turn"}`;
@@ -102,12 +105,28 @@ async function followCommand(agent: Abilities, text: string): Promise<string | u
   return undefined;
 }
 
+type Editor = NonNullable<Abilities["edit"]>;
+
+async function takeTask(agent: Abilities, editor: Editor, prompt: string): Promise<string> {
+  const edits = dictatedEdits(prompt);
+  if (edits.length === 0) return recordTask(agent, editor, prompt);
+  const reports = new Set<string>();
+  for (const edit of edits) reports.add(describeEdit(edit, await editor(edit)));
+  return [...reports].join(" ");
+}
+
+function describeEdit({ file }: Edit, outcome: EditOutcome): string {
+  if (outcome === "edited") return `I edited ${file} as dictated.`;
+  if (outcome === "denied") return `I was not allowed to write ${file}.`;
+  return `The text to replace is not in ${file} exactly once, so I did not replace it.`;
+}
+
 /** Makes a change that nobody can mistake for real work. The first line of the prompt is the task. */
-async function recordTask(agent: Abilities, prompt: string): Promise<string> {
+async function recordTask(agent: Abilities, editor: Editor, prompt: string): Promise<string> {
   const [task = ""] = prompt.split("\n");
-  const isWritten = await agent.appendLine?.(EDITED_FILE, `The scripted agent noted this, but did not do it: ${task}`);
+  const outcome = await editor(appendLine(EDITED_FILE, `The scripted agent noted this, but did not do it: ${task}`));
   const reply = (await followCommand(agent, task)) ?? "I have no model.";
-  return `${reply} ${isWritten === true ? "I only noted the task in" : "I was not allowed to write"} ${EDITED_FILE}.`;
+  return `${reply} ${outcome === "edited" ? "I only noted the task in" : "I was not allowed to write"} ${EDITED_FILE}.`;
 }
 
 /** Fills the fields that `cotal do` asks for. */
