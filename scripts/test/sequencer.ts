@@ -11,7 +11,7 @@ const START_FIRST = [
   "test/agent-programs/claude.*",
   "test/package/{projects,task-workflows}.*",
   "test/agent-programs/agents.*",
-  "test/package/readme.*",
+  "test/package/new-user.*",
   "test/agent-programs/{codex,deciding,gemini}.*",
   "test/docs/manual.*",
   "test/changes/task/*",

@@ -36,9 +36,9 @@ import { PAGES_BY_SPACE, ROOT, blocksOf, readPage } from "./pages.ts";
 const NOT_RUN = {
   "npm ci": "would replace the packages that this test is using; .ci/run runs it",
   "npm test": "would run this test again",
-  "npm install --global --install-links": "needs a registry; see test/package/readme.long.test.ts",
-  "npm pack": "needs a registry; see test/package/readme.long.test.ts",
-  "npm install --global ./": "needs a registry; see test/package/readme.slow.test.ts",
+  "npm install --global --install-links": "needs a registry; see test/package/new-user.long.test.ts",
+  "npm pack": "needs a registry; see test/package/new-user.long.test.ts",
+  "npm install --global ./": "needs a registry; see test/package/new-user.slow.test.ts",
   "npm install /": "needs a registry; see test/package/install.slow.test.ts",
   "cotal login --exchange": "needs a browser and a provider; see cli-login-provider.test.ts",
 };
@@ -234,7 +234,7 @@ test.each(Object.entries(NOT_RUN))("`%s` is documented but not run: it %s", (pre
   const commands = PAGES_BY_SPACE.flat()
     .flatMap(codeBlocks)
     .flatMap(({ text }) => commandsOf(text));
-  expect(commands.filter((command) => command.startsWith(prefix))).toHaveLength(1);
+  expect(commands.filter((command) => command.startsWith(prefix))).not.toEqual([]);
 });
 
 test("no example uses npx cotal, which downloads an unrelated package where Cotal is not installed", () => {

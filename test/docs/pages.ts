@@ -5,6 +5,9 @@ import type { CodeBlock } from "../support/programs/documented.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 
+/** `tutorial.ts` runs this page, because its commands depend on the directory and ask several questions. */
+export const TUTORIAL = "docs/tutorial.md";
+
 /** Starting a space costs more than most pages' commands, so the pages of each list run in one space, in order. */
 const SHARED_SPACES = [
   ["docs/guides/changes.md", "docs/guides/sandbox.md", "docs/guides/plans.md", "docs/guides/console.md"],
@@ -18,7 +21,7 @@ const SHARED_SPACES = [
 /** The pages to run, as one list for each space. */
 export const PAGES_BY_SPACE = [
   ...SHARED_SPACES,
-  ...globSync(["README.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT })
+  ...globSync(["README.md", "docs/install.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT })
     .filter((page) => !SHARED_SPACES.flat().includes(page))
     .map((page) => [page]),
 ];

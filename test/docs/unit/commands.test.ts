@@ -1,7 +1,7 @@
 /** Every shell block of the manual is run by a test, or is marked as not run. See "Documentation" in CONTRIBUTING.md. */
 import { globSync } from "node:fs";
 import { expect, test } from "vitest";
-import { PAGES_BY_SPACE, ROOT, blocksOf, indentedBlocksOf, readPage } from "../pages.ts";
+import { PAGES_BY_SPACE, ROOT, TUTORIAL, blocksOf, indentedBlocksOf, readPage } from "../pages.ts";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
 const BLOCKS = PAGES.flatMap((page) => blocksOf(readPage(page)).map((block) => ({ page, ...block })));
@@ -19,7 +19,7 @@ test("code blocks are fenced, and shell blocks have the language sh", () => {
 });
 
 test("a shell block that the manual's test does not run has a `not run: REASON` or `run by FILE` comment", () => {
-  const run = PAGES_BY_SPACE.flat();
+  const run = [...PAGES_BY_SPACE.flat(), TUTORIAL];
   const unmarked = BLOCKS.filter(({ language, mark }) => language === "sh" && mark === undefined);
   expect(unmarked.filter(({ page }) => !run.includes(page))).toEqual([]);
 });

@@ -3,22 +3,22 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { createGitUrl } from "../support/programs/installed-package.ts";
-import { newUser, readmeLine } from "./readme.ts";
+import { installLine, newUser } from "./new-user.ts";
 
-test("a git URL lands a task by the README's lines", { timeout: 900_000 }, async () => {
+test("a git URL lands a task by the manual's lines", { timeout: 900_000 }, async () => {
   const { home, shell, expectTaskLands } = await newUser();
-  await shell(readmeLine("npm pack").replace("git+https://HOST/PATH/cotal.git", await createGitUrl(home)));
-  await shell(readmeLine("npm install --global ./"));
+  await shell(installLine("npm pack").replace("git+https://HOST/PATH/cotal.git", await createGitUrl(home)));
+  await shell(installLine("npm install --global ./"));
   expect(await expectTaskLands()).not.toContain("Downloading");
 });
 
 test(
-  "a clone lands a task by the README's lines, and cotal do installs a missing broker",
+  "a clone lands a task by the manual's lines, and cotal do installs a missing broker",
   { timeout: 900_000 },
   async () => {
     const { home, shell, expectTaskLands } = await newUser();
     await createGitUrl(home);
-    await shell(readmeLine("npm install --global --install-links"), join(home, "checkout"));
+    await shell(installLine("npm install --global --install-links"), join(home, "checkout"));
     for (const path of ["checkout", ".local/share/cotal", "global/lib/node_modules/cotal/dist/bin"]) {
       rmSync(join(home, path), { recursive: true });
     }

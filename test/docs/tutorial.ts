@@ -1,0 +1,102 @@
+/**
+ * Follows docs/tutorial.md as a reader would, on a terminal.
+ *
+ * - An `sh` block starts in the directory where the previous one ended. It must succeed, unless it ends in `# fails`.
+ * - The `text` blocks after it list whole lines that the terminal must show, in that order. `…` matches anything, and
+ *   ids and durations may differ.
+ * - Those lines also give the answers: the key after `[l] later: `, and the note after the question for one.
+ */
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { writeSavedSettings } from "../../launcher/state/state-folder.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type Terminal, startTerminal } from "../support/programs/terminal.ts";
+import { TUTORIAL, blocksOf, readPage } from "./pages.ts";
+
+export type Step = { readonly script: string; readonly lines: readonly string[] };
+export type Reader = { readonly home: string; readonly env: Readonly<Record<string, string | undefined>> };
+
+/** The heading after the first task. */
+export const FIRST_TASK_END = "Send a change back";
+
+const KEY_PROMPT = "[l] later: ";
+const NOTE_PROMPT = "What should change? (Enter for no note): ";
+const STEP_TIMEOUT_MS = 300_000;
+/** Wide enough that no line wraps. */
+const COLUMNS = 200;
+/** Matches a commit such as `5f0c9a7`, or a run's id. */
+const ID = /\b(?:[\da-f]{7,40}|[a-z2-7]{16})\b/g;
+/** Matches ` 3 s` or ` 1 min 12 s` after a stage. */
+const DURATION = / +(?:\d+ min )?\d+ s\b/g;
+
+/** Returns the steps above a heading, or all of them. */
+export function tutorialSteps(endHeading?: string): Step[] {
+  const page = readPage(TUTORIAL);
+  const end = endHeading === undefined ? page.length : page.indexOf(`\n## ${endHeading}\n`);
+  assert(end > 0, `${TUTORIAL} has no heading ${endHeading}`);
+  const steps: { script: string; lines: string[] }[] = [];
+  for (const { language, text, mark } of blocksOf(page.slice(0, end))) {
+    if (mark !== undefined) continue;
+    if (language === "sh") steps.push({ script: text, lines: [] });
+    else steps.at(-1)?.lines.push(...text.split("\n").filter((line) => !["", "…"].includes(line.trim())));
+  }
+  return steps;
+}
+
+/** Gives an empty home directory a Git identity, and a free port in place of the default one, which may be in use. */
+export async function prepareHome(home: string): Promise<void> {
+  writeFileSync(join(home, ".gitconfig"), "[user]\nname = Ada\nemail = ada@example.com\n[core]\npager = cat\n");
+  // The tests' output would end with an advertisement for a newer npm.
+  writeFileSync(join(home, ".npmrc"), "update-notifier=false\n");
+  const state = join(home, ".local", "state", "cotal");
+  mkdirSync(state, { recursive: true, mode: 0o700 });
+  writeSavedSettings(state, { v: 1, port: await freePort(), auth: "user" });
+}
+
+/** Returns what the terminal showed. */
+export async function followSteps({ home, env }: Reader, steps: readonly Step[]): Promise<string> {
+  const directoryFile = join(home, "directory");
+  let cwd = home;
+  let shown = "";
+  for (const step of steps) {
+    const command = ["bash", "-ec", `trap 'pwd > "$0"' EXIT\n${step.script}`, directoryFile];
+    const terminal = startTerminal(command, { cwd, env, cols: COLUMNS }, STEP_TIMEOUT_MS);
+    try {
+      await answerQuestions(terminal, step);
+      const hasFailed = (await terminal.exitCode()) !== 0;
+      const rows = await terminal.rows();
+      assert.equal(hasFailed, step.script.endsWith("# fails"), `${step.script}\n${rows.join("\n")}`);
+      assertShows(rows, step.lines);
+      shown += `${rows.join("\n")}\n`;
+    } finally {
+      terminal.kill();
+    }
+    cwd = readFileSync(directoryFile, "utf8").trimEnd();
+  }
+  return shown;
+}
+
+async function answerQuestions(terminal: Terminal, { lines }: Step): Promise<void> {
+  for (const line of lines) {
+    const [, key] = line.split(KEY_PROMPT);
+    if (key !== undefined) await terminal.answer(key);
+    if (!line.startsWith(NOTE_PROMPT)) continue;
+    await terminal.next(NOTE_PROMPT);
+    terminal.type(`${line.slice(NOTE_PROMPT.length)}\r`);
+  }
+}
+
+const normalise = (line: string): string =>
+  line.replaceAll(ID, "ID").replaceAll(DURATION, "").replaceAll(/ +/g, " ").trim();
+
+function assertShows(rows: readonly string[], lines: readonly string[]): void {
+  let remaining = rows.map(normalise);
+  for (const line of lines) {
+    const literals = normalise(line).split("…");
+    const pattern = new RegExp(`^${literals.map((text) => RegExp.escape(text)).join(".*")}$`);
+    const index = remaining.findIndex((row) => pattern.test(row));
+    assert(index >= 0, `the tutorial shows this line:\n${line}\nbut the terminal showed:\n${rows.join("\n")}`);
+    remaining = remaining.slice(index + 1);
+  }
+}

@@ -1,0 +1,34 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { followSteps, tutorialSteps } from "../docs/tutorial.ts";
+import { git } from "../support/changes/repository.ts";
+import { blockWith } from "../support/programs/documented.ts";
+import { newUser } from "./new-user.ts";
+
+test(
+  "a tarball lands the tutorial's first task without scripts or downloads, and can be removed",
+  { timeout: 900_000 },
+  async () => {
+    const { home, shell, installTarball, expectTaskLands } = await newUser();
+    await installTarball();
+    expect(await expectTaskLands()).not.toContain("Downloading");
+    // Earlier manuals wrote npx cotal, which must find this installation.
+    expect(await shell("npx --no --offline -- cotal broker show")).toContain(join(home, "global"));
+
+    const installed = ["global/lib/node_modules/cotal", ".local/state/cotal", ".local/share/cotal"];
+    const remaining = () => installed.filter((path) => existsSync(join(home, path)));
+    expect(remaining()).toEqual(installed);
+    await shell(blockWith("install.md", "npm uninstall"));
+    await shell(blockWith("install.md", "rm -rf"));
+    expect(remaining()).toEqual([]);
+  },
+);
+
+test("the whole tutorial works with the installed package", { tags: "long", timeout: 900_000 }, async () => {
+  const user = await newUser();
+  await user.installTarball();
+  await followSteps(user, tutorialSteps());
+  expect(git(join(user.home, "cart"), "status", "--short")).toBe("");
+  expect(git(join(user.home, "cart-remote.git"), "log", "--all", "--format=%s")).toContain("Ship for free");
+});

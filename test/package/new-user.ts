@@ -1,0 +1,56 @@
+/** Follows docs/install.md and the tutorial as written, in a user's shell with the machine's Node and a new home directory. */
+import { cpSync } from "node:fs";
+import { homedir } from "node:os";
+import { delimiter, join } from "node:path";
+import { execa } from "execa";
+import { expect, onTestFinished } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
+import { scratchDirectory } from "../compat/release.ts";
+import { FIRST_TASK_END, followSteps, prepareHome, tutorialSteps } from "../docs/tutorial.ts";
+import { codeBlocks, commandsOf } from "../support/programs/documented.ts";
+import { sharedTarball, userEnv } from "../support/programs/installed-package.ts";
+import { startMirror } from "../support/http/mirror.ts";
+import { git } from "../support/changes/repository.ts";
+
+export function installLine(start: string): string {
+  const lines = codeBlocks("docs/install.md").flatMap(({ text }) => commandsOf(text));
+  const found = lines.filter((line) => line.startsWith(start));
+  expect(found).toHaveLength(1);
+  return found.join();
+}
+
+/** The user can reach only the package registries. */
+export async function newUser() {
+  const home = scratchDirectory();
+  const inherited = Object.entries(userEnv()).filter(([name]) => !name.startsWith("XDG_"));
+  const { url } = await startMirror();
+  const env = {
+    npm_config_cache: join(homedir(), ".npm"),
+    npm_config_userconfig: join(homedir(), ".npmrc"),
+    ...Object.fromEntries(inherited),
+    HOME: home,
+    PATH: [join(home, "global", "bin"), userEnv()["PATH"]].join(delimiter),
+    GIT_CONFIG_GLOBAL: join(home, ".gitconfig"),
+    npm_config_prefix: join(home, "global"),
+    COTAL_BROKER_MIRROR: url,
+    NODEJS_ORG_MIRROR: url,
+  };
+  const shell = async (line: string, cwd = home) =>
+    (await execa("bash", ["-ec", line], { cwd, env, extendEnv: false, stdin: "ignore" })).stdout;
+  await prepareHome(home);
+  onTestFinished(async () => void (await shell("test ! -e global/bin/cotal || cotal down")), 60_000);
+
+  async function installTarball(): Promise<void> {
+    cpSync(await sharedTarball(home), join(home, `cotal-${manifest.version}.tgz`));
+    await shell(`npm_config_ignore_scripts=true ${installLine("npm install --global ./")}`);
+  }
+
+  /** Follows the tutorial until its first task has landed. Returns what the terminal showed. */
+  async function expectTaskLands(): Promise<string> {
+    const shown = await followSteps({ home, env }, tutorialSteps(FIRST_TASK_END));
+    const landed = git(join(home, "cart"), "show", "--format=%s", "--name-only");
+    expect(landed).toBe("[scripted] Count quantities in the total\n\ncart.js");
+    return shown;
+  }
+  return { home, env, shell, installTarball, expectTaskLands };
+}
