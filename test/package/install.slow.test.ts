@@ -1,10 +1,11 @@
 /** Uses the installed package from an empty project. To test another Node version, put it first on PATH. */
 import { once } from "node:events";
-import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { checkLinks } from "../../scripts/check/links.ts";
 import {
   type Project,
   createGitUrl,
@@ -55,11 +56,11 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     expect(await project.run("npx", "-c", "node -p process.execPath")).not.toContain("node_modules");
   });
 
-  test("ships licence notices, and no tests or TypeScript source other than the workflows", () => {
+  test("ships licence notices, and no tests or TypeScript source other than the workflows and examples", () => {
     const sources = globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file));
     expect(sources).toContain("dist/workflows/do.ts");
     // The workflows import these.
-    expect(sources.filter((file) => !file.startsWith("dist/workflows/")).toSorted()).toEqual([
+    expect(sources.filter((file) => !/^(?:dist\/workflows|examples)\//.test(file)).toSorted()).toEqual([
       "dist/shared/changes/contract/evidence-text.ts",
       "dist/shared/changes/contract/forge-text.ts",
       "dist/shared/changes/contract/printable.ts",
@@ -71,6 +72,15 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     for (const name of ["commander", "fastify", "zod"]) {
       expect(notices).toContain(readFileSync(join(MODULES, name, "LICENSE"), "utf8").trim());
     }
+  });
+
+  test("the links in its manual lead to files that it has", () => {
+    const files = globSync(["**", ".*"], { cwd: installed, exclude: ["node_modules", "dist"] }).filter((file) =>
+      statSync(join(installed, file)).isFile(),
+    );
+    const read = (file: string): string => readFileSync(join(installed, file), "utf8");
+    expect(files).toContain("docs/tutorial.md");
+    expect(checkLinks({ files, read }).problems).toEqual([]);
   });
 
   test("the CLI sends with a missing, a valid and a rejected code cache", async () => {

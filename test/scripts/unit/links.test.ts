@@ -30,8 +30,18 @@ test("reports a missing page that source code mentions", () => {
   expect(problemsOf("// See docs/b.md and docs/c.md.", "cli/a.ts")).toEqual(["cli/a.ts: broken link to docs/c.md"]);
 });
 
-test("only a page for contributors may link to the source, which is not in the package", () => {
-  const link = "[x](../../shared/pools/README.md)";
-  const tree = memoryTree({ "shared/pools/README.md": "", "docs/guides/a.md": link, "docs/development/a.md": link });
-  expect(checkLinks(tree).problems).toEqual(["docs/guides/a.md: shared/pools/README.md is not in the package"]);
+test("a page in the package may link only to files that the package has", () => {
+  const links = "[a](../shared/pools/README.md) [b](../shared/pools/rows.ts) [c](../README.md) [d](../deploy)";
+  const tree = memoryTree({
+    "package.json": JSON.stringify({ files: ["docs", "shared/**/README.md"] }),
+    "README.md": "",
+    "shared/pools/README.md": "",
+    "shared/pools/rows.ts": "",
+    "docs/a.md": links,
+    "deploy/a.md": links,
+  });
+  expect(checkLinks(tree).problems).toEqual([
+    'docs/a.md: shared/pools/rows.ts is not in the package; add it to "files" in package.json',
+    'docs/a.md: deploy is not in the package; add it to "files" in package.json',
+  ]);
 });
