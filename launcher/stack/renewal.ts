@@ -1,13 +1,15 @@
 /** Runs the trust program in the background, so that no credential file expires while `cotal up` is running. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { pause } from "../../shared/core/async/wait.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { renewalInterval } from "../../shared/core/keys/lifetimes.ts";
 import type { Report } from "./events.ts";
-import { knownSpaces } from "../state/state-folder.ts";
-import { TrustCommand, runTrust } from "../processes/trust-program.ts";
+import { TrustCommand, type TrustProgram, runTrust, startTrust } from "../processes/trust-program.ts";
 
 /** Much shorter than a credential's lifetime, because timers do not advance while a laptop sleeps. */
 const CHECK_MS = 3_600_000;
+/** Other commands poll for the trust lock. Without a gap between two spaces, a revocation could wait for all of them. */
+const LOCK_GAP_MS = 30;
 
 type BackgroundOptions = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };
 
@@ -18,13 +20,30 @@ const warnAbout =
     if (!signal.aborted) report({ kind: "warning", message: `${subject}: ${message}`, next });
   };
 
-/** Updates the accounts and credentials of every space except the one that start-up has already updated. */
-export async function updateOtherSpaces(options: BackgroundOptions, server: string, updated: string): Promise<void> {
+/** Updates the accounts and credentials of these spaces, in order. A failure is a warning, and does not stop the rest. */
+export async function updateSpaces(
+  options: BackgroundOptions,
+  server: string,
+  spaces: readonly string[],
+  start: (signal: AbortSignal) => TrustProgram = startTrust,
+): Promise<void> {
   const { state, signal } = options;
-  for (const space of knownSpaces(state).filter((name) => name !== updated)) {
-    if (signal.aborted) return;
-    await runTrust(TrustCommand.Space, { state, space, server }, signal).catch(warnAbout(`space ${space}`, options));
+  // Starting the program costs more than updating a space, so one process serves them all.
+  let trust: TrustProgram | undefined;
+  for (const space of spaces) {
+    if (trust !== undefined) await pause(LOCK_GAP_MS, signal);
+    if (signal.aborted) break;
+    trust ??= start(signal);
+    try {
+      await trust.run(TrustCommand.Space, { state, space, server });
+    } catch (thrown) {
+      warnAbout(`space ${space}`, options)(thrown);
+      // The program exits after a failure.
+      await trust.close();
+      trust = undefined;
+    }
   }
+  await trust?.close();
 }
 
 export async function renewUntilStopped(options: BackgroundOptions): Promise<void> {

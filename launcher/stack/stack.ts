@@ -32,6 +32,7 @@ import { terminateProcess, ownIdentity } from "../../shared/daemon/process/proce
 import {
   DEFAULT_SPACE,
   LOOPBACK,
+  knownSpaces,
   launcherPaths,
   prepareState,
   sweepState,
@@ -46,7 +47,7 @@ import { managerStart } from "./manager-start.ts";
 import { superviseNotifier } from "./notifier.ts";
 import { assignProjects, spaceOfDirectory } from "../state/project-spaces.ts";
 import { waitForRegistration } from "./registration.ts";
-import { renewUntilStopped, updateOtherSpaces } from "./renewal.ts";
+import { renewUntilStopped, updateSpaces } from "./renewal.ts";
 
 export type StackOptions = {
   /** Path of the state directory. */
@@ -245,7 +246,8 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     void startWhenNeeded(options, start, recorder.endStandby);
   }
   if (!isOpen) superviseNotifier(options, children, recorder);
-  if (!isOpen) void updateOtherSpaces(options, server, space);
+  const otherSpaces = isOpen ? [] : knownSpaces(state).filter((name) => name !== space);
+  void updateSpaces(options, server, otherSpaces);
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }
 

@@ -90,11 +90,15 @@ const COMMANDS: Readonly<Record<string, (options: Options) => Promise<object>>> 
   servers,
 };
 
+/** A sweep visits the folders of every space, so a process that updates many spaces makes only one. */
+const sweptDirectories = new Set<string>();
+
 /** Runs a command under the trust lock, after cleaning up any killed run. */
 function runLocked(options: Options, run: (options: Options) => Promise<object>): Promise<object> {
   const stateDir = required(options, "state");
   return withTrustLock(stateDir, () => {
-    sweepTrust(stateDir);
+    if (!sweptDirectories.has(stateDir)) sweepTrust(stateDir);
+    sweptDirectories.add(stateDir);
     return run(options);
   });
 }

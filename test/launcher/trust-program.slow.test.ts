@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { startTrust } from "../../launcher/processes/trust-program.ts";
+import { updateSpaces } from "../../launcher/stack/renewal.ts";
 
 function start(signal?) {
   const state = mkdtempSync(join(tmpdir(), 'cotal "é" '));
@@ -28,4 +29,25 @@ test("a program that is cancelled between two commands fails the second", async 
   await init("4001");
   cancel.abort();
   await expect(init("4001")).rejects.toMatchObject({ code: "cancelled" });
+});
+
+test("one process updates all spaces, and a new one continues after a space that fails", async () => {
+  const { state } = start();
+  const sent: string[][] = [];
+  // These real processes run `renew`, which needs no broker, and fail for one space.
+  const startCounted = (signal) => {
+    const [trust, spaces] = [startTrust(signal), [] as string[]];
+    sent.push(spaces);
+    const run = (_command, { space }) => (spaces.push(space), trust.run("renew", space === "bad" ? {} : { state }));
+    return { ...trust, run };
+  };
+  const events: object[] = [];
+  const options = { state, report: (event) => events.push(event), signal: new AbortController().signal };
+  await updateSpaces(options, "", [], startCounted);
+  await updateSpaces(options, "", ["a", "b", "bad", "c", "d"], startCounted);
+  expect(sent).toEqual([
+    ["a", "b", "bad"],
+    ["c", "d"],
+  ]);
+  expect(events).toMatchObject([{ kind: "warning", message: "space bad: --state is missing" }]);
 });
