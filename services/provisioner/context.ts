@@ -18,6 +18,7 @@ import type { ProvisionerKeys } from "./keys.ts";
 import type { AuthorityFamily } from "../../shared/identity/rows/endpoints.ts";
 import type { StepAnswer, StepArgs } from "../../shared/user-services/contract.ts";
 import type { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import type { BuiltinPublisher } from "./endpoints/builtin-publisher.ts";
 import type { CommitLog } from "./endpoints/commit-log.ts";
 
 export type GateReader = (uid: string) => Promise<StoredEntry | undefined>;
@@ -62,6 +63,7 @@ export type SpaceContext = {
   readonly writer: Writer;
   /** Orders what instances commit against their takeovers: goals and results, and records and checkpoints. */
   readonly commits: Readonly<Record<"results" | "state", CommitLog>>;
+  readonly builtins: BuiltinPublisher;
   readonly settings: SpaceSettings;
   /** The setting `COTAL_STRICT`. */
   readonly isStrict?: boolean;

@@ -60,6 +60,7 @@ export async function serveProvisioner(
   const { instanceId, epoch } = instance.incarnation;
   const record = { endpoint: EndpointName.Provisioner, instanceId, owner: instance.me.principal.owner };
   const revision = await registerInstance(context, record);
+  scope.onRenew(context.builtins.check);
   const report = (state: string) => writeStatus(context, record, { epoch, state, observedSpecRevision: revision });
   const recordWriter = startRecordWriter(context, hooks);
   scope.onStop(recordWriter.stop);

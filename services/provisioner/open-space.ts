@@ -27,6 +27,7 @@ import type { Authority, SpaceContext } from "./context.ts";
 import { serveProvisioner } from "./endpoint.ts";
 import { readKeys } from "./keys.ts";
 import { directAccess, accessThroughAuth } from "./identity/ledger-access.ts";
+import { createBuiltinPublisher } from "./endpoints/builtin-publisher.ts";
 import type { RecordWriterHooks } from "./endpoints/record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
 import { allowBatchPulls } from "./identity/batch-pulls.ts";
@@ -170,13 +171,15 @@ async function setUp({ nc }: Connection, options: SetupOptions) {
   await upgradeStreams(nc, space, upgrades);
   await prepareReserve({ store: nc, space });
   const writer = createWriter({ nc });
+  const names = spaceNames(space);
   const base = {
     space,
     replicas,
-    names: spaceNames(space),
+    names,
     subjects: spaceSubjects(space),
     store: nc,
     writer,
+    builtins: createBuiltinPublisher({ space, names, store: nc, writer }),
     settings: await setUpSettings(nc, writer, options),
     registrations: createBuckets(REGISTRATION_RATE, MAX_TRACKED_OWNERS, () => performance.now()),
     now: Date.now,

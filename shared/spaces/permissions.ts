@@ -61,6 +61,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
     ),
     pub(store, spaceSubjects(scope.space).epcAll, "publish contracts"),
     pub(store, jsApi.messageGet(names.epc), "read published contracts"),
+    pub(store, jsApi.directGet(names.epc), "check the built-in contracts"),
     ...recordWriterRows(scope.space),
   ];
 }

@@ -149,9 +149,9 @@ test("PD.08 registration uses only leader reads", async () => {
   const asked = await tap(store, "$JS.API.>");
   await register(endpoint, { clusters: [withCommands({})] });
   await store.flush();
-  // The timer reconciler scans checkpoint rows in the background.
+  // The timer reconciler scans checkpoint rows in the background, and the built-in contracts are checked there too.
   const reads = asked.messages
-    .filter((message) => !message.string().includes(`${records}.cp`))
+    .filter((message) => !message.string().includes(`${records}.cp`) && !message.string().includes(".epc.*"))
     .map(({ subject }) => subject)
     .filter((subject) => /\.(?:MSG|DIRECT)\.GET\./.test(subject));
   asked.stop();

@@ -14,10 +14,10 @@ import type { ArtifactText } from "./builtin-artifacts.ts";
 
 const CONCURRENCY = 64;
 
-type Store = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
+export type ArtifactStore = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
 
 /** Returns how many artifacts were new. */
-export async function publishArtifacts(store: Store, artifacts: readonly ArtifactText[]): Promise<number> {
+export async function publishArtifacts(store: ArtifactStore, artifacts: readonly ArtifactText[]): Promise<number> {
   const last = artifacts.at(-1);
   // If the last is missing, most are, and reading each one first would double the requests.
   const isNew = last !== undefined && (await readStored(store, last.digest)) === undefined;
@@ -31,9 +31,9 @@ export async function publishArtifacts(store: Store, artifacts: readonly Artifac
 }
 
 /** Returns 1, or 0 if another writer stored the same bytes first. */
-async function publish(store: Store, artifact: ArtifactText): Promise<number> {
+async function publish(store: ArtifactStore, artifact: ArtifactText): Promise<number> {
   try {
-    const subject = subjectOf(store, artifact.digest);
+    const subject = artifactSubject(store, artifact.digest);
     await store.writer.create(store.names.epc, subject, new TextEncoder().encode(artifact.text));
     return 1;
   } catch (error) {
@@ -52,11 +52,12 @@ function assertSameBytes({ digest, text }: ArtifactText, bytes: Uint8Array): voi
   });
 }
 
-async function readStored(store: Store, digest: string): Promise<Uint8Array | undefined> {
-  return (await leaderLast(store.store, store.names.epc, subjectOf(store, digest)))?.data;
+async function readStored(store: ArtifactStore, digest: string): Promise<Uint8Array | undefined> {
+  return (await leaderLast(store.store, store.names.epc, artifactSubject(store, digest)))?.data;
 }
 
-const subjectOf = ({ space }: Store, digest: string): string => dataSubject(space, { category: "epc", digest });
+export const artifactSubject = ({ space }: ArtifactStore, digest: string): string =>
+  dataSubject(space, { category: "epc", digest });
 
 export function artifactFetcher({
   store,

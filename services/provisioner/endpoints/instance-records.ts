@@ -12,8 +12,6 @@ import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/er
 import { PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationSpec, RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
-import { publishArtifacts } from "./artifacts.ts";
-import { builtinPublication } from "./builtin-artifacts.ts";
 import type { SpaceContext } from "../context.ts";
 import type { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 
@@ -31,11 +29,12 @@ export type Instance = {
  * Registers an instance of a built-in endpoint, and returns its spec's revision. The contract is published first, so
  * that the spec's digests always resolve.
  */
-export async function registerInstance(store: Store, instance: Instance): Promise<number> {
+export async function registerInstance(
+  store: Store & Pick<SpaceContext, "builtins">,
+  instance: Instance,
+): Promise<number> {
   const { endpoint, instanceId, owner, endpointType } = instance;
-  const contract = builtinPublication(endpoint);
-  await publishArtifacts(store, contract.artifacts);
-  const spec = specOf(endpoint, owner, contract.clusterDigests);
+  const spec = specOf(endpoint, owner, await store.builtins.publish(endpoint));
   return writeSpec(store, instanceId, { ...spec, ...(endpointType && { endpointType }) });
 }
 

@@ -203,7 +203,7 @@ function inStore(who: Who): Expected {
       // Releases the storage reserve.
       ...pub(`$JS.API.STREAM.MSG.DELETE.${bucket("leases")}`),
       // The only records it writes: contracts, service records and governance heads.
-      ...pub(`cotal.${s}.epc.*`, `$JS.API.STREAM.MSG.GET.EPC_${s}`),
+      ...pub(`cotal.${s}.epc.*`, `$JS.API.STREAM.MSG.GET.EPC_${s}`, `$JS.API.DIRECT.GET.EPC_${s}`),
       ...pub(`$KV.cotal_records_${s}.svc.*.*.spec`, `$KV.cotal_records_${s}.svc.*.*.status`),
       ...pub(`$KV.cotal_records_${s}.govern.*`),
       ...["EPJ", "EPF", "EPW"].flatMap((name) =>
