@@ -7,7 +7,6 @@
  * 2. Registration is retried until it succeeds. A stop is reported once, on a best-effort basis.
  */
 import { waitAtMost } from "../core/async/wait.ts";
-import { backoffDelay } from "../core/async/backoff.ts";
 import { repeat } from "../core/async/retry.ts";
 import { createCheckpoints } from "../checkpoints/client/checkpoints.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
@@ -19,19 +18,11 @@ import { daemonCalls } from "./calls.ts";
 import { disconnectViaDelivery } from "./evictions.ts";
 import type { JoinedDaemon } from "./join.ts";
 import { type Disconnect, createCallerLimits, maxRequestBytes } from "./request-limits.ts";
+import { createRetryPace } from "./retry-pace.ts";
 import type { SpaceScope } from "./scope.ts";
 import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
 
-const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
-/** The first retries are quick, because `cotal up` waits for them while the provisioner starts. */
-const QUICK_RETRIES = 25;
-const RETRIES_BEFORE_BACKOFF = 70;
-const registerDelay = (retries: number): number => {
-  if (retries < QUICK_RETRIES) return 30;
-  if (retries < RETRIES_BEFORE_BACKOFF) return 200;
-  return backoffDelay({ baseMs: 200, capMs: 10_000 }, retries - RETRIES_BEFORE_BACKOFF);
-};
 
 export type DaemonEndpoint = {
   readonly endpoint: EndpointName;
@@ -86,13 +77,15 @@ export async function serveAndRegister(
   };
   const stopping = new AbortController();
   let revision: number | undefined;
-  const register = (): Promise<void> =>
-    repeat({ delay: registerDelay, signal: stopping.signal }, async () => {
-      revision = await report("ready", REGISTER_DEADLINE_MS).catch(() => undefined);
+  const register = (): Promise<void> => {
+    const { delay, deadlineMs } = createRetryPace();
+    return repeat({ delay, signal: stopping.signal }, async () => {
+      revision = await report("ready", deadlineMs()).catch(() => undefined);
       if (revision === undefined) return undefined;
       scope.onRegistered?.();
       return "done";
     });
+  };
   const served = await serveBuiltin(scope, instance, { ...options, registrationRevision: () => revision });
   const stopActions = serveActions(scope, instance, options, call, register());
   return {

@@ -60,14 +60,16 @@ export function localLedger(store: LedgerStore, me: Holder, writer: Holder): Dae
 export function remoteLedger(scope: SpaceScope, mode: keyof typeof LEDGER_WRITERS, call: OneShotCall): DaemonLedger {
   const { endpoint, command } = LEDGER_WRITERS[mode];
   const { title } = DAEMONS[endpoint];
-  const request = async (begin: boolean, entries: readonly LedgerEntry[]) => {
+  const request = async (begin: boolean, entries: readonly LedgerEntry[], deadlineMs = DEADLINE_MS) => {
     const credentials = entries.map(({ userKey, expires }) => ({ credentialId: userKey, expires }));
-    return DaemonEnterAnswer.parse(await call(endpoint, command, { begin, credentials }, DEADLINE_MS));
+    return DaemonEnterAnswer.parse(await call(endpoint, command, { begin, credentials }, deadlineMs));
   };
   return {
     record: async (entry) => void (await request(false, [entry])),
     begin: async (entries) => {
-      const { epoch } = await waitFor(scope, ledgerWriterWait(mode), () => request(true, entries));
+      const { epoch } = await waitFor(scope, ledgerWriterWait(mode), (deadlineMs) =>
+        request(true, entries, deadlineMs),
+      );
       if (epoch !== undefined) return epoch;
       throw new CotalError(ErrorCode.Internal, `the ${title} returned no epoch`, { next: "check its version" });
     },

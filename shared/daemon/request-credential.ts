@@ -28,16 +28,14 @@ export function createRequester(scope: SpaceScope) {
   const { file, requester } = readKeys();
   const me = { principal: requester.view.principal, uid: requester.view.uid };
 
-  const send = async (args: DaemonCredentialArgs) => {
+  const send = async (args: DaemonCredentialArgs, deadlineMs = DEADLINE_MS) => {
     const { jwt, sign, view } = readKeys().requester;
     const login = { authenticator: { jwt: () => jwt, sign }, inboxPrefix: inboxPrefix(view.uid, view.inboxNonce) };
     const connection = await scope.connectForTask("requester", login);
     try {
       const call = daemonCalls(connection, space, me);
       const { endpoint } = LEDGER_WRITERS[file.mode];
-      const { data } = await call(endpoint, "daemon-credential" satisfies AuthCommand, args, {
-        deadlineMs: DEADLINE_MS,
-      });
+      const { data } = await call(endpoint, "daemon-credential" satisfies AuthCommand, args, { deadlineMs });
       const issued = DaemonCredentialAnswer.parse(data);
       return { ...issued, renewAt: Date.now() + (issued.lifeSeconds * 1000) / 2 };
     } finally {
@@ -54,7 +52,7 @@ export function createRequester(scope: SpaceScope) {
     const inboxNonce = generateNonce(randomBytes);
     const args = { ...request, userKey, inboxNonce, ...(renew ? { lifeSeconds } : {}) };
     let issued = await users.recordOrDiscard(space, () =>
-      waitFor(scope, ledgerWriterWait(file.mode), () => send(args)),
+      waitFor(scope, ledgerWriterWait(file.mode), (deadlineMs) => send(args, deadlineMs)),
     );
     const { epoch } = issued;
     const renewIfDue = async (): Promise<void> => {

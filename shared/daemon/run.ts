@@ -6,6 +6,7 @@ import type { Fields } from "./process/log.ts";
 import { spacesFolder, spacesWithKeys } from "../identity/keys/daemon-folder.ts";
 import type { DaemonName } from "../identity/keys/daemons.ts";
 import type { DaemonValues } from "./config.ts";
+import { createOpenQueue } from "./open-queue.ts";
 import { addRegistrationCheck } from "./registration-check.ts";
 import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
 import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
@@ -32,6 +33,7 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
     const count = countServed(context.metrics);
     const violations = violationTelemetry(context.metrics);
     const open = setUp(context);
+    const inTurn = createOpenQueue();
     const discover = () => (spaces.includes(EVERY_SPACE) ? spacesWithKeys(keys) : addedSpaces(name, keys));
     const { stopIntake } = superviseSpaces({
       context,
@@ -47,7 +49,7 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
         const { registered: onRegistered, remove } = addRegistrationCheck(context.health, hooks.space);
         const opened = await openScope({ ...common, ...hooks, log, onServed, onViolation, onRegistered }, (scope) => {
           scope.onClose(remove);
-          return open(scope);
+          return inTurn(scope.signal, () => open(scope));
         });
         log.info("Serving the space", opened.summary);
         return opened;

@@ -1,14 +1,12 @@
 /** Waits for something that another daemon provides, since all daemons start at the same time. */
 import { retry } from "../core/async/retry.ts";
 import { CotalError, ErrorCode } from "../core/contract/errors.ts";
+import { createRetryPace } from "./retry-pace.ts";
 import type { SpaceHooks } from "./spaces.ts";
 
 const TIMEOUT_MS = 60_000;
 /** Shorter waits are normal at startup and are not reported. */
 const REPORT_AFTER_MS = 3_000;
-const POLL_MS = 100;
-/** `cotal up` waits for the first few attempts. */
-const FIRST_POLLS_MS = [10, 20, 30, 40, 40, 40, 40, 40];
 
 export type Wait = {
   /** Reported with `next` if the wait is long, and thrown if it times out or is aborted. */
@@ -18,15 +16,16 @@ export type Wait = {
   readonly retryIf?: (error: CotalError) => boolean;
 };
 
-/** Calls `attempt` until it returns a value, for up to a minute. */
+/** Calls `attempt` until it returns a value, for up to a minute. It passes the deadline to use for a request. */
 export async function waitFor<T>(
   { signal, waiting }: Pick<SpaceHooks, "signal" | "waiting">,
   { problem, next, retryIf = () => false }: Wait,
-  attempt: () => Promise<T | undefined>,
+  attempt: (deadlineMs: number) => Promise<T | undefined>,
 ): Promise<T> {
   const startedAt = Date.now();
+  const pace = createRetryPace();
   let reported = false;
-  const delay = (retries: number, cause?: CotalError): number => {
+  const delay = (_retries: number, cause?: CotalError): number => {
     const elapsedMs = Date.now() - startedAt;
     if (signal.aborted || elapsedMs > TIMEOUT_MS) {
       throw new CotalError(cause?.code ?? ErrorCode.Unavailable, problem, { next, cause });
@@ -35,10 +34,10 @@ export async function waitFor<T>(
       reported = true;
       waiting(problem, next);
     }
-    return FIRST_POLLS_MS[retries] ?? POLL_MS;
+    return pace.delay();
   };
   return (await retry(
     { retryIf, until: (result) => result !== undefined, delay, wakeSignal: signal, wrapsErrors: true },
-    attempt,
+    () => attempt(pace.deadlineMs()),
   )) as T;
 }
