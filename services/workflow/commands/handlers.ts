@@ -7,7 +7,8 @@ import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/
 import type { HostContext } from "../context.ts";
 import { isOperator } from "./access.ts";
 import { answerRun, cancelRun, resumeRun, signalRun } from "./control.ts";
-import { listRuns, listSteps, showRun } from "./inspect.ts";
+import { listSteps, showRun } from "./inspect.ts";
+import { listRuns } from "./list.ts";
 import { migrateRun } from "./migrate.ts";
 import { pruneRuns } from "./prune.ts";
 import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";

@@ -1,4 +1,4 @@
-/** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
+/** Reads a run's result and timeline. Any host can answer, whichever one drives the run. */
 import { z } from "zod";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { type StepView, childOf, describeSteps, timelineOf } from "../../../shared/workflows/language/index.ts";
@@ -6,7 +6,7 @@ import { STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";
 import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
 import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
-import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { LogRow, OutputRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type * as shape from "../../../shared/workflows/contract/shapes.ts";
 import { budgetStatus } from "../budget/question.ts";
 import type { HostContext } from "../context.ts";
@@ -16,51 +16,13 @@ import { readJournal } from "../store/journal-reader.ts";
 import { readProgram, readRunState } from "../store/programs.ts";
 import { runNotFound, waitForRow } from "../store/run-table.ts";
 import { readRunUsage, readStepUsage } from "../store/usage.ts";
-import { accessOf, isOperator, requireRun } from "./access.ts";
-import { listChanges } from "./changes.ts";
-import { isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
+import { requireRun } from "./access.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const DEFAULT_PAGE = 50;
 const READ_CONCURRENCY = 16;
-const STUCK_FAILURES = 5;
-const OPEN_STATES: ReadonlySet<shape.RunState> = new Set(["running", "waiting", "paused"]);
 /** A page ends with the step that takes its total size past this. */
 const PAGE_BYTES = 192 * 1024;
-
-/** Sorts by creation time, and is unique. */
-const cursorOf = ({ createdAt, runId }: RunRow): string => `${String(createdAt).padStart(16, "0")}.${runId}`;
-
-export async function listRuns(host: HostContext, caller: Caller, args: shape.ListArgs): Promise<shape.RunPage> {
-  const { states, name = "", schedule, createdAfter = -1, limit = DEFAULT_PAGE, cursor } = args;
-  const { table } = host;
-  const [maySee] = await Promise.all([accessOf(host, caller, "review"), table.catchUp()]);
-  const search = args.search?.toLowerCase() ?? "";
-  // The operator may not read tasks, and a search would reveal them.
-  const textsOf = (row: RunRow): string[] => [row.name, isOperator(host, caller) ? "" : (row.task ?? "")];
-  const isMatch = (row: RunRow): boolean =>
-    maySee(row.startedBy, row.starterUid) &&
-    row.createdAt > createdAfter &&
-    row.name.includes(name) &&
-    textsOf(row).some((text) => text.toLowerCase().includes(search)) &&
-    (schedule === undefined || row.schedule === schedule) &&
-    (args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES) &&
-    (states?.includes(summariseRun(row).state) ?? true);
-  if (isChangesCursor(cursor)) return listChanges(host, cursor, limit, isMatch);
-  const newestOf = (rows: readonly RunRow[]): RunRow[] =>
-    rows.toSorted((a, b) => b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1)).slice(0, limit + 1);
-  const isOpenOnly = args.stuck === true || states?.every((state) => OPEN_STATES.has(state)) === true;
-  let [newest, total]: [RunRow[], number] = [[], 0];
-  for await (const row of isOpenOnly ? table.open() : table.stored()) {
-    if (!isMatch(row)) continue;
-    total += 1;
-    if (cursor !== undefined && cursorOf(row) >= cursor) continue;
-    if (newest.push(row) > 2 * limit) newest = newestOf(newest);
-  }
-  newest = newestOf(newest);
-  const last = newest.length > limit ? newest[limit - 1] : undefined;
-  return { runs: newest.slice(0, limit).map(summariseRun), total, cursor: last && cursorOf(last) };
-}
 
 export async function showRun(host: HostContext, caller: Caller, args: shape.ShowArgs): Promise<shape.Run> {
   const { store, table, stopping } = host;

@@ -1,17 +1,20 @@
 /**
  * The rows of runs. This host keeps a copy of those that are open: unfinished, or not yet cleaned up. Scheduling uses
- * the copy, and changes are decided by compare-and-set. Finished runs are read from the bucket, so they take no memory.
+ * the copy, and changes are decided by compare-and-set. Finished runs are read from the bucket, and only indexed here.
  *
  * Invariant: a cached row is only ever replaced by a later revision.
  */
 import { EventEmitter } from "node:events";
 import { LRUCache } from "lru-cache";
 import { z } from "zod";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { directCount } from "../../../shared/core/broker/storage/pages.ts";
 import type { Row } from "../../../shared/core/broker/storage/bucket.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { type IndexedRun, createRunIndex } from "./run-index.ts";
 import { type Store, watchRows } from "./store.ts";
 import { nextMatch } from "./watcher.ts";
 import { withFastPath } from "../../../shared/core/contract/hot-schema.ts";
@@ -21,6 +24,7 @@ const PAGE = 500;
 /** Finished rows stay cached for a while, for callers that are waiting for them. */
 const RECENT_ROWS = 256;
 const RECHECKED_ROWS = 100;
+const READ_CONCURRENCY = 16;
 /** Pass this to `onChange` to be notified of changes to every run. */
 export const ANY_RUN = "*";
 
@@ -37,6 +41,10 @@ export type RunTable = {
   readonly open: () => RunRow[];
   /** Reads the finished runs, in the order in which they were stored. */
   readonly finished: () => AsyncGenerator<FinishedRun>;
+  /** The finished runs that this host knows of, newest first. Call `catchUp` and `forgetPruned` before. */
+  readonly indexed: () => readonly IndexedRun[];
+  /** The mark of a pruned row lasts only a second, so `catchUp` can miss it. This finds such runs by counting rows. */
+  readonly forgetPruned: () => Promise<void>;
   /** Yields every run once: the open ones, then the finished ones. */
   readonly stored: () => AsyncGenerator<RunRow>;
   /** The number of runs that have not ended. */
@@ -66,6 +74,8 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
   const recent = new LRUCache<string, Row<RunRow>>({ max: RECENT_ROWS });
   const cached = (runId: string): Row<RunRow> | undefined => rows.get(runId) ?? recent.get(runId);
   const unfinished = new Set<string>();
+  const index = createRunIndex();
+  let forgetting: Promise<void> | undefined;
   let toRecheck: string[] = [];
   const changes = new EventEmitter<Record<string, [RunRow]>>().setMaxListeners(0);
   let readThrough = 0;
@@ -76,12 +86,13 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     newest = Math.max(newest, revision);
     (value.cleanedUp === true ? rows : recent).delete(value.runId);
     (value.cleanedUp === true ? recent : rows).set(value.runId, { value, revision });
+    index.set(value.runId, value);
     if (value.end === undefined) unfinished.add(value.runId);
     else unfinished.delete(value.runId);
     for (const event of [value.runId, ANY_RUN]) changes.emit(event, value);
     return value;
   };
-  const forget = (runId: string): void => [rows, recent, unfinished].forEach((index) => index.delete(runId));
+  const forget = (runId: string): void => [rows, recent, unfinished, index].forEach((each) => each.delete(runId));
   const read = async (runId: string): Promise<Row<RunRow> | undefined> => {
     const before = cached(runId);
     const found = await workflow.read(workflowKey.state(runId), StoredRow);
@@ -90,10 +101,19 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     }
     // The run may have been created during the read.
     if (cached(runId) === before) forget(runId);
+    if (found !== undefined) index.set(runId);
     return undefined;
   };
   const write = async (row: RunRow, revision: number): Promise<RunRow> =>
     remember(row, await workflow.put(workflowKey.state(row.runId), row, { ifRevision: revision }));
+  const forgetMissing = async (): Promise<void> => {
+    const missing = new Set(index.ids());
+    for await (const { key, pruned } of workflow.rows({ filter: workflowKey.states, limit: PAGE })) {
+      if (pruned !== true) missing.delete(runIdOf(key));
+    }
+    // A replica may have answered, so the leader must confirm each.
+    await mapConcurrent([...missing], READ_CONCURRENCY, read);
+  };
 
   const table: RunTable = {
     cached: (runId) => cached(runId)?.value,
@@ -104,6 +124,12 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
         if (isPruned(row)) yield { runId: row.pruned, endedAt: timeMs };
         else if (row?.cleanedUp === true && row.end !== undefined) yield { runId: row.runId, endedAt: row.end.at, row };
       }
+    },
+    indexed: index.finished,
+    forgetPruned: async () => {
+      const known = index.size();
+      if (known <= (await directCount(nc, workflow.stream, workflow.subject(workflowKey.states), 0))) return;
+      await (forgetting ??= forgetMissing().finally(() => (forgetting = undefined)));
     },
     async *stored() {
       await table.catchUp();
@@ -138,8 +164,9 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
       const request = { filter: workflowKey.states, cursor: readThrough + 1, limit: PAGE };
       for await (const { key, seq, data, pruned } of workflow.rows(request)) {
         const row = parseRow(data);
-        if (pruned === true || isPruned(row)) forget(key.slice(key.indexOf(".") + 1));
-        else if (row !== undefined) remember(row, seq);
+        if (pruned === true || isPruned(row)) forget(runIdOf(key));
+        if (row !== undefined && !isPruned(row)) remember(row, seq);
+        else if (pruned !== true) index.set(runIdOf(key));
         readThrough = Math.max(readThrough, seq);
       }
       return watchRows(workflow, workflowKey.states, readThrough);
@@ -153,6 +180,8 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
   };
   return table;
 }
+
+const runIdOf = (key: string): string => key.slice(key.indexOf(".") + 1);
 
 /** A row that a newer version wrote is left to the hosts that can read it. */
 const parseRow = (data: Uint8Array) => withFastPath(StoredRow).safeParse(parseJson(data)).data;

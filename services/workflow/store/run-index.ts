@@ -1,0 +1,59 @@
+/**
+ * Lists finished runs without reading their rows. For each it keeps only the id, the creation time and the traits that
+ * a listing filters by, which similar runs share.
+ *
+ * The index is not stored. A host reads every row when it opens a space, and fills the index from those.
+ */
+import { LRUCache } from "lru-cache";
+import type { RunState } from "../../../shared/workflows/contract/shapes.ts";
+import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
+
+const SHARED_TRAITS = 1000;
+
+export type RunTraits = Pick<RunRow, "startedBy" | "starterUid" | "name" | "schedule"> & { readonly state: RunState };
+export type RunPosition = Pick<RunRow, "runId" | "createdAt">;
+export type IndexedRun = RunPosition & { readonly traits: RunTraits };
+
+export const newestFirst = (a: RunPosition, b: RunPosition): number =>
+  b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1);
+
+export type RunIndex = {
+  /** Records that the bucket has a row for this run. `row` is absent if that is not a run that this version can read. */
+  readonly set: (runId: string, row?: RunRow) => void;
+  readonly delete: (runId: string) => void;
+  /** The number of rows that have been recorded, finished or not, and their ids. */
+  readonly size: () => number;
+  readonly ids: () => Iterable<string>;
+  /** Newest first. */
+  readonly finished: () => readonly IndexedRun[];
+};
+
+export function createRunIndex(): RunIndex {
+  const entries = new Map<string, IndexedRun | undefined>();
+  const sharedTraits = new LRUCache<string, RunTraits>({ max: SHARED_TRAITS });
+  let sorted: IndexedRun[] | undefined;
+
+  const entryOf = (row: RunRow): IndexedRun | undefined => {
+    const { runId, createdAt, startedBy, starterUid, name, schedule, end } = row;
+    if (row.cleanedUp !== true || end === undefined) return undefined;
+    const own = { startedBy, starterUid, name, schedule, state: end.state };
+    const key = JSON.stringify(own);
+    const traits = sharedTraits.get(key) ?? own;
+    sharedTraits.set(key, traits);
+    return { runId, createdAt, traits };
+  };
+
+  return {
+    set: (runId, row) => {
+      const entry = row && entryOf(row);
+      if (entry !== undefined || entries.get(runId) !== undefined) sorted = undefined;
+      entries.set(runId, entry);
+    },
+    delete: (runId) => {
+      if (entries.delete(runId)) sorted = undefined;
+    },
+    size: () => entries.size,
+    ids: () => entries.keys(),
+    finished: () => (sorted ??= [...entries.values()].filter((entry) => entry !== undefined).toSorted(newestFirst)),
+  };
+}

@@ -1,0 +1,114 @@
+/** Listing runs from rows in a real bucket, which this host did not write: the order, the totals and the reads. */
+import { type NatsConnection, connect } from "@nats-io/transport-node";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { listRuns } from "../../services/workflow/commands/list.ts";
+import type { HostContext } from "../../services/workflow/context.ts";
+import { createRunTable } from "../../services/workflow/store/run-table.ts";
+import { openStore } from "../../services/workflow/store/store.ts";
+import { leaderNext } from "../../shared/core/broker/storage/leader.ts";
+import { createStream } from "../../shared/core/broker/streams/ensure.ts";
+import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { until } from "../support/until.ts";
+
+const OPERATOR = { principal: { owner: "system", actor: "operator" }, uid: "o".repeat(26) };
+const ANN = { principal: { owner: "ann", actor: "cli" }, uid: "a".repeat(26) };
+const STATES = ["completed", "failed", "cancelled", "completed", "running"];
+
+let broker: TestBroker;
+let nc: NatsConnection;
+
+beforeAll(async () => {
+  broker = await startBroker();
+  nc = await connect({ servers: broker.url });
+});
+afterAll(() => nc.close().then(() => broker.stop()));
+
+/** As after a restore, the order of writing is not that of creation. Some runs have the same creation time. */
+function rowOf(n: number) {
+  const state = STATES[n % STATES.length];
+  return {
+    v: 1,
+    runId: `run${n}`,
+    name: n % 3 === 0 ? "build" : "deploy",
+    task: `task ${n}`,
+    startedBy: n % 2 === 0 ? "ann.cli" : "bob.cli",
+    starterUid: n % 2 === 0 ? ANN.uid : "b".repeat(26),
+    createdAt: (n * 37) % 101,
+    programHash: `sha256:${"0".repeat(64)}`,
+    fencingToken: 1,
+    ...(n % 7 === 0 && { schedule: "nightly" }),
+    ...(state !== "running" && { end: { state, at: 200 }, cleanedUp: n % 11 !== 0 }),
+  };
+}
+
+async function hostWithRuns(space: string, count: number) {
+  const store = openStore(nc, space);
+  const streams = [store.workflow.stream, store.acl.stream];
+  for (const spec of spaceStreams(space, { replicas: 1 }))
+    if (streams.includes(spec.name)) await createStream(nc, spec);
+  const rows = Array.from({ length: count }, (_, n) => rowOf(n));
+  await Promise.all(rows.map((row) => store.workflow.tryCreate(`state.${row.runId}`, row)));
+  const host = { store, table: createRunTable(store), me: OPERATOR } as unknown as HostContext;
+  await host.table.catchUp();
+  return { host, rows, bucket: store.workflow };
+}
+
+async function allPages(host: HostContext, caller, args) {
+  const ids: string[] = [];
+  const totals = new Set<number>();
+  let cursor: string | undefined;
+  do {
+    const page = await listRuns(host, caller, { ...args, limit: 17, cursor });
+    ids.push(...page.runs.map(({ runId }) => runId));
+    totals.add(page.total);
+    ({ cursor } = page);
+  } while (cursor !== undefined);
+  return { ids, totals: [...totals] };
+}
+
+test("every filter lists its runs completely, newest first, with their total", async () => {
+  const { host, rows, bucket } = await hostWithRuns("order", 320);
+  await bucket.tryCreate("state.old", { pruned: "old" });
+  await bucket.tryCreate("state.newer", { ...rowOf(0), runId: "newer", v: 99 });
+  const sorted = rows.toSorted((a, b) => b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1));
+  const cases = [
+    [OPERATOR, {}, () => true],
+    [ANN, {}, (row) => row.startedBy === "ann.cli"],
+    [OPERATOR, { name: "uil" }, (row) => row.name === "build"],
+    [OPERATOR, { schedule: "nightly" }, (row) => row.schedule === "nightly"],
+    [OPERATOR, { createdAfter: 50 }, (row) => row.createdAt > 50],
+    [OPERATOR, { states: ["failed", "running"] }, (row) => (row.end?.state ?? "failed") === "failed"],
+    [OPERATOR, { states: ["running"] }, (row) => row.end === undefined],
+    [ANN, { search: "TASK 1" }, (row) => row.startedBy === "ann.cli" && row.task.startsWith("task 1")],
+  ] as const;
+  for (const [caller, args, isWanted] of cases) {
+    const ids = sorted.filter(isWanted).map(({ runId }) => runId);
+    expect(ids.length).toBeGreaterThan(17);
+    expect(await allPages(host, caller, args)).toEqual({ ids, totals: [ids.length] });
+  }
+});
+
+test("a page reads no more rows than it has", async () => {
+  const { host } = await hostWithRuns("reads", 1000);
+  const before = nc.stats().inMsgs;
+  const { runs, total } = await listRuns(host, OPERATOR, { limit: 20 });
+  expect([runs.length, total]).toEqual([20, 1000]);
+  // Three replies are for the changes and the number of rows.
+  expect(nc.stats().inMsgs - before).toBeLessThanOrEqual(20 + 3);
+});
+
+test("a run that another host ends or prunes is listed correctly, even if this one misses the prune", async () => {
+  const { host, bucket } = await hostWithRuns("pruned", 6);
+  const listed = () => allPages(host, OPERATOR, { states: ["completed", "failed"] });
+  expect(await listed()).toEqual({ ids: ["run5", "run1", "run3", "run0"], totals: [4] });
+  await bucket.update("state.run4", () => ({ ...rowOf(4), end: { state: "failed", at: 200 }, cleanedUp: true }));
+  await bucket.prune("state.run5");
+  await until(
+    "the mark has expired",
+    async () => !(await leaderNext(nc, bucket.stream, bucket.subject("state.run5"), 1)),
+  );
+  expect(await listed()).toEqual({ ids: ["run4", "run1", "run3", "run0"], totals: [4] });
+  await bucket.prune("state.run1");
+  expect(await listed()).toEqual({ ids: ["run4", "run3", "run0"], totals: [3] });
+});
