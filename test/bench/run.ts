@@ -20,9 +20,11 @@ import { loadIdle } from "./load/load-idle.ts";
 import { loadRecovery } from "./load/load-recovery.ts";
 import { loadSlow } from "./load/load-slow.ts";
 import { manager } from "./manager/manager.ts";
+import { manySpaces } from "./space/many-spaces.ts";
 import { plan } from "./changes/plan.ts";
 import { prepare } from "./changes/prepare.ts";
 import { recovery } from "./space/recovery.ts";
+import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
 import { serving } from "./serving/serving.ts";
 import { storage, storageRun } from "./space/storage.ts";
@@ -64,6 +66,8 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   serving,
   storage,
   "storage-run": storageRun,
+  spaces: manySpaces,
+  "run-list": runList,
 };
 
 const args = process.argv.slice(2);

@@ -56,7 +56,7 @@ const SIDES: Readonly<Record<SideName, (crew: Crew, at: number, isReturning?: tr
       close: () => session.close(),
     };
   },
-  bare: async ({ url, creds, channels, peers, first, stream }, at) => {
+  bare: async ({ url, creds, channels, peers, first, stream, hasFileConsumers }, at) => {
     const [text = ""] = creds;
     // nats.js signs in JavaScript, which would take most of a probe's time.
     const [jwt = "", seed = ""] = text.match(/^(?:eyJ|SU)\S+$/gm) ?? [];
@@ -71,8 +71,7 @@ const SIDES: Readonly<Record<SideName, (crew: Crew, at: number, isReturning?: tr
       durable_name: durable,
       filter_subjects: [subject, own],
       ack_policy: AckPolicy.Explicit,
-      // With a state file for each consumer, the broker cannot keep up on two cores.
-      mem_storage: true,
+      mem_storage: !hasFileConsumers,
     });
     const js = jetstream(nc);
     return {

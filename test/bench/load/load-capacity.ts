@@ -1,8 +1,9 @@
 /**
  * `load`: the most agents for which the p99 stays under 100 ms, and the latency at half of Cotal's number. At a fixed
  * number that saturates the machine, latency would measure only the wait for a core. `load.ts` describes the agents.
+ *
+ * There are two baselines. The consumers of `files` survive a broker restart, as Cotal's do. Those of `memory` do not.
  */
-import type { SideName } from "../live/jobs.ts";
 import { type Metric, type Report, benchLine } from "../support/line.ts";
 import { LOAD_SIZES, failedSends, measure, missingMessages } from "./load.ts";
 import { sized } from "../support/rounds.ts";
@@ -14,6 +15,11 @@ const FIRST_CHANNELS = 16;
 const PROBES = sized(3, 6);
 /** A probe far beyond the capacity takes minutes to drain. */
 const GROWTH = 1.5;
+/** A baseline's search starts at `headroom` times Cotal's capacity. */
+const BASELINES = [
+  { variant: "files", suffix: "_files", headroom: 1 },
+  { variant: "memory", suffix: "", headroom: 2 },
+] as const;
 
 /** Grows the count, and then bisects. Returns the largest count that passed, or 0, and the smallest that did not. */
 export async function searchCapacity(first: number, probes: number, passes: (count: number) => Promise<boolean>) {
@@ -26,9 +32,13 @@ export async function searchCapacity(first: number, probes: number, passes: (cou
   return { most, tooMany };
 }
 
-async function probe(side: SideName, channels: number) {
+type Variant = "ours" | "files" | "memory";
+
+async function probe(variant: Variant, channels: number) {
+  const side = variant === "ours" ? "ours" : "bare";
   const agents = channels * MEMBERS;
-  const sizes = { ...LOAD_SIZES, agents, channels, warmSeconds: sized(4, 15), seconds: sized(6, 20) };
+  const duration = { warmSeconds: sized(4, 15), seconds: sized(6, 20) };
+  const sizes = { ...LOAD_SIZES, ...duration, agents, channels, hasFileConsumers: variant === "files" };
   const start = performance.now();
   const { shifts } = await measure(side, sizes);
   const at = (field: "receipt" | "shown", share: number): number =>
@@ -43,24 +53,33 @@ async function probe(side: SideName, channels: number) {
   const p99 = Math.max(times.receipt_p99, times.shown_p99);
   const seconds = Math.round((performance.now() - start) / 1000);
   console.error(
-    `${side}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing (${seconds} s)`,
+    `${variant}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing (${seconds} s)`,
   );
   return { times, passes: p99 < BUDGET_MS && failed === 0 && missing === 0 };
 }
 
+const search = (variant: Variant, first: number) =>
+  searchCapacity(first, PROBES, async (channels) => (await probe(variant, channels)).passes);
+
+const limitOf = ({ tooMany }: { readonly tooMany: number }): string =>
+  tooMany === Infinity ? "no probe failed, so the limit is higher" : `${tooMany * MEMBERS} are too many`;
+
 export async function loadCapacity(report: Report): Promise<void> {
-  const search = (side: SideName, first: number) =>
-    searchCapacity(first, PROBES, async (channels) => (await probe(side, channels)).passes);
   const compare = (about: Metric, value: number, baseline: number): void =>
     report(benchLine("load", about, [value], [baseline]), about);
   const ours = await search("ours", FIRST_CHANNELS);
-  const bare = await search("bare", Math.max(FIRST_CHANNELS, 2 * ours.most));
-  const limitOf = ({ tooMany }: typeof ours): string =>
-    tooMany === Infinity ? "no probe failed, so the limit is higher" : `${tooMany * MEMBERS} are too many`;
-  const note = `Cotal: ${limitOf(ours)}; bare: ${limitOf(bare)}`;
-  compare({ metric: "most_agents", unit: "", aim: "ratio >= 0.8", note }, ours.most * MEMBERS, bare.most * MEMBERS);
   const half = Math.max(1, Math.round(ours.most / 2));
-  const [own, plain] = [await probe("ours", half), await probe("bare", half)];
-  for (const [name, value] of Object.entries(own.times))
-    compare({ metric: `half_${name}`, unit: "ms", note: `${half * MEMBERS} agents` }, value, plain.times[name]);
+  const oursAtHalf = await probe("ours", half);
+  for (const { variant, suffix, headroom } of BASELINES) {
+    const bare = await search(variant, Math.max(FIRST_CHANNELS, Math.round(headroom * ours.most)));
+    const baseline = `bare: consumers in ${variant}`;
+    const note = `Cotal: ${limitOf(ours)}; ${baseline}, ${limitOf(bare)}`;
+    const capacity = { metric: `most_agents${suffix}`, unit: "", aim: "ratio >= 0.8", note };
+    compare(capacity, ours.most * MEMBERS, bare.most * MEMBERS);
+    const bareAtHalf = await probe(variant, half);
+    for (const [name, value] of Object.entries(oursAtHalf.times)) {
+      const latency = { metric: `half_${name}${suffix}`, unit: "ms", note: `${half * MEMBERS} agents; ${baseline}` };
+      compare(latency, value, bareAtHalf.times[name]);
+    }
+  }
 }

@@ -24,6 +24,8 @@ export type Crew = {
   /** How long an SDK agent takes to handle a message. */
   readonly handlerMs: number;
   readonly textBytes: number;
+  /** Whether the baseline's consumers store their state in files, as Cotal's do, and not in memory. */
+  readonly hasFileConsumers: boolean;
   /** The baseline's stream, whose subjects are `<stream>.<channel>`. */
   readonly stream: string;
 };

@@ -30,6 +30,7 @@ export type LoadSizes = {
   readonly everySeconds?: number;
   readonly limits?: Crew["limits"];
   readonly handlerMs?: number;
+  readonly hasFileConsumers?: Crew["hasFileConsumers"];
   readonly seconds: number;
   readonly bareSeconds: number;
   /** The first seconds of sending are measured separately, because no cache is filled and no code is optimised yet. */
@@ -187,6 +188,7 @@ export async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes):
         everySeconds: sizes.everySeconds ?? 1,
         limits: sizes.limits ?? {},
         handlerMs: sizes.handlerMs ?? 0,
+        hasFileConsumers: sizes.hasFileConsumers ?? false,
         textBytes: TEXT_BYTES,
         stream: STREAM,
       };

@@ -13,11 +13,16 @@ function shown(pid: number, field: string): number {
 }
 
 /** User and system time, which the kernel reports in ticks of 10 ms. */
-export function cpuTimeMs(pid: number): number {
+export const cpuTimeMs = (pid: number): number => timesAt(pid, 11);
+
+/** The same for those of its children that have exited. */
+export const reapedCpuTimeMs = (pid: number): number => timesAt(pid, 13);
+
+function timesAt(pid: number, field: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const [user, system] = stat
     .slice(stat.lastIndexOf(")") + 2)
     .split(" ")
-    .slice(11);
+    .slice(field);
   return (Number(user) + Number(system)) * 10;
 }

@@ -1,0 +1,62 @@
+/**
+ * `run-list`: the first page of runs in a space with 10,000 finished runs, against one with 100. The runs are copies of
+ * one real run's row, without journals.
+ */
+import { signedIn } from "../../../cli/signed-in.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { connect } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
+import { RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { withDaemons } from "../../support/programs/cli.ts";
+import { startLocalSpace } from "../../support/spaces/local-space.ts";
+import { until } from "../../support/until.ts";
+import { type Report, benchLine, median } from "../support/line.ts";
+import { inTurn, timed } from "../support/rounds.ts";
+
+const ROUNDS = 3;
+const MANY = 10_000;
+const FEW = 100;
+const PAGE = 50;
+const METRICS = [
+  { metric: "first_page", call: "request", samples: 100, note: "one request of the SDK" },
+  { metric: "first_page_cli", call: "command", samples: 5, note: "cotal run list, without starting Node" },
+] as const;
+
+export async function runList(report: Report): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const [many, few] = [await spaceWithRuns(cleanup, MANY), await spaceWithRuns(cleanup, FEW)];
+  for (const { metric, call, samples, note } of METRICS) {
+    const measure = (list: () => Promise<unknown>) => async (): Promise<number> =>
+      median(await mapConcurrent(Array.from({ length: samples }), 1, () => timed(list)));
+    const { ours, bare } = await inTurn(ROUNDS, measure(many[call]), measure(few[call]));
+    const about = { metric, unit: "ms", aim: "ratio <= 2", note: `${note}; ${MANY} runs; bare: ${FEW} runs` };
+    report(benchLine("run-list", about, ours, bare), about);
+  }
+}
+
+async function spaceWithRuns(cleanup: AsyncDisposableStack, count: number) {
+  const space = await startLocalSpace(withDaemons("workflow"));
+  cleanup.defer(space.stop);
+  const session = await connect({ servers: [space.url], credentials: signedIn({ actor: "cli", state: space.state }) });
+  cleanup.defer(session.close);
+  const runs = runsOf(session);
+  const { runId } = await runs.start({ source: 'log("done");' });
+  const { nc } = await space.openStore();
+  cleanup.defer(() => nc.close());
+  const bucket = bucketOf({ store: nc, space: "main" }, "workflow");
+  const readRow = async (): Promise<RunRow> => (await bucket.require(workflowKey.state(runId), RunRow)).value;
+  await until("the run is cleaned up", async () => (await readRow()).cleanedUp === true);
+  const row = await readRow();
+  const copies = Array.from({ length: count - 1 }, (_, n) => ({
+    ...row,
+    runId: `copy${n}`,
+    createdAt: row.createdAt - count + n,
+  }));
+  await mapConcurrent(copies, 64, (copy) => bucket.tryCreate(workflowKey.state(copy.runId), copy));
+  const request = async (): Promise<void> => {
+    const page = await runs.list();
+    if (page.total !== count || page.runs.length !== PAGE) throw new Error(`listed ${page.total} of ${count} runs`);
+  };
+  return { request, command: () => space.json("run", "list") };
+}
