@@ -17,11 +17,10 @@
 # List those two profiles in COMPOSE_PROFILES, as deploy/setup does, so that `up` and `down` include them.
 name: cotal
 
-# The image of every service but the manager. `trust` builds it.
+# The image of every service but the manager. `trust` builds it, unless .env names only COTAL_IMAGE.
 x-image: &image
-  image: ${COTAL_CORE_IMAGE:-${COMPOSE_PROJECT_NAME}-core:local}
-  # Anyone can publish an image under these names.
-  pull_policy: ${COTAL_PULL_POLICY:-never}
+  image: ${COTAL_CORE_IMAGE:-${COTAL_IMAGE:-${COMPOSE_PROJECT_NAME}-core:local}}
+  extends: { file: deploy/images.yml, service: "policy${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }
 
 # Hardening for every container that runs Cotal's code.
 x-tight: &tight
@@ -81,11 +80,7 @@ x-auth: &auth
 services:
   trust:
     <<: [*image, *tight]
-    build:
-      context: .
-      args:
-        KIND: core
-        NODE_IMAGE: &node ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
+    extends: { file: deploy/images.yml, service: "trust${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }
     command: [node, services/trust/initialise.ts, broker]
     healthcheck: { disable: true }
     network_mode: none
@@ -261,7 +256,7 @@ services:
     build:
       context: .
       args:
-        NODE_IMAGE: *node
+        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
         MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:24-bookworm-slim}}
         APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
         NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}

@@ -23,6 +23,12 @@ prefer_env_file() {
   if grep -qs '^NODE_EXTRA_CA_CERTS=' .env; then unset NODE_EXTRA_CA_CERTS; fi
 }
 
+# Builds the image in which the steps run. If .env names one image for all services, the manager builds it.
+build_core_image() {
+  if docker compose config trust | grep -q '^    build:'; then builder=trust; else builder=manager; fi
+  docker compose build $builder >&2
+}
+
 # Usage: step SERVICE STEP [ARGUMENT...]
 # Runs a step in a service's container. If $backup is set, the step sees that directory too.
 backup='' terminal=''

@@ -1,4 +1,5 @@
 /** Builds the images. This file starts first, so that compose.slow.test.ts finds every layer in Docker's cache. */
+import { join } from "node:path";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
@@ -22,6 +23,24 @@ test("both images build and run the CLI, and only the manager's has Git", { time
     [manifest.version, "/usr/bin/git"],
     [manifest.version],
   ]);
+});
+
+test.each([
+  [{}, "cotal-core:local", "cotal:local", "never", ["manager", "trust"]],
+  // An .env of 0.4.0, which had one image.
+  [{ COTAL_IMAGE: "mine:1" }, "mine:1", "mine:1", "missing", ["manager"]],
+  [{ COTAL_CORE_IMAGE: "core:1" }, "core:1", "cotal:local", "never", ["manager", "trust"]],
+  [{ COTAL_IMAGE: "mine:1", COTAL_CORE_IMAGE: "core:1" }, "core:1", "mine:1", "never", ["manager", "trust"]],
+])("with %o, the daemons run %s and the manager %s", async (env, core, manager, policy, builders) => {
+  const run = execa({ cwd: join(import.meta.dirname, "../.."), env });
+  const { stdout } = await run`docker compose --env-file /dev/null config --format json`;
+  const { services } = JSON.parse(stdout) as { services: Record<string, { build?: object }> };
+  expect(services).toMatchObject({
+    trust: { image: core, pull_policy: policy },
+    "auth-edge": { image: core, pull_policy: policy },
+    manager: { image: manager, pull_policy: policy },
+  });
+  expect(Object.keys(services).filter((name) => services[name]?.build)).toEqual(builders);
 });
 
 // These tests must run in order.

@@ -23,7 +23,10 @@ const overlays = readdirSync(join(ROOT, "deploy")).filter((name) =>
     "space-daemons.yml",
   ].includes(name),
 );
-const compose = [textOf("docker-compose.yml"), ...overlays.map((name) => textOf("deploy", name))].join("\n");
+const compose = [
+  textOf("docker-compose.yml"),
+  ...["images.yml", ...overlays].map((name) => textOf("deploy", name)),
+].join("\n");
 
 /** The names that variables had in earlier releases. */
 const ALIASES: Readonly<Record<string, string>> = {
