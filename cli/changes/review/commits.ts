@@ -31,6 +31,9 @@ const COMMITTER = { GIT_COMMITTER_NAME: "Cotal", GIT_COMMITTER_EMAIL: "agent@cot
 /** A line of `git ls-files --stage` for a submodule, such as `160000 HASH 0\tvendor/lib`. */
 const SUBMODULE_ENTRY = /^160000 \S+ \d\t(.+)$/s;
 
+/** The exit code of `git merge-base` for commits without a common ancestor. */
+const NO_COMMON_COMMIT = 1;
+
 const refusal = (problem: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, problem, next);
 
 function runGit(cwd: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
@@ -180,6 +183,9 @@ function findDirtySubmodules(directory: string): string[] {
 
 /** Whether the checkout is at or after one of the commits between `base` and `commit`. */
 export function hasCheckedOut(directory: string, { base, commit }: Pick<Commits, "base" | "commit">): boolean {
-  const common = query(directory, "merge-base", "HEAD", commit);
-  return common !== undefined && !isAncestor(directory, common, base);
+  const { status, stdout, stderr } = runGit(directory, ["merge-base", "HEAD", commit]);
+  if (status === NO_COMMON_COMMIT) return false;
+  if (status === 0) return !isAncestor(directory, stdout.trim(), base);
+  // The caller runs the checkout's commands if the answer is no, so a failure of Git must not count as no.
+  throw refusal(`cannot compare your checkout with ${commit}: ${stderr?.trim()}`, "fix that, and try again");
 }

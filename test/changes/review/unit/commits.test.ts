@@ -80,4 +80,5 @@ test("a branch may exist only on the remote, and what cannot be reviewed is refu
   expect(hasCheckedOut(clone, commits)).toBe(false);
   git(clone, "switch", "theirs");
   expect(hasCheckedOut(clone, commits)).toBe(true);
+  expect(() => hasCheckedOut(clone, { ...commits, commit: "1".repeat(40) })).toThrow("cannot compare your checkout");
 });
