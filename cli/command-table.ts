@@ -22,10 +22,39 @@ function command<Name extends string>(
 }
 
 /** The commands that `cotal --help` lists. */
-const EVERYDAY = "up down status doctor do init team console ps logs mcp send dm tail history run".split(" ");
+const EVERYDAY =
+  "do review console approvals approve deny run up down status doctor init team ps logs mcp send dm tail history".split(
+    " ",
+  );
 
 /** Commands by help heading, in display order. */
 export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> = {
+  "Have agents work on your code": [
+    command("do", "Have agents code, test, review and land a task", () => import("./changes/commands/do.ts")),
+    command("review", "Test and review a branch or a pull request", () => import("./changes/commands/review.ts")),
+    command("console", "Start, watch and review tasks in a browser", () => import("./console/commands/console.ts")),
+  ],
+  "Approve requests": [
+    command(
+      "approvals",
+      "List the questions and changes that wait for you",
+      () => import("./checkpoints/commands/approvals.ts"),
+    ),
+    command("approve", "Approve a request", () => import("./checkpoints/commands/approvals.ts")),
+    command("deny", "Deny a request", () => import("./checkpoints/commands/approvals.ts")),
+    command(
+      "notify",
+      "Be told of requests, finished runs and paused agents",
+      () => import("./webhooks/commands/notify.ts"),
+    ),
+  ],
+  "Run workflows": [
+    command(
+      "run",
+      "List, follow and cancel tasks, and run your own workflows",
+      () => import("./workflows/commands/run.ts"),
+    ),
+  ],
   "Run a space": [
     command("up", "Start a space on this machine", () => import("./spaces/commands/up.ts")),
     command("down", "Stop the local space", () => import("./spaces/commands/down.ts")),
@@ -33,11 +62,8 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("doctor", "Find problems and suggest fixes", () => import("./spaces/commands/doctor.ts")),
   ],
   "Run a team of agents": [
-    command("do", "Have agents code, test, review and land a task", () => import("./changes/commands/do.ts")),
-    command("review", "Test and review a branch or a pull request", () => import("./changes/commands/review.ts")),
     command("init", "Write an example team and workflow", () => import("./agents/commands/init.ts")),
     command("team", "Check, start or stop the team in cotal.yaml", () => import("./agents/commands/team.ts")),
-    command("console", "Open the web console", () => import("./console/commands/console.ts")),
     command("spawn", "Start an agent from a persona", () => import("./agents/commands/spawn.ts")),
     command("ps", "List your agents", () => import("./agents/commands/agent.ts")),
     command("logs", "Print an agent's log", () => import("./agents/commands/agent.ts")),
@@ -56,7 +82,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("send", "Post to a channel", () => import("./messaging/commands/send.ts")),
     command("dm", "Send a direct message", () => import("./messaging/commands/dm.ts")),
     command("ask", "Send a request to one holder of a role", () => import("./messaging/commands/ask.ts")),
-    command("task", "Check or cancel a request sent with ask", () => import("./messaging/commands/task.ts")),
+    command(
+      "task",
+      "Check or cancel a request sent with ask (not a task of do)",
+      () => import("./messaging/commands/task.ts"),
+    ),
     command("tail", "Print messages as they arrive", () => import("./messaging/commands/tail.ts")),
     command("history", "Print a channel's recent messages", () => import("./messaging/commands/history.ts")),
     command("pending", "Show messages awaiting delivery", () => import("./messaging/commands/pending.ts")),
@@ -69,13 +99,16 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("join", "Join a space and stay connected", () => import("./messaging/commands/join.ts")),
     command("leave", "End a durable channel membership", () => import("./messaging/commands/leave.ts")),
   ],
-  "Run workflows": [command("run", "Check, simulate and run workflows", () => import("./workflows/commands/run.ts"))],
   "Call endpoints": [
     command("endpoints", "List endpoints", () => import("./endpoints/commands/endpoints.ts")),
     command("describe", "Show an endpoint's commands", () => import("./endpoints/commands/endpoints.ts")),
     command("call", "Run a command and print the reply", () => import("./endpoints/commands/call.ts")),
     command("submit", "Start an action and follow its progress", () => import("./actions/commands/goal.ts")),
-    command("goal", "List, show, cancel or resume submitted work", () => import("./actions/commands/goal.ts")),
+    command(
+      "goal",
+      "List, show, cancel or resume actions started with submit",
+      () => import("./actions/commands/goal.ts"),
+    ),
     command("pool", "Show the depth, age and leases of work pools", () => import("./pools/commands/pool.ts")),
     command("receipt", "Print or verify a signed receipt", () => import("./delegation/commands/receipt.ts")),
     command("cast", "Send a command without waiting for a reply", () => import("./endpoints/commands/call.ts")),
@@ -84,16 +117,6 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("endpoint", "Assign endpoint names to owners", () => import("./endpoints/commands/endpoint.ts")),
     command("service", "Manage your services and their callers", () => import("./user-services/commands/service.ts")),
     command("serving", "Accept and send durable commands over HTTP", () => import("./serving/commands/serving.ts")),
-  ],
-  "Approve requests": [
-    command("approvals", "List requests that need an answer", () => import("./checkpoints/commands/approvals.ts")),
-    command("approve", "Approve a request", () => import("./checkpoints/commands/approvals.ts")),
-    command("deny", "Deny a request", () => import("./checkpoints/commands/approvals.ts")),
-    command(
-      "notify",
-      "Be told of requests, finished runs and paused agents",
-      () => import("./webhooks/commands/notify.ts"),
-    ),
   ],
   "Manage access": [
     command("login", "Sign in", () => import("./identity/commands/login.ts")),

@@ -8,13 +8,18 @@ import { createOutput } from "./core/output/output.ts";
 import { toDisplayError } from "./core/output/system-errors.ts";
 import { exitCodeOf } from "./program.ts";
 
+const INTRODUCTION = `Give a task to AI coding agents, and get a tested and reviewed commit.
+Start in any Git repository:
+
+  $ cotal do "Make the login test pass"`;
+
 const EXAMPLES = `
 Examples:
-  $ cotal up --detach
-  $ cotal send general "Build is green" --as alice
-  $ cotal history general --as bob
-  $ cotal dm bob "Please review" --as alice
-  $ cotal tail --dm --as bob
+  $ cotal do "Add a greeting" --coder scripted   # a trial without an API key
+  $ cotal do --continue "Also handle an empty name"
+  $ cotal review my-branch
+  $ cotal approvals
+  $ cotal run show RUN --follow
 
 Run cotal help --all to list every command, and cotal COMMAND --help for a command's options.`;
 
@@ -45,7 +50,7 @@ export async function run(args: readonly string[]): Promise<Exit> {
 /** Returns the root command with the global options and no subcommands. */
 export function createProgram(json: boolean): Command {
   return new TextCommand("cotal")
-    .description("Let AI agents work as a team, with channels, direct messages, roles and presence.")
+    .description(INTRODUCTION)
     .version(manifest.version)
     .option("--state <dir>", "state directory (COTAL_STATE; default ~/.local/state/cotal)")
     .option("--space <name>", "space to use (default: the current project's, or main)")
