@@ -165,17 +165,20 @@ test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title
     /cotal (?:do|review|init|spawn|run|serving|pool|console)\b/.test(scripts.join("\n")),
   );
   if (scripts.some((script) => script.includes(" --pr"))) await shell(ADD_REMOTE).expectSuccess();
-  if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("cotal up --detach").expectSuccess();
+  if (!scripts.join("\n").includes("cotal up")) await shell("cotal up --detach").expectSuccess();
 
   const background: ReturnType<typeof shell>[] = [];
-  let launcher: ReturnType<typeof shell> | undefined;
   let output = "";
   let runId = "RUN";
 
   async function runScript(script: string): Promise<void> {
     if (script.startsWith("npm start")) {
-      launcher = shell(script, ROOT);
-      return launcher.expectOutput("Ctrl-C");
+      // The page shows a second way to start a space.
+      await space.json("down");
+      const launcher = shell(script, ROOT);
+      await launcher.expectOutput("Ctrl-C");
+      await space.json("down");
+      return launcher.expectSuccess();
     }
     if (script.endsWith("# keeps running")) {
       // The test build has no web console.
@@ -195,11 +198,6 @@ test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title
       await run.expectOutput("cotal run answer");
       runId = String(/Started run (\S+)\./.exec(run.output())?.[1]);
       return;
-    }
-    if (launcher !== undefined && script.includes("cotal up")) {
-      // The page shows a second way to start a space.
-      await space.json("down");
-      await launcher.expectSuccess();
     }
     const [approval] = script.includes("approve ID") ? await space.json("approvals") : [];
     const commands = shell(
