@@ -35,7 +35,8 @@ function withoutContained(subs: readonly SubRow[]): SubRow[] {
   // Comparing the text around the wildcards first keeps this fast for hundreds of rows.
   const patterns = subs.flatMap(({ subject, queue }) => {
     const literals = subject.split(/[*>]/);
-    return queue === undefined ? [{ subject, prefix: literals[0] ?? "", suffix: literals.at(-1) ?? "" }] : [];
+    const canCoverOthers = queue === undefined && literals.length > 1;
+    return canCoverOthers ? [{ subject, prefix: literals[0] ?? "", suffix: literals.at(-1) ?? "" }] : [];
   });
   const isCovered = (inner: string): boolean =>
     patterns.some(

@@ -105,7 +105,16 @@ export function createContracts({ store, space }: FactReader): Contracts {
   };
 }
 
+/** Shared by all spaces, because each refreshes its endpoints every few seconds and the digests are slow to compute. */
+const builtins = new Map<EndpointName, Known>();
+
 function builtinCommands(endpoint: EndpointName): Known {
+  const known = builtins.get(endpoint) ?? loadBuiltinCommands(endpoint);
+  builtins.set(endpoint, known);
+  return known;
+}
+
+function loadBuiltinCommands(endpoint: EndpointName): Known {
   const commands = [...builtinContract(endpoint).commands.values()].flatMap(({ document, declaration }) => {
     const { input } = declaration;
     const checkArgs = (args: unknown): void => {

@@ -62,7 +62,7 @@ function wrap(nkey: KeyPair): SigningKey {
   });
   // Derive the public key with `node:crypto`. The library's JavaScript would delay the start of every program.
   const { prefix } = Codec.decodeSeed(nkey.getSeed());
-  const raw = createPublicKey(native).export({ format: "der", type: "spki" }).subarray(SPKI_PREFIX.length);
+  const raw = Buffer.from(createPublicKey(native).export({ format: "jwk" }).x ?? "", "base64url");
   const publicKey = prefix === Prefix.Curve ? nkey.getPublicKey() : Buffer.from(Codec.encode(prefix, raw)).toString();
   const signNative = (data: Uint8Array): Uint8Array => new Uint8Array(sign(null, data, native));
   // Cached because the JWT library requests it for every signature, and nkeys derives it each time.

@@ -4,6 +4,7 @@
  * Invariant: the file is read on every connect, so renewal needs no restart. A parsed credential exposes a signing
  * function, never the seed.
  */
+import { LRUCache } from "lru-cache";
 import { readTextFile } from "../../core/text-file.ts";
 import { CotalError, ErrorCode, badRequest } from "../../core/contract/errors.ts";
 import { type SigningKey, keyFromSeed } from "../../core/keys/keys.ts";
@@ -51,6 +52,9 @@ export function parseCreds(text: string): Credential {
   return { view, jwt, sign: key.sign };
 }
 
+/** By the file's text. A daemon reads one file several times while it opens a space, and parsing verifies a signature. */
+const parsedFiles = new LRUCache<string, Credential>({ max: 16 });
+
 export function readCredsFile(path: string): Credential {
   let text: string;
   try {
@@ -63,7 +67,9 @@ export function readCredsFile(path: string): Credential {
     });
   }
   try {
-    return parseCreds(text);
+    const credential = parsedFiles.get(text) ?? parseCreds(text);
+    parsedFiles.set(text, credential);
+    return credential;
   } catch (thrown) {
     // Add the path to the error, but never the file's contents.
     if (!(thrown instanceof CotalError)) throw thrown;
