@@ -11,8 +11,8 @@ import { merged, shareOf } from "../support/spread.ts";
 
 const BUDGET_MS = 100;
 const MEMBERS = 25;
-const FIRST_CHANNELS = 16;
-const PROBES = sized(3, 6);
+/** `first` is the number of channels with which a search begins. */
+const SEARCH = { first: 16, probes: sized(3, 6), warmSeconds: sized(4, 15), seconds: sized(6, 20) };
 /** A probe far beyond the capacity takes minutes to drain. */
 const GROWTH = 1.5;
 /** A baseline's search starts at `headroom` times Cotal's capacity. */
@@ -34,11 +34,10 @@ export async function searchCapacity(first: number, probes: number, passes: (cou
 
 type Variant = "ours" | "files" | "memory";
 
-async function probe(variant: Variant, channels: number) {
+async function probe(variant: Variant, channels: number, { warmSeconds, seconds }: typeof SEARCH) {
   const side = variant === "ours" ? "ours" : "bare";
   const agents = channels * MEMBERS;
-  const duration = { warmSeconds: sized(4, 15), seconds: sized(6, 20) };
-  const sizes = { ...LOAD_SIZES, ...duration, agents, channels, hasFileConsumers: variant === "files" };
+  const sizes = { ...LOAD_SIZES, warmSeconds, seconds, agents, channels, hasFileConsumers: variant === "files" };
   const start = performance.now();
   const { shifts } = await measure(side, sizes);
   const at = (field: "receipt" | "shown", share: number): number =>
@@ -51,32 +50,31 @@ async function probe(variant: Variant, channels: number) {
   };
   const [failed, missing] = [failedSends(shifts), missingMessages(side, sizes, shifts)];
   const p99 = Math.max(times.receipt_p99, times.shown_p99);
-  const seconds = Math.round((performance.now() - start) / 1000);
+  const elapsed = Math.round((performance.now() - start) / 1000);
   console.error(
-    `${variant}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing (${seconds} s)`,
+    `${variant}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing (${elapsed} s)`,
   );
   return { times, passes: p99 < BUDGET_MS && failed === 0 && missing === 0 };
 }
 
-const search = (variant: Variant, first: number) =>
-  searchCapacity(first, PROBES, async (channels) => (await probe(variant, channels)).passes);
-
 const limitOf = ({ tooMany }: { readonly tooMany: number }): string =>
   tooMany === Infinity ? "no probe failed, so the limit is higher" : `${tooMany * MEMBERS} are too many`;
 
-export async function loadCapacity(report: Report): Promise<void> {
+export async function loadCapacity(report: Report, sizes = SEARCH): Promise<void> {
+  const search = (variant: Variant, first: number) =>
+    searchCapacity(first, sizes.probes, async (channels) => (await probe(variant, channels, sizes)).passes);
   const compare = (about: Metric, value: number, baseline: number): void =>
     report(benchLine("load", about, [value], [baseline]), about);
-  const ours = await search("ours", FIRST_CHANNELS);
+  const ours = await search("ours", sizes.first);
   const half = Math.max(1, Math.round(ours.most / 2));
-  const oursAtHalf = await probe("ours", half);
+  const oursAtHalf = await probe("ours", half, sizes);
   for (const { variant, suffix, headroom } of BASELINES) {
-    const bare = await search(variant, Math.max(FIRST_CHANNELS, Math.round(headroom * ours.most)));
+    const bare = await search(variant, Math.max(sizes.first, Math.round(headroom * ours.most)));
     const baseline = `bare: consumers in ${variant}`;
     const note = `Cotal: ${limitOf(ours)}; ${baseline}, ${limitOf(bare)}`;
     const capacity = { metric: `most_agents${suffix}`, unit: "", aim: "ratio >= 0.8", note };
     compare(capacity, ours.most * MEMBERS, bare.most * MEMBERS);
-    const bareAtHalf = await probe(variant, half);
+    const bareAtHalf = await probe(variant, half, sizes);
     for (const [name, value] of Object.entries(oursAtHalf.times)) {
       const latency = { metric: `half_${name}${suffix}`, unit: "ms", note: `${half * MEMBERS} agents; ${baseline}` };
       compare(latency, value, bareAtHalf.times[name]);

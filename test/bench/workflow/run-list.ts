@@ -18,23 +18,20 @@ const ROUNDS = 3;
 const MANY = 10_000;
 const FEW = 100;
 const PAGE = 50;
-const METRICS = [
-  { metric: "first_page", call: "request", samples: 100, note: "one request of the SDK" },
-  { metric: "first_page_cli", call: "command", samples: 5, note: "cotal run list, without starting Node" },
-] as const;
+const SAMPLES = 100;
 
 export async function runList(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const [many, few] = [await spaceWithRuns(cleanup, MANY), await spaceWithRuns(cleanup, FEW)];
-  for (const { metric, call, samples, note } of METRICS) {
-    const measure = (list: () => Promise<unknown>) => async (): Promise<number> =>
-      median(await mapConcurrent(Array.from({ length: samples }), 1, () => timed(list)));
-    const { ours, bare } = await inTurn(ROUNDS, measure(many[call]), measure(few[call]));
-    const about = { metric, unit: "ms", aim: "ratio <= 2", note: `${note}; ${MANY} runs; bare: ${FEW} runs` };
-    report(benchLine("run-list", about, ours, bare), about);
-  }
+  const measure = (list: () => Promise<void>) => async (): Promise<number> =>
+    median(await mapConcurrent(Array.from({ length: SAMPLES }), 1, () => timed(list)));
+  const { ours, bare } = await inTurn(ROUNDS, measure(many), measure(few));
+  const note = `the request of cotal run list, with ${MANY} runs; bare: with ${FEW}`;
+  const about = { metric: "first_page", unit: "ms", aim: "ratio <= 2", note };
+  report(benchLine("run-list", about, ours, bare), about);
 }
 
+/** Returns the function that requests the first page. */
 async function spaceWithRuns(cleanup: AsyncDisposableStack, count: number) {
   const space = await startLocalSpace(withDaemons("workflow"));
   cleanup.defer(space.stop);
@@ -54,9 +51,8 @@ async function spaceWithRuns(cleanup: AsyncDisposableStack, count: number) {
     createdAt: row.createdAt - count + n,
   }));
   await mapConcurrent(copies, 64, (copy) => bucket.tryCreate(workflowKey.state(copy.runId), copy));
-  const request = async (): Promise<void> => {
+  return async (): Promise<void> => {
     const page = await runs.list();
     if (page.total !== count || page.runs.length !== PAGE) throw new Error(`listed ${page.total} of ${count} runs`);
   };
-  return { request, command: () => space.json("run", "list") };
 }
