@@ -4,17 +4,24 @@
  *
  * Invariant: an artifact never changes. Publishing the same bytes again succeeds, and different bytes are rejected.
  */
+import type { NatsConnection } from "@nats-io/transport-node";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import type { SpaceNames } from "../../../shared/core/contract/names.ts";
 import type { FetchArtifact } from "../../../shared/endpoints/contract/schema/closure.ts";
 import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
-import type { SpaceContext } from "../context.ts";
 import type { ArtifactText } from "./builtin-artifacts.ts";
 
 const CONCURRENCY = 64;
 
-export type ArtifactStore = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
+export type ArtifactStore = {
+  readonly space: string;
+  readonly names: SpaceNames;
+  readonly store: NatsConnection;
+  readonly writer: Writer;
+};
 
 /** Returns how many artifacts were new. */
 export async function publishArtifacts(store: ArtifactStore, artifacts: readonly ArtifactText[]): Promise<number> {
@@ -59,10 +66,6 @@ async function readStored(store: ArtifactStore, digest: string): Promise<Uint8Ar
 export const artifactSubject = ({ space }: ArtifactStore, digest: string): string =>
   dataSubject(space, { category: "epc", digest });
 
-export function artifactFetcher({
-  store,
-  names,
-  space,
-}: Pick<SpaceContext, "store" | "names" | "space">): FetchArtifact {
+export function artifactFetcher({ store, names, space }: Omit<ArtifactStore, "writer">): FetchArtifact {
   return async (digest) => (await leaderLast(store, names.epc, dataSubject(space, { category: "epc", digest })))?.data;
 }
