@@ -21,6 +21,7 @@ export type StepText = Pick<Stage, "state" | "text" | "quote" | "detail" | "answ
 /** Steps of these kinds only contain other steps, or pass values between them. */
 const UNSHOWN_KINDS = new Set(["parallel", "race", "fanOut", "once", "defer", "signal", "receive", "child", "despawn"]);
 const MAX_DETAIL_LINES = 10;
+const MAX_FAILURE_LINES = 5;
 const TEST_STATES = { good: "done", warn: "warning", bad: "failed" } as const;
 
 const TRIAL_RESULTS = {
@@ -210,8 +211,17 @@ function describeTests(label: string, run: CheckRun): StepText {
   return {
     state: TEST_STATES[tone],
     text: `${label}: ${count ? `${count} passed` : text}`,
-    detail: tone === "bad" ? lastLines(run.output) : undefined,
+    detail: tone === "bad" ? failureDetail(run) : undefined,
   };
+}
+
+/** Some test runners end with counters, so the last lines alone would not say which tests failed. */
+function failureDetail({ output, failures = [] }: CheckRun): string | undefined {
+  const end = lastLines(output);
+  const unnamed = failures.filter((name) => end?.includes(name) !== true);
+  if (unnamed.length === 0) return end;
+  const more = unnamed.length > MAX_FAILURE_LINES ? ["More tests failed."] : [];
+  return [end ?? [], unnamed.slice(0, MAX_FAILURE_LINES).map((name) => `Failed: ${name}`), more].flat().join("\n");
 }
 
 /** An exit code of 0 does not show that anything was tested, so it gets no tick. */

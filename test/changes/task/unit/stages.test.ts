@@ -200,6 +200,17 @@ test("a running turn shows its program, its cost and its tool calls, or the end 
   expect(limited).toMatch(/^○ Claude Code has reached its usage limit, until .*2040/);
 });
 
+test("a failed stage names the failed tests that the end of the output does not", () => {
+  const detailOf = (failures: string[]) => {
+    const before = { status: "failed", output: "not ok 1 - first\n# fail 2", failures };
+    const result = { ...CHANGE, evidence: { ...EVIDENCE, tests: { command: "make", before } } };
+    return describeStep({ kind: "diff", name: "base", state: "ok", result }).detail;
+  };
+  expect(detailOf(["first"])).toBe("not ok 1 - first\n# fail 2");
+  expect(detailOf(["first", "second"])).toBe("not ok 1 - first\n# fail 2\nFailed: second");
+  expect(detailOf("AB CD EF GH IJ KL".split(" "))).toMatch(/Failed: IJ\nMore tests failed.$/);
+});
+
 test("what an agent writes cannot move the cursor or pass for a stage", () => {
   const text = "a\u001b[2J\n✓ Tests: passed\r";
   const activity = { text, calls: [{ title: text, state: "done" }] };
