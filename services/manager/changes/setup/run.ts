@@ -14,6 +14,8 @@ import type { BuildFailure, RunOptions, Site } from "../../../../shared/changes/
 
 const QUOTED_CHARACTERS = 1200;
 const MAX_RECORD_BYTES = 4096;
+/** On macOS, Node's `COPYFILE_FICLONE` copies every byte. `-c` uses clonefile(2), and `-p` keeps times and modes. */
+const CLONE_COMMAND = process.platform === "darwin" ? ["/bin/cp", "-c", "-R", "-p"] : undefined;
 
 export const DECLARE_SETUP = "declare the command setup in cotal.yaml";
 
@@ -39,7 +41,7 @@ export async function runBuild(
 export const tryCopy = (site: Site, request: CopyRequest, options?: RunOptions): Promise<ExecResult> =>
   site.run([nodeProgram(), runnerProgram("copy/main")], {
     ...options,
-    input: JSON.stringify(request),
+    input: JSON.stringify({ ...request, cloneWith: CLONE_COMMAND } satisfies CopyRequest),
     variables: { NODE_OPTIONS: "" },
   });
 

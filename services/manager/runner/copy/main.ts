@@ -1,4 +1,5 @@
 /** Copies files from one tree to the same paths in another. It reads a `CopyRequest` from standard input. */
+import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
@@ -19,6 +20,8 @@ export type CopyRequest = {
   readonly keepsTimes?: boolean;
   /** `snapshot` creates `to` atomically, and deletes its siblings. `links` links to each file instead of copying it. */
   readonly mode?: "snapshot" | "links";
+  /** A command that clones a directory, for a system on which Node cannot clone files. The result is the same. */
+  readonly cloneWith?: readonly string[] | undefined;
 };
 
 const MAX_TEXT_BYTES = 32 * 1024 * 1024;
@@ -32,6 +35,10 @@ const output = mode === "snapshot" ? `${to}.${process.pid}` : to;
 const bytesOf = (text: string): string => Buffer.from(text).toString("latin1");
 const escape = (text: string): string => bytesOf(text).replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&");
 const roots = new RegExp(`(?:${escape(to)}|${escape(from)})(?![\\w.-])`, "g");
+
+/** The only way to read it is to set it. */
+const umask = process.umask(0o022);
+process.umask(umask);
 
 const lstat = (path: string): fs.Stats | undefined => fs.lstatSync(path, { throwIfNoEntry: false });
 const remove = (path: string): void => fs.rmSync(path, { recursive: true, force: true });
@@ -62,6 +69,8 @@ function copy(source: string, path: string, kind: fs.Dirent | fs.Stats, origin: 
   if (skip.test(path)) return;
   const destination = `${output}/${path}`;
   if (kind.isDirectory()) {
+    // A process for each directory would be slower than copying, so only the listed ones are cloned.
+    if (path === origin.top && tryClone(source, destination)) return adjustClone(source, path, kind, origin);
     const isEmpty = makeDirectory(destination, fs.statSync(source).mode);
     for (const entry of fs.readdirSync(source, { withFileTypes: true }))
       copy(`${source}/${entry.name}`, `${path}/${entry.name}`, entry, origin, isEmpty);
@@ -74,6 +83,33 @@ function copy(source: string, path: string, kind: fs.Dirent | fs.Stats, origin: 
   if (!isNew) remove(destination);
   if (kind.isSymbolicLink()) fs.symlinkSync(linkTarget(source, path, origin), destination);
   else if (kind.isFile()) copyFile(source, destination, rewrite.test(path));
+}
+
+/** Returns false if the files must be copied one by one. */
+function tryClone(source: string, destination: string): boolean {
+  const [program, ...options] = request.cloneWith ?? [];
+  if (program === undefined || mode === "links" || lstat(destination) !== undefined) return false;
+  // Between volumes the command would copy every byte, including those of the files to leave out.
+  if (fs.statSync(source).dev !== fs.statSync(dirname(destination)).dev) return false;
+  if (spawnSync(program, [...options, source, destination], { stdio: "ignore" }).status === 0) return true;
+  // A directory of the incomplete clone may be read-only.
+  spawnSync("chmod", ["-R", "u+rwX", destination], { stdio: "ignore" });
+  remove(destination);
+  return false;
+}
+
+/** Makes a cloned entry what `copy` would have created. */
+function adjustClone(source: string, path: string, kind: fs.Dirent | fs.Stats, origin: Origin): void {
+  const destination = `${output}/${path}`;
+  if (kind.isDirectory()) {
+    const isPrivate = (fs.statSync(source).mode & 0o077) === 0;
+    fs.chmodSync(destination, isPrivate ? 0o700 : 0o777 & ~umask);
+    for (const entry of fs.readdirSync(source, { withFileTypes: true }))
+      adjustClone(`${source}/${entry.name}`, `${path}/${entry.name}`, entry, origin);
+    if (skip.test(path)) remove(destination);
+  } else if (skip.test(path)) remove(destination);
+  else if (!kind.isFile() || rewrite.test(path)) copy(source, path, kind, origin, false);
+  else if (request.keepsTimes !== true) fs.utimesSync(destination, new Date(), new Date());
 }
 
 function copyFile(source: string, destination: string, mayRewrite: boolean): void {
