@@ -15,7 +15,7 @@ import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { noWorktreeError } from "../errors.ts";
 import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
-import { EXPIRY_MS, REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "../host/maintenance.ts";
+import { EXPIRY_MS, SAMPLE_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hasPassed } from "./evidence/check.ts";
 import { commandDirectory } from "./worktrees/checkouts.ts";
 import { diff, readPatch } from "./worktrees/diff.ts";
@@ -24,6 +24,7 @@ import { awaitFeedback } from "./forge/feedback.ts";
 import { comment, listAddedLabels, listIssues } from "./forge/issues.ts";
 import { servedRepositories } from "./forge/served.ts";
 import { fetchPullRequest, setCommitStatus } from "./forge/reviewed-pull.ts";
+import { removeOldResults } from "./evidence/stored-results.ts";
 import { tryTests } from "./evidence/try-tests.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
@@ -75,7 +76,10 @@ export function workspaceOperations(
   const recovered = worktrees.recover();
   void recovered.then(() => repeatMaintenance(context, SAMPLE_MS, sweep));
   void recovered.then(() => repeatMaintenance(context, EXPIRY_MS, () => expireWorktrees(context)));
-  void repeatMaintenance(context, REPAIR_MS, async () => jobs.removeOld());
+  void repeatMaintenance(context, EXPIRY_MS, async () => {
+    jobs.removeOld();
+    removeOldResults(worktrees.tools.data);
+  });
   void watchRepository(worktrees.tools, context);
   return {
     offerJob: async (request) => {
@@ -96,7 +100,7 @@ export function workspaceOperations(
         return "able";
       }
       const { run } = step.args;
-      return run !== undefined && (hasRun(run) || hasWorktreeOf(context, run)) ? "has-run" : "able";
+      return run !== undefined && (hasRun(run) || worktrees.records.ofRun(run).length > 0) ? "has-run" : "able";
     },
     repositories: (args) => servedRepositories(worktrees.tools, executor.instanceId, args),
     job: ({ jobId, ...request }) =>
@@ -148,9 +152,6 @@ function resultLabel(outcome: JobOutcome): "ok" | "rejected" | "error" {
   if (refusal !== undefined || (tests !== undefined && !hasPassed(tests.after ?? tests.before))) return "rejected";
   return isObject(outcome.data) && (outcome.data["ok"] ?? outcome.data["landed"]) === false ? "rejected" : "ok";
 }
-
-const hasWorktreeOf = ({ worktrees }: Context, run: string): boolean =>
-  worktrees.records.all().some((record) => record.run === run || record.forks.includes(run));
 
 function findRecord({ worktrees }: Context, owner: string, ref: WorktreeRef): WorktreeRecord | undefined {
   const all = worktrees.records.find(ref);

@@ -1,8 +1,9 @@
 /** Runs Git and commands with their worktree's environment, and in its sandbox if it has one. */
 import { mkdtempSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { upwards } from "../../../shared/changes/setup/files.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { confine } from "./confine.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
@@ -23,11 +24,15 @@ export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox" | "she
 export function withSandboxes(
   run: RunProcess,
   place: SandboxPlace,
-  records: WorktreeRecords,
+  records: Pick<WorktreeRecords, "get">,
   copies: ReadonlySet<Copy>,
 ): RunProcess {
   return async (given) => {
-    const around = [...records.all(), ...copies].filter(({ path }) => isWithin(path, given.cwd));
+    const directories = upwards(resolve(given.cwd)).toReversed();
+    const around = [
+      ...directories.flatMap((directory) => records.get(directory) ?? []),
+      ...[...copies].filter(({ path }) => isWithin(path, given.cwd)),
+    ];
     const [worktree] = around;
     const own = given.kind === "git" ? withShellsGit(given.env, worktree?.shell) : given.env;
     const env = worktree === undefined ? own : worktreeEnvironment(own, worktree);

@@ -1,5 +1,5 @@
 /** Stores how checks ended, under `checks/` in the data directory, so that the same files are not tested again. */
-import { mkdirSync, rmSync, statSync } from "node:fs";
+import { rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { TestEvidence } from "../../../../shared/changes/contract/evidence.ts";
@@ -31,11 +31,14 @@ export const readChangeResult = (data: string, key: unknown): TestEvidence | und
   ChangeResult.safeParse(read(data, key)).data?.tests;
 
 export function saveResult(data: string, key: unknown, result: BaseResult | ChangeResult): void {
+  writePrivateInSharedFolder(fileOf(data, key), JSON.stringify(result));
+}
+
+/** A task to repeat. */
+export function removeOldResults(data: string): void {
   const directory = join(data, "checks");
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const file of listIfThere(directory).map((name) => join(directory, name)))
     if (Date.now() - statSync(file).mtimeMs > RETENTION_MS) rmSync(file);
-  writePrivateInSharedFolder(fileOf(data, key), JSON.stringify(result));
 }
 
 export function forgetResult(data: string, key: unknown): void {

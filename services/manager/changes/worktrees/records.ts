@@ -133,6 +133,8 @@ export type WorktreeRecord = z.infer<typeof WorktreeRecord>;
 export type WorktreeRecords = {
   readonly all: () => WorktreeRecord[];
   readonly get: (path: string) => WorktreeRecord | undefined;
+  /** Lists the worktrees of a run or a fork, or those that belong to no run. */
+  readonly ofRun: (run: string | undefined) => WorktreeRecord[];
   /** There is more than one only if personas work in different repositories. */
   readonly find: (ref: WorktreeRef) => WorktreeRecord[];
   /** Applies a change to the latest version of a record, or stores a new record. Throws once the space has closed. */
@@ -144,26 +146,42 @@ export function worktreeRecords(directory: string, closing: AbortSignal, log: Lo
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const fileOf = (path: string): string => join(directory, `${digestHex(digestOf(path))}.json`);
   const records = new Map<string, WorktreeRecord>();
+  /** Most records are those of deleted worktrees, and a step must not have to visit them. */
+  const pathsByRun = new Map<string | undefined, Set<string>>();
+  const runsOf = ({ run, forks }: WorktreeRecord): (string | undefined)[] => [run, ...forks];
+  const add = (record: WorktreeRecord): void => {
+    records.set(record.path, record);
+    for (const run of runsOf(record)) pathsByRun.set(run, (pathsByRun.get(run) ?? new Set<string>()).add(record.path));
+  };
+  const ofRun: WorktreeRecords["ofRun"] = (run) =>
+    [...(pathsByRun.get(run) ?? [])]
+      .flatMap((path) => records.get(path) ?? [])
+      .filter((record) => runsOf(record).includes(run));
   for (const name of readdirSync(directory).filter((each) => each.endsWith(".json"))) {
     const record = WorktreeRecord.safeParse(parseJson(readFileSync(join(directory, name)))).data;
     if (record === undefined) log.error("Ignoring a file that cannot be parsed", { file: join(directory, name) });
-    else records.set(record.path, record);
+    else add(record);
   }
   return {
     all: () => [...records.values()],
     get: (path) => records.get(path),
-    find: ({ worktree, run }) =>
-      [...records.values()].filter((each) => each.name === worktree && [each.run, ...each.forks].includes(run)),
+    ofRun,
+    find: ({ worktree, run }) => ofRun(run).filter(({ name }) => name === worktree),
     save: (record, change) => {
       closing.throwIfAborted();
       const changed = { ...(records.get(record.path) ?? record), ...change, changedAt: Date.now() };
       writePrivateInSharedFolder(fileOf(changed.path), JSON.stringify(changed));
-      records.set(changed.path, changed);
+      add(changed);
       return changed;
     },
     forget: (path) => {
       rmSync(fileOf(path), { force: true });
+      const record = records.get(path);
       records.delete(path);
+      for (const run of record === undefined ? [] : runsOf(record)) {
+        pathsByRun.get(run)?.delete(path);
+        if (pathsByRun.get(run)?.size === 0) pathsByRun.delete(run);
+      }
     },
   };
 }

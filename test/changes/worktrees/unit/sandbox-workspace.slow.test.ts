@@ -104,7 +104,7 @@ describe.runIf(TESTS_SANDBOX)("a sandboxed worktree", () => {
       return runProcess(request);
     };
     const place = { data: join(root, "data"), workspace: repository, personas: join(repository, "agents") };
-    const run = withSandboxes(closeAndRun, place, { all: () => [] }, new Set());
+    const run = withSandboxes(closeAndRun, place, new Map(), new Set());
     const request = { kind: "command", file: "/bin/sh", cwd, env: {}, sandbox: {}, timeoutMs: 60_000, keepBytes: 999 };
     expect(await run({ ...request, args: ["-c", "echo ran >> log"] })).toMatchObject({ exitCode: 0 });
     expect(readFileSync(join(cwd, "log"), "utf8")).toBe("ran\n");
