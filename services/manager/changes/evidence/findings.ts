@@ -7,17 +7,25 @@
 import type { ChangeFinding } from "../../../../shared/changes/contract/evidence.ts";
 import { type ChangeRef, GIT_DIFF } from "../../../../shared/changes/contract/workspace.ts";
 import type { ChangedFile } from "../processes/git-output.ts";
-import { type ChangedLine, parseChangedLines } from "../processes/git-patch.ts";
+import { type ChangedLine, changedLineParser } from "../processes/git-patch.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
+import { type Producer, forEachLine } from "../processes/stream-text.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import { findCheckConfiguration } from "./findings/check-configuration.ts";
-import { findSecretFiles, findSecretLines } from "./findings/secrets.ts";
-import { findDeletedTestFiles, findDeletedTests, findSkippedTests } from "./findings/weakened-tests.ts";
+import { findSecretFiles, findSecretLines, secretDescriber } from "./findings/secrets.ts";
+import {
+  findDeletedTestFiles,
+  findDeletedTests,
+  findSkippedTests,
+  testLineSelector,
+} from "./findings/weakened-tests.ts";
 
 type Range = Pick<ChangeRef, "base" | "commit">;
 
 /** Such as `<<<<<<< HEAD` or `>>>>>>> main`. A line of `=======` can also underline a heading. */
 const CONFLICT_MARKER = /^(?:<{7}|>{7})(?: |$)/;
+/** Limits the memory for the lines that look like tests, secrets or conflict markers. Other lines are not stored. */
+const MAX_SELECTED_LINES = 100_000;
 
 /** `command` is the command line of the tests. */
 export async function findInChange(
@@ -43,30 +51,59 @@ export async function findInChange(
     ...(await findCheckConfiguration(files, versions, command)),
   ];
 
-  const lines = await readChangedLines(git, repository, range, files);
-  if (lines === undefined) return [{ kind: "not-searched", path: "." }, ...inFiles];
+  const describeSecret = secretDescriber(record);
+  const selectors = [
+    testLineSelector(),
+    ({ text }: ChangedLine) => CONFLICT_MARKER.test(text),
+    ({ text }: ChangedLine) => describeSecret(text) !== undefined,
+  ];
+  const { lines, isComplete } = await selectChangedLines(git, repository, { ...range, files }, selectors);
   // The finding about a deleted file stands for the tests in it.
   const reported = new Set(deletedTestFiles.map(({ path }) => path));
   return [
     ...findConflictMarkers(lines),
     ...findSkippedTests(lines),
-    ...findSecretLines(lines, record),
-    ...findDeletedTests(lines).filter(({ path }) => !reported.has(path)),
+    ...findSecretLines(lines, describeSecret),
+    // The rest of an incomplete patch may add a removed test again.
+    ...(isComplete
+      ? findDeletedTests(lines).filter(({ path }) => !reported.has(path))
+      : [{ kind: "not-searched", path: "." } as const]),
     ...inFiles,
   ];
 }
 
-/** Returns `undefined` if Git fails, as it does if the patch is larger than a process may print. */
-async function readChangedLines(
+type Selection = { readonly lines: readonly ChangedLine[]; readonly isComplete: boolean };
+
+/**
+ * Reads every changed line, and returns those that a selector wants. The result is incomplete if one wants too many, or if
+ * Git fails, as it does if the patch is larger than a process may print.
+ */
+async function selectChangedLines(
   git: Git,
   repository: string,
-  { base, commit }: Range,
-  files: readonly ChangedFile[],
-): Promise<ChangedLine[] | undefined> {
+  { base, commit, files }: Range & { readonly files: readonly ChangedFile[] },
+  selectors: readonly ((line: ChangedLine) => boolean)[],
+): Promise<Selection> {
   const options = ["--unified=0", "--inter-hunk-context=0", "--find-renames", "--submodule=short"];
-  const patch = await git.run(repository, [...GIT_DIFF, ...options, base, commit, "--"]).catch(unlessGitFails);
-  const paths = files.map(({ path }) => path);
-  return patch === undefined ? undefined : parseChangedLines(patch, paths);
+  const diff: Producer = (stream) => git.run(repository, [...GIT_DIFF, ...options, base, commit, "--"], stream);
+  const parse = changedLineParser(files.map(({ path }) => path));
+  const searches = selectors.map((wants) => ({ wants, count: 0 }));
+  const lines: ChangedLine[] = [];
+  let isComplete = true;
+  const select = (text: string): void => {
+    const line = parse(text);
+    if (line === undefined) return;
+    // Each selector sees every line, and has its own limit, so that a flood of tests cannot hide a secret.
+    const wanting = searches.filter(({ wants }) => wants(line));
+    for (const search of wanting) search.count += 1;
+    if (wanting.some(({ count }) => count <= MAX_SELECTED_LINES)) lines.push(line);
+    else if (wanting.length > 0) isComplete = false;
+  };
+  await forEachLine(diff, select).catch((thrown: unknown) => {
+    unlessGitFails(thrown);
+    isComplete = false;
+  });
+  return { lines, isComplete };
 }
 
 /** Reports the first new marker of each file. */

@@ -48,6 +48,8 @@ const SETTINGS = [
 ];
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
+/** Output that `onStdout` receives is kept only for an error's message. */
+const STREAMED_TAIL_BYTES = 16 * 1024;
 
 /** Git commands that change or read the list of worktrees run one at a time, or they could read incomplete files. */
 export const withWorktreeList = pLimit(1);
@@ -55,7 +57,7 @@ export const withWorktreeList = pLimit(1);
 /** The output of `git version`, by the program's path and the time of its installation. */
 const versions = new Map<string, string>();
 
-export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile"> & {
+export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile" | "onStdout"> & {
   /** Runs the repository's hooks. In a worktree, also use the wrappers of `../worktrees/hooks.ts`. */
   readonly hooks?: boolean;
   readonly settings?: readonly string[];
@@ -230,9 +232,11 @@ export class Git {
   async program(
     cwd: string,
     [file = "", ...args]: readonly string[],
-    { input, inputFile, outputFile, signal, variables = [], env: own, parameters, isQuery, next }: GitOptions = {},
+    options: GitOptions = {},
     label = file,
   ): Promise<string | undefined> {
+    const { input, inputFile, outputFile, onStdout, signal } = options;
+    const { variables = [], env: own, parameters, isQuery, next } = options;
     const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
     const env = {
       ...withShellsGit(workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]), this.#shell),
@@ -243,7 +247,7 @@ export class Git {
       GIT_CEILING_DIRECTORIES: folderAt < 0 ? this.#root : `${cwd.slice(0, folderAt)}/${OLD_WORKTREE_FOLDER}`,
       ...own,
     };
-    const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: MAX_OUTPUT_BYTES };
+    const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: onStdout ? STREAMED_TAIL_BYTES : MAX_OUTPUT_BYTES };
     const result = await this.#run({
       kind: "git",
       file,
@@ -254,6 +258,7 @@ export class Git {
       input,
       inputFile,
       outputFile,
+      onStdout,
       signal,
       ...limits,
     });

@@ -74,6 +74,8 @@ export type ProcessRequest = CommandLine & {
   readonly beforeStart?: (() => void) | undefined;
   /** Receives both output streams while the process runs. */
   readonly onOutput?: ((chunk: Buffer) => void) | undefined;
+  /** Receives only the standard output. */
+  readonly onStdout?: ((chunk: Buffer) => void) | undefined;
 };
 
 export type ProcessResult = {
@@ -180,6 +182,7 @@ async function run(
     if (stdout.total + stderr.total > MAX_OUTPUT_BYTES) stop("output-limit");
   };
   child.stdout?.on("data", collect(stdout));
+  if (request.onStdout !== undefined) child.stdout?.on("data", request.onStdout);
   child.stderr?.on("data", collect(stderr));
   const abort = (): void => stop("aborted");
   const timer = setTimeout(stop, timerDelay(request.timeoutMs), "timeout");

@@ -14,6 +14,7 @@ import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import type { Git } from "../processes/git.ts";
+import { type Producer, readTextRange } from "../processes/stream-text.ts";
 import type { WorktreeRecord } from "./records.ts";
 import type { Worktrees } from "./worktrees.ts";
 import { commitFiles } from "./add-files.ts";
@@ -41,12 +42,13 @@ const MAX_MESSAGE_CHARACTERS = 16_384;
 export const PATCH_CHARACTERS = 40_000;
 
 export async function readPatch(git: Git, repository: string, { change, offset = 0 }: PatchArgs): Promise<PatchPart> {
-  const all = await git.run(repository, [...GIT_DIFF, change.base, change.commit, "--"]);
-  const limit = offset + PATCH_CHARACTERS;
-  if (all.length <= limit) return { text: all === "" ? "" : `${all.slice(offset).toWellFormed()}\n` };
+  const patch: Producer = (stream) => git.run(repository, [...GIT_DIFF, change.base, change.commit, "--"], stream);
+  // The last line break never gets a part of its own, so it takes two more characters to show that there is another.
+  const text = await readTextRange(patch, offset, offset + PATCH_CHARACTERS + 2);
+  if (text.length <= PATCH_CHARACTERS + 1) return { text: text.toWellFormed() };
   // Keep both halves of a surrogate pair in one part.
-  const next = (all.codePointAt(limit - 1) ?? 0) > 0xffff ? limit - 1 : limit;
-  return { text: all.slice(offset, next).toWellFormed(), next };
+  const length = (text.codePointAt(PATCH_CHARACTERS - 1) ?? 0) > 0xffff ? PATCH_CHARACTERS - 1 : PATCH_CHARACTERS;
+  return { text: text.slice(0, length).toWellFormed(), next: offset + length };
 }
 
 /** Returns as many of the first paths as fit in a result. */

@@ -1,7 +1,11 @@
 /** The examples of each pattern by which a change's findings are made. */
 import { expect, test } from "vitest";
 import { findCheckConfiguration } from "../../../../services/manager/changes/evidence/findings/check-configuration.ts";
-import { findSecretFiles, findSecretLines } from "../../../../services/manager/changes/evidence/findings/secrets.ts";
+import {
+  findSecretFiles,
+  findSecretLines,
+  secretDescriber,
+} from "../../../../services/manager/changes/evidence/findings/secrets.ts";
 import {
   findDeletedTests,
   findSkippedTests,
@@ -48,7 +52,7 @@ test("a removed test is named, unless it has moved", () => {
 
 test("secrets are recognised by their form and by their file's name", () => {
   const random = "A1B2".repeat(10);
-  const describe = (...lines) => findSecretLines(lines, { repository: "/" })[0]?.detail;
+  const describe = (...lines) => findSecretLines(lines, secretDescriber({ repository: "/" }))[0]?.detail;
   for (const prefix of ["AKIA", "ghs_", "github_pat_", "glpat-", "xoxb-", "sk_live_", "sk-", "AIza", "npm_"])
     expect(describe(added(prefix + random))).toBe("an access token");
   expect(describe(added(["-----BEGIN", "EC PRIVATE KEY-----"].join(" ")))).toBe("a private key");

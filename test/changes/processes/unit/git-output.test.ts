@@ -3,7 +3,8 @@ import { chmodSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { parseRemoteRefs } from "../../../../services/manager/changes/processes/git-output.ts";
-import { parseChangedLines } from "../../../../services/manager/changes/processes/git-patch.ts";
+import { type ChangedLine, changedLineParser } from "../../../../services/manager/changes/processes/git-patch.ts";
+import { forEachLine, readTextRange } from "../../../../services/manager/changes/processes/stream-text.ts";
 import { GIT_DIFF } from "../../../../shared/changes/contract/workspace.ts";
 import { type Files, commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newWorkspace } from "../../support/workspace-fixture.ts";
@@ -30,7 +31,11 @@ function project(files: Files = {}) {
   };
   const changedLines = async (...options: string[]) => {
     const paths = (await parsed.changedFiles(repository, "HEAD~", "HEAD")).map(({ path }) => path);
-    return parseChangedLines(await parsed.run(repository, [...GIT_DIFF, "-M", ...options, "HEAD~", "HEAD"]), paths);
+    const parse = changedLineParser(paths);
+    const lines: (ChangedLine | undefined)[] = [];
+    const diff = (stream) => parsed.run(repository, [...GIT_DIFF, "-M", ...options, "HEAD~", "HEAD"], stream);
+    await forEachLine(diff, (text) => lines.push(parse(text)));
+    return lines.filter((line) => line !== undefined);
   };
   return { repository, parsed, commitAll, changedLines };
 }
@@ -132,6 +137,19 @@ test("lines are found if they look like headers, end with CRLF or with nothing, 
       ["b", 1, "b"],
     ]);
   }
+});
+
+test("a range of an output is exact across chunks, and its process is stopped afterwards", async () => {
+  const line = "grüße 😀\n";
+  const { repository, parsed } = project();
+  const endless = (stream) => parsed.program(repository, ["yes", line.trim()], stream);
+  expect(await readTextRange(endless, 100_003, 400_000)).toBe(line.repeat(50_000).slice(100_003, 400_000));
+  const failing = (stream) => parsed.run(repository, ["cat-file", "blob", "HEAD:missing"], stream);
+  await expect(readTextRange(failing, 0, 10)).rejects.toThrow("missing");
+  const refuse = (): void => {
+    throw new Error("cannot parse");
+  };
+  await expect(forEachLine(endless, refuse)).rejects.toThrow("cannot parse");
 });
 
 test("settings keep their line breaks and the dots of their subsections", async () => {

@@ -84,16 +84,27 @@ export function findSecretFiles(files: readonly ChangedFile[]): ChangeFinding[] 
     .map(({ path }) => ({ kind: "secret", path }));
 }
 
-export function findSecretLines(lines: readonly ChangedLine[], worktree: Worktree): ChangeFinding[] {
+/** Returns a function that describes the secret in a line's text, if it has one. */
+export function secretDescriber(worktree: Worktree): (text: string) => string | undefined {
   const copied = copiedSecrets(worktree);
+  return (text) => {
+    const secret =
+      copied.find(({ value }) => text.includes(value)) ??
+      SECRET_KINDS.find(({ patterns }) => patterns.some((pattern) => pattern.test(text)));
+    return secret?.description;
+  };
+}
+
+export function findSecretLines(
+  lines: readonly ChangedLine[],
+  describeSecret: ReturnType<typeof secretDescriber>,
+): ChangeFinding[] {
   const removed = new Set(lines.filter(({ isAdded }) => !isAdded).map(({ text }) => text.trim()));
   // A secret that only moved is not new.
   const newLines = lines.filter(({ isAdded, text }) => isAdded && !removed.has(text.trim()));
   return newLines.flatMap(({ path, line, text }): ChangeFinding[] => {
-    const secret =
-      copied.find(({ value }) => text.includes(value)) ??
-      SECRET_KINDS.find(({ patterns }) => patterns.some((pattern) => pattern.test(text)));
-    return secret === undefined ? [] : [{ kind: "secret", path, line, detail: secret.description }];
+    const detail = describeSecret(text);
+    return detail === undefined ? [] : [{ kind: "secret", path, line, detail }];
   });
 }
 

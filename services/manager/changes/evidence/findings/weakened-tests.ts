@@ -52,9 +52,23 @@ export function findDeletedTestFiles(files: readonly ChangedFile[]): ChangeFindi
     .map(({ oldPath }) => ({ kind: "deleted-test", path: oldPath }));
 }
 
+/** Returns a function that takes a patch's lines in order, and says which of them the searches below need. */
+export function testLineSelector(): (line: ChangedLine) => boolean {
+  let linesSinceAttribute = Infinity;
+  let file = { path: "", isTest: false };
+  return (line) => {
+    const { path, text } = line;
+    linesSinceAttribute = TEST_ATTRIBUTE.test(text) ? 0 : linesSinceAttribute + 1;
+    if (linesSinceAttribute <= MAX_LINES_TO_NAME || RUST_IGNORE.test(text)) return true;
+    if (path !== file.path) file = { path, isTest: isTestFile(path) };
+    return file.isTest && (skips(line) || declaredName(line) !== undefined);
+  };
+}
+
+const skips = ({ path, text }: ChangedLine): boolean =>
+  RUST_IGNORE.test(text) || (isTestFile(path) && SKIPS.some((pattern) => pattern.test(text)));
+
 export function findSkippedTests(lines: readonly ChangedLine[]): ChangeFinding[] {
-  const skips = ({ path, text }: ChangedLine): boolean =>
-    RUST_IGNORE.test(text) || (isTestFile(path) && SKIPS.some((pattern) => pattern.test(text)));
   return lines
     .filter((each) => each.isAdded && skips(each))
     .map(({ path, line }) => ({ kind: "skipped-test", path, line }));

@@ -4,6 +4,7 @@ import { z } from "zod";
 import { upwards } from "../../../../../shared/changes/setup/files.ts";
 import { parseToml } from "../../../../../shared/core/toml.ts";
 import type { Git } from "../../processes/git.ts";
+import { type Producer, readTextRange } from "../../processes/stream-text.ts";
 import { type FileKind, hasOnlyTypes, hasTestName, isGoOrRust, isManifest, kindOf, languageOf } from "./file-kinds.ts";
 
 export type Revision = { readonly git: Git; readonly repository: string; readonly commit: string };
@@ -32,6 +33,8 @@ const GO_MODULE = /^module\s+"?(?<name>[^\s"]+)/m;
 const TYPESCRIPT_FILE = /\.[cm]?ts$/;
 /** Further changed TypeScript files count as source without a look at their content. */
 const MAX_INSPECTED_FILES = 20;
+/** So do longer ones. */
+const MAX_FILE_CHARACTERS = 4_000_000;
 
 const Named = z.object({ name: z.string() });
 const CargoManifest = z.object({
@@ -40,8 +43,11 @@ const CargoManifest = z.object({
   bin: z.array(Named).catch([]),
 });
 
-export const readFile = ({ git, repository, commit }: Revision, path: string): Promise<string> =>
-  git.run(repository, ["cat-file", "blob", `${commit}:${path}`]);
+/** Returns at most `MAX_FILE_CHARACTERS` of the file's start. */
+export function readFile({ git, repository, commit }: Revision, path: string): Promise<string> {
+  const content: Producer = (stream) => git.run(repository, ["cat-file", "blob", `${commit}:${path}`], stream);
+  return readTextRange(content, 0, MAX_FILE_CHARACTERS);
+}
 
 export async function readProject(revision: Revision, changed: readonly string[]): Promise<Project> {
   const { git, repository, commit } = revision;
@@ -52,8 +58,10 @@ export async function readProject(revision: Revision, changed: readonly string[]
     if (bytes === 0) emptyFiles.add(path);
   }
   const typescript = changed.filter((path) => kinds.get(path) === "source" && TYPESCRIPT_FILE.test(path));
-  for (const path of typescript.slice(0, MAX_INSPECTED_FILES))
-    if (hasOnlyTypes(await readFile(revision, path))) kinds.set(path, "types");
+  for (const path of typescript.slice(0, MAX_INSPECTED_FILES)) {
+    const text = await readFile(revision, path);
+    if (text.length < MAX_FILE_CHARACTERS && hasOnlyTypes(text)) kinds.set(path, "types");
+  }
 
   const paths = [...kinds.keys()];
   const isGoTest = (path: string): boolean => languageOf(path) === "go" && kinds.get(path) === "test";
