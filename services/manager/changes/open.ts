@@ -11,6 +11,7 @@ import type { ForgeSettings } from "./forge/settings.ts";
 import { Git } from "./processes/git.ts";
 import { type Jobs, openJobs } from "./jobs.ts";
 import { processRunner } from "./processes/processes.ts";
+import { RecentReads } from "./processes/recent-reads.ts";
 import { readShell } from "../../../shared/changes/setup/shell.ts";
 import { Waits } from "./waits/waits.ts";
 import { worktreeRecords } from "./worktrees/records.ts";
@@ -42,13 +43,15 @@ export function openWorkspace(settings: WorkspaceSettings): {
   const { data, workspace, users, closing, log } = settings;
   const records = worktreeRecords(join(data, "worktrees"), closing, log);
   const copies = new Set<Copy>();
-  const run = withSandboxes(processRunner(join(data, "processes"), settings), settings, records, copies);
+  const recent = new RecentReads();
+  const runProcess = processRunner(join(data, "processes"), settings);
+  const run = recent.watching(withSandboxes(runProcess, settings, records, copies));
   const commands = createCommands(commandFiles(settings, users !== undefined), run, (name) =>
     installedCommandFile(data, name),
   );
   const root = realPath(settings.worktreeRoot);
   const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);
-  const git = new Git(run, root);
+  const git = new Git(run, root, recent);
   const onRequest = settings.telemetry?.forgeAnswered;
   const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
   const reservations = new Reservations({ ...settings, root }, commands);

@@ -21,7 +21,7 @@ import { commitFilesOf } from "../worktrees/add-files.ts";
 import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
 import { saveEdits } from "../worktrees/saved-edits.ts";
 import { compareFailures, doubtLostTests, doubtPrintedFailures, failsAsBefore } from "./compare-runs.ts";
-import { listUnlanded, moveFiles } from "../worktrees/extra-files.ts";
+import { listIgnored, listUnlanded, moveFiles } from "../worktrees/extra-files.ts";
 import { isTestFile } from "./test-files.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
@@ -192,8 +192,10 @@ function testFiles(
   const { git } = tools;
   const { path } = context.record;
   const current = (): WorktreeRecord => worktrees.recordAt(path);
+  const start = only === undefined ? commit : base;
+  // The files are about to be replaced, so even the edits since the last scan must be saved.
+  if (start !== commit) git.recent.forget();
   return worktrees.temporarily(current(), commit, async () => {
-    const start = only === undefined ? commit : base;
     await restoreCheckout(git, current(), commit);
     // They will not land, so the tests must pass without them.
     const aside = await listUnlanded(git, current());
@@ -201,14 +203,14 @@ function testFiles(
     await moveFiles(git, path, aside, "aside");
     if (start !== commit) await restoreCheckout(git, current(), start);
     if (only !== undefined && only.length > 0) await commitFilesOf(git, path, commit, only);
-    const ignored = new Set(await git.ignored(path));
+    const ignored = new Set(await listIgnored(git, path));
     const result = await runCheck(tools, current(), {
       command,
       watch,
       signal,
       onSetup: (change) => records.save(current(), change),
     });
-    const created = (await git.ignored(path)).filter((entry) => !ignored.has(entry));
+    const created = (await listIgnored(git, path)).filter((entry) => !ignored.has(entry));
     if (created.length > 0) records.save(current(), { prepared: [...(current().prepared ?? []), ...created] });
     // The first run, on the base commit, is what shows which files the tests write.
     if (commit !== base) await saveEdits(worktrees, current(), only === undefined ? [commit] : "any-commit");

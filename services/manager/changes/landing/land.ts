@@ -8,6 +8,8 @@
  * 3. A rebase and its check happen in a temporary worktree.
  * 4. With `COTAL_MANAGER_REPOSITORY`, the target is the remote's branch, so commits of the local one are never pushed.
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import type { LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
@@ -279,8 +281,13 @@ async function checkoutOf(git: Git, repository: string, branch: string): Promise
 
 /** Lists the changed files that the user has deleted. Git would restore them without asking. */
 async function deletedAndChanged(git: Git, checkout: string, from: string, to: string): Promise<string[]> {
-  const deleted = new Set(await git.list(checkout, ["ls-files", "-z", "--deleted"]));
-  if (deleted.size === 0) return [];
   const changed = await git.changedFiles(checkout, from, to);
-  return changed.filter(({ kind, path }) => kind !== "deleted" && deleted.has(path)).map(({ path }) => path);
+  const missing = changed.filter(({ kind, path }) => kind !== "deleted" && !existsSync(join(checkout, path)));
+  if (missing.length === 0) return [];
+  // An added file is missing anyway, unless the user has staged and then deleted one of that name.
+  const { paths } = await git.index(checkout);
+  const missingPaths = new Set(missing.map(({ path }) => path));
+  if (!paths.some((path) => missingPaths.has(path))) return [];
+  const deleted = await git.list(checkout, ["ls-files", "-z", "--deleted"]);
+  return [...new Set(deleted)].filter((path) => missingPaths.has(path));
 }

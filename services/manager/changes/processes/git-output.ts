@@ -56,6 +56,32 @@ export function parseStatus(output: string): StatusEntry[] {
   });
 }
 
+/** `head` is `(initial)` on a branch without commits, and `branch` is `(detached)` without a branch. */
+export type Scan = { readonly head: string; readonly branch: string; readonly entries: readonly StatusEntry[] };
+
+/** Parses the headers that `--branch` adds to a status, such as `# branch.oid ID␀# branch.head main␀`. */
+export function parseStatusHead(output: string): Pick<Scan, "head" | "branch"> {
+  const fields = splitFields(output);
+  const valueOf = (prefix: string): string =>
+    fields.find((field) => field.startsWith(prefix))?.slice(prefix.length) ?? "";
+  return { head: valueOf("# branch.oid "), branch: valueOf("# branch.head ") };
+}
+
+export type IndexListing = {
+  readonly paths: readonly string[];
+  /** Whether a file has a flag such as assume-unchanged or skip-worktree, with which a status omits its edits. */
+  readonly hasFlags: boolean;
+};
+
+/** Parses `git ls-files -z -v`, such as `H src/a.js␀`. Only an ordinary entry has the letter `H`. */
+export function parseIndex(output: string): IndexListing {
+  const entries = splitFields(output);
+  return {
+    paths: entries.map((entry) => entry.slice("H ".length)),
+    hasFlags: entries.some((entry) => !entry.startsWith("H")),
+  };
+}
+
 export type ChangedFile = {
   /** `modified` includes a change of type, such as from a file to a link. */
   readonly kind: "added" | "deleted" | "renamed" | "modified";

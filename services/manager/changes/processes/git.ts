@@ -22,21 +22,26 @@ import {
   type ChangedFile,
   type Commit,
   type ConfigEntry,
+  type IndexListing,
   type LineCounts,
   type ListedCommit,
+  type Scan,
   type StatusEntry,
   type TreeFile,
   parseChangedFiles,
   parseCommit,
   parseCommitList,
   parseConfig,
+  parseIndex,
   parseLineCounts,
   parseRegularFiles,
   parseStatus,
+  parseStatusHead,
   splitFields,
 } from "./git-output.ts";
 import { endOf } from "./output.ts";
 import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
+import { RecentReads } from "./recent-reads.ts";
 
 /** Commits are signed separately, in `signing.ts`. */
 const SETTINGS = [
@@ -46,6 +51,7 @@ const SETTINGS = [
   "submodule.recurse=false",
   "commit.gpgSign=false",
 ];
+const STATUS = ["status", "--porcelain=v2", "-z", "--no-renames", "--untracked-files=all"];
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
 /** Output that `onStdout` receives is kept only for an error's message. */
@@ -57,7 +63,7 @@ export const withWorktreeList = pLimit(1);
 /** The output of `git version`, by the program's path and the time of its installation. */
 const versions = new Map<string, string>();
 
-export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile" | "onStdout"> & {
+export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile" | "onStdout" | "isReadOnly"> & {
   /** Runs the repository's hooks. In a worktree, also use the wrappers of `../worktrees/hooks.ts`. */
   readonly hooks?: boolean;
   readonly settings?: readonly string[];
@@ -91,12 +97,14 @@ export function unlessGitFails(thrown: unknown): undefined {
 }
 
 export class Git {
+  readonly recent: RecentReads;
   readonly #run: RunProcess;
   readonly #root: string;
   readonly #shell: Shell | undefined;
 
   /** `root` is the directory for worktrees. */
-  constructor(run: RunProcess, root: string, shell?: Shell) {
+  constructor(run: RunProcess, root: string, recent = new RecentReads(), shell?: Shell) {
+    this.recent = recent;
     this.#run = run;
     this.#root = root;
     this.#shell = shell;
@@ -104,7 +112,7 @@ export class Git {
 
   /** Returns a Git that has the identity and settings of the user's shell in their checkout too, as it has in a worktree. */
   forShell(shell: Shell | undefined): Git {
-    return new Git(this.#run, this.#root, shell);
+    return new Git(this.#run, this.#root, this.recent, shell);
   }
 
   /** Returns the output without its last line break. */
@@ -138,8 +146,20 @@ export class Git {
 
   /** Lists the files that differ from `HEAD`, and every untracked file. */
   async status(cwd: string, ...options: string[]): Promise<StatusEntry[]> {
-    const format = ["--porcelain=v2", "-z", "--no-renames", "--untracked-files=all"];
-    return parseStatus(await this.run(cwd, ["status", ...format, ...options]));
+    return parseStatus(await this.run(cwd, [...STATUS, ...options]));
+  }
+
+  /** Like `status`, with the ignored files and `HEAD`. The parts of a step share the result. */
+  scan(cwd: string): Promise<Scan> {
+    return this.recent.read(cwd, "scan", async () => {
+      const output = await this.run(cwd, [...STATUS, "--ignored=matching", "--branch", "--no-ahead-behind"]);
+      return { ...parseStatusHead(output), entries: parseStatus(output) };
+    });
+  }
+
+  /** Lists the index without looking at the files. The parts of a step share the result. */
+  index(cwd: string): Promise<IndexListing> {
+    return this.recent.read(cwd, "index", async () => parseIndex(await this.run(cwd, ["ls-files", "-z", "-v"])));
   }
 
   /** Lists the files that differ between two commits. Without `--find-renames`, a renamed file is deleted and added. */
@@ -170,11 +190,6 @@ export class Git {
   /** Lists the untracked paths that Git does not ignore. A nested repository is one entry, which ends with `/`. */
   untracked(cwd: string, ...options: string[]): Promise<string[]> {
     return this.list(cwd, ["ls-files", "-z", "--others", "--exclude-standard", ...options]);
-  }
-
-  /** Lists the untracked paths that Git ignores. An ignored directory is one entry, which ends with `/`. */
-  ignored(cwd: string): Promise<string[]> {
-    return this.untracked(cwd, "--ignored", "--directory");
   }
 
   /** Lists the settings that apply in `cwd`, or with `--file` those of one file. */
@@ -235,7 +250,7 @@ export class Git {
     options: GitOptions = {},
     label = file,
   ): Promise<string | undefined> {
-    const { input, inputFile, outputFile, onStdout, signal } = options;
+    const { input, inputFile, outputFile, onStdout, isReadOnly, signal } = options;
     const { variables = [], env: own, parameters, isQuery, next } = options;
     const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
     const env = {
@@ -259,6 +274,7 @@ export class Git {
       inputFile,
       outputFile,
       onStdout,
+      isReadOnly,
       signal,
       ...limits,
     });
@@ -273,7 +289,9 @@ export class Git {
     const [subcommand = ""] = args;
     const unwanted = options.hooks !== true && canRunHooks(subcommand) ? await this.configuredHooks(cwd) : [];
     const parameters = joinParameters(options.parameters, disablingParameters(unwanted));
-    return this.program(cwd, gitCommand(args, options), { ...options, parameters }, `git ${subcommand}`);
+    // `status` may update the times in the index, and so run a hook, but it changes nothing that it reports.
+    const isReadOnly = !canRunHooks(subcommand) || subcommand === "status";
+    return this.program(cwd, gitCommand(args, options), { ...options, parameters, isReadOnly }, `git ${subcommand}`);
   }
 }
 

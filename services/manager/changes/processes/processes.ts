@@ -64,6 +64,8 @@ export type ProcessRequest = CommandLine & {
   readonly outputFile?: string | undefined;
   /** Keeps the manager's user. Only for a directory that no agent can write. */
   readonly asManager?: boolean;
+  /** Set if it changes no file, ref or entry of an index. See `recent-reads.ts`. */
+  readonly isReadOnly?: boolean | undefined;
   /** Confines a process outside a sandboxed worktree. See `../../sandbox/worktree.ts`. */
   readonly sandbox?: SandboxLimits | undefined;
   readonly timeoutMs: number;

@@ -5,7 +5,7 @@ import { cacheOf, OLD_WORKTREE_FOLDER, scratchOf } from "../../../../shared/chan
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import { decodeText } from "../../../../shared/core/text-file.ts";
-import { type Tools, addSubmodules, commandDirectory, discardChanges } from "../worktrees/checkouts.ts";
+import { type Tools, addSubmodules, commandDirectory, discardChanges, hasNoChanges } from "../worktrees/checkouts.ts";
 import { describeFailure } from "../processes/commands.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
 import { listExtraFiles, toolDirectoryOf } from "../worktrees/extra-files.ts";
@@ -47,7 +47,7 @@ export async function siteOf(tools: Tools, checkout: Copy, options: SiteOptions,
     shell: shellEnvironment(workspaceEnvironment([]), checkout),
     isSandboxed: checkout.sandbox !== undefined,
     isPristine,
-    tracked: await tools.git.list(path, ["ls-files", "-z"]),
+    tracked: (await tools.git.index(path)).paths,
     run: (command, { cwd = directory, variables, input, isUnconfined = false } = {}) =>
       tools.commands.run({ command: [...command], repeatable: true }, isUnconfined ? repository : cwd, {
         input,
@@ -157,7 +157,7 @@ async function runSetup(
   const known = new Set(earlier);
   const added = (await listExtraFiles(tools.git, checkout)).filter((entry) => !known.has(entry));
   // What the setup does to tracked files, such as a lockfile, is not the agent's work.
-  await discardChanges(tools.git, checkout.path);
+  if (!(await hasNoChanges(tools.git, checkout.path))) await discardChanges(tools.git, checkout.path);
   const copied = [...new Set([...(checkout.copied ?? []), ...added])];
   const installed = await digestInstalled({ ...checkout, ...outcome.preparation, copied });
   const isBuilt = (entry: string): boolean =>

@@ -1,6 +1,7 @@
 /** Finds the places where a command, a project's settings or a tracked link names the user's checkout. */
-import { lstatSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
+import { unlessFailing } from "../../../../shared/core/files.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { isInCheckout, projectDirectories, readText, tryRealPath } from "../../../../shared/changes/setup/files.ts";
 import type { Site } from "../../../../shared/changes/setup/site.ts";
@@ -34,12 +35,15 @@ function namesCheckout(site: Site, text: string): boolean {
   });
 }
 
-function isLink(path: string): boolean {
-  try {
-    return lstatSync(path).isSymbolicLink();
-  } catch {
-    return false;
+/** Lists the tracked files that are links now. Reading each directory is much faster than asking about each file. */
+function trackedLinks(site: Site): string[] {
+  const directories = new Set(site.tracked.map((path) => dirname(path)));
+  const links = new Set<string>();
+  for (const directory of directories) {
+    const entries = unlessFailing(() => readdirSync(join(site.path, directory), { withFileTypes: true })) ?? [];
+    for (const entry of entries) if (entry.isSymbolicLink()) links.add(join(directory, entry.name));
   }
+  return links.size === 0 ? [] : site.tracked.filter((path) => links.has(path));
 }
 
 export function findReferences(site: Site, commandLine: readonly string[]): string[] {
@@ -48,13 +52,13 @@ export function findReferences(site: Site, commandLine: readonly string[]): stri
     ...site.tracked.filter((path) => SETTINGS.test(basename(path)) && directories.has(dirname(path))),
     ...[...directories].flatMap((directory) => LOCAL_SETTINGS.map((name) => join(directory, name))),
   ];
-  const isLinkToCheckout = (path: string): boolean => isLink(path) && isInCheckout(site, tryRealPath(path) ?? path);
+  const isLinkToCheckout = (path: string): boolean => isInCheckout(site, tryRealPath(path) ?? path);
   return [
     ...(namesCheckout(site, commandLine.join(" ")) ? [`The command names your checkout, ${site.repository}.`] : []),
     ...settings
       .filter((path) => namesCheckout(site, readText(site.path, path)))
       .map((path) => `${path} names your checkout, ${site.repository}.`),
-    ...site.tracked
+    ...trackedLinks(site)
       .filter((path) => isLinkToCheckout(join(site.path, path)))
       .map((path) => `${path} is a link into your checkout.`),
   ];

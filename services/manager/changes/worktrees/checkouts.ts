@@ -35,6 +35,9 @@ export type Tools = {
 
 const CHOOSE_ROOT = "set COTAL_MANAGER_WORKTREES to a writable directory outside the repository, and restart the space";
 
+/** In a worktree's Git directory, these show an unfinished merge or the like, which a reset ends. */
+const OPERATION_FILES = ["MERGE_HEAD", "MERGE_MSG", "SQUASH_MSG", "CHERRY_PICK_HEAD", "REVERT_HEAD"];
+
 /** Returns what `cotal doctor` reports about the directory for worktrees. */
 export function rootProblems({ workspace, root }: Tools): { message: string; next: string }[] {
   if (!existsSync(join(workspace, ".git")) || !isWithin(realPath(workspace), root)) return [];
@@ -85,12 +88,31 @@ export async function discardChanges(git: Git, path: string, commit = "HEAD"): P
   await git.run(path, ["reset", "--quiet", "--hard", commit]);
 }
 
+/** Whether `discardChanges` would do nothing. It costs no further scan of the files in a step that has just made one. */
+export async function hasNoChanges(git: Git, path: string): Promise<boolean> {
+  const own = ownGitDirectory(path);
+  // Settings can hide a submodule's changes from a scan.
+  if (existsSync(join(path, ".gitmodules")) || OPERATION_FILES.some((name) => existsSync(join(own, name))))
+    return false;
+  const [{ entries }, { hasFlags }] = await Promise.all([git.scan(path), git.index(path)]);
+  return !hasFlags && entries.every(({ kind }) => kind === "untracked" || kind === "ignored");
+}
+
+async function isRestored(git: Git, record: WorktreeRecord, commit: string): Promise<boolean> {
+  const { head, branch, entries } = await git.scan(record.path);
+  const findCopied = entryFinder(record.copied);
+  const hasNewFiles = entries.some(({ kind, path }) => kind === "untracked" && findCopied(path) === undefined);
+  return head === commit && branch === record.branch && !hasNewFiles && hasNoChanges(git, record.path);
+}
+
 /**
  * Puts the worktree's branch and files at a commit. Ignored files and those of its preparation stay. Returns the other
  * untracked files and directories, which it deletes.
  */
 export async function restoreCheckout(git: Git, record: WorktreeRecord, commit: string): Promise<string[]> {
   const { repository, path, branch } = record;
+  // A scan fails in a damaged worktree, which a reset may repair.
+  if ((await isRestored(git, record, commit).catch(unlessGitFails)) === true) return [];
   await git.run(path, ["symbolic-ref", "HEAD", `refs/heads/${branch}`]);
   await discardChanges(git, path, commit);
   if (existsSync(join(path, ".gitmodules"))) {

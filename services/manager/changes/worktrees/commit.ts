@@ -122,6 +122,8 @@ export function moveOnto(
 ): Promise<string[]> {
   const { git } = worktrees.tools;
   const { path, repository } = record;
+  // The files are about to be replaced, so even the edits since the last scan must be saved.
+  git.recent.forget();
   return worktrees.temporarily(record, commit, async () => {
     const [settings, message] = await Promise.all([git.identity(path), git.messages(repository, "-1", commit)]);
     const work = await git.run(path, ["commit-tree", "-p", base, `${commit}^{tree}`], { settings, input: message });

@@ -22,7 +22,7 @@ import { packObjects } from "./checkouts.ts";
 import { commitAsOne, commitStaged, moveOnto, resetTo } from "./commit.ts";
 import { takeSaved } from "./saved-edits.ts";
 import { stageWork } from "./stage.ts";
-import { preparedFinder } from "./extra-files.ts";
+import { listIgnored, preparedFinder } from "./extra-files.ts";
 import { findInChange } from "../evidence/findings.ts";
 import { describeEvidence } from "../../../../shared/changes/contract/evidence-text.ts";
 import { addPushedWork } from "../forge/pull-request.ts";
@@ -235,7 +235,7 @@ async function describe(worktrees: Worktrees, record: WorktreeRecord, { base, co
   const [changed, behind, allIgnored] = await Promise.all([
     git.lineCounts(repository, base, commit),
     worktrees.countBehind(record, commit),
-    git.ignored(path),
+    listIgnored(git, path),
   ]);
   const counts = {
     added: changed.reduce((sum, { added }) => sum + added, 0),

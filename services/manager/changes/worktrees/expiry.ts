@@ -16,7 +16,7 @@ import { editedEntries } from "../setup/installed.ts";
 import { removeInstalled } from "../setup/prepare.ts";
 import { isCommitted } from "./checkouts.ts";
 import { commitStaged } from "./commit.ts";
-import { extraFinder, listUnlanded, toolDirectoryOf } from "./extra-files.ts";
+import { extraFinder, listIgnored, listUnlanded, toolDirectoryOf } from "./extra-files.ts";
 import type { WorktreeRecord } from "./records.ts";
 import { stageWork } from "./stage.ts";
 import type { Worktrees } from "./worktrees.ts";
@@ -106,6 +106,6 @@ async function saveWork(worktrees: Worktrees, record: WorktreeRecord): Promise<s
 
 /** The next check notices that they are missing, and installs them again. */
 async function removeDependencies({ tools }: Worktrees, record: WorktreeRecord): Promise<void> {
-  const entries = [...(record.copied ?? []), ...(await tools.git.ignored(record.path))];
+  const entries = [...(record.copied ?? []), ...(await listIgnored(tools.git, record.path))];
   await removeInstalled(tools, { ...record, copied: entries.filter((entry) => toolDirectoryOf(entry) === entry) });
 }

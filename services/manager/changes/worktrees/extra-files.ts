@@ -58,10 +58,23 @@ export function preparedFinder({ prepared = [], copied = [] }: Pick<WorktreeReco
   return entryFinder([...prepared, ...copied]);
 }
 
+/** Lists the entries that Git ignores, and the directories that contain nothing else. */
+export async function listIgnored(git: Git, worktree: string): Promise<string[]> {
+  const { entries } = await git.scan(worktree);
+  const ignored = entries.filter(({ kind }) => kind === "ignored").map(({ path }) => path);
+  const directories = new Set(ignored.flatMap((entry) => directoriesOf(entry).filter((each) => each !== entry)));
+  if (directories.size > 0) {
+    const untracked = entries.filter(({ kind }) => kind === "untracked").map(({ path }) => path);
+    for (const file of [...(await git.index(worktree)).paths, ...untracked])
+      for (const directory of directoriesOf(file)) directories.delete(directory);
+  }
+  return [...directories, ...ignored].toSorted();
+}
+
 /** Lists the untracked files, ignored or not. A directory that is ignored or that a tool fills is one entry. */
 export async function listExtraFiles(git: Git, worktree: Pick<WorktreeRecord, "path">): Promise<string[]> {
-  const status = await git.status(worktree.path, "--ignored=matching");
-  const untracked = status.filter(({ kind }) => kind === "untracked" || kind === "ignored");
+  const { entries } = await git.scan(worktree.path);
+  const untracked = entries.filter(({ kind }) => kind === "untracked" || kind === "ignored");
   return [...new Set(untracked.map(({ path }) => toolDirectoryOf(path) ?? path))];
 }
 

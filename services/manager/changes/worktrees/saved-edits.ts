@@ -31,10 +31,10 @@ export async function saveEdits(
 ): Promise<void> {
   const { path, repository, branch } = record;
   if (record.isForReview === true) return;
-  const [head, status] = await Promise.all([git.run(path, ["rev-parse", "HEAD"]), git.status(path)]);
+  const { head, entries } = await git.scan(path);
   const findExtra = extraFinder(record);
-  const files = status
-    .filter((entry) => findExtra(entry.path) === undefined && canSave(path, entry))
+  const files = entries
+    .filter((entry) => entry.kind !== "ignored" && findExtra(entry.path) === undefined && canSave(path, entry))
     .map((entry) => entry.path);
   if (files.length === 0 && (expected === "any-commit" || expected.includes(head))) return;
 

@@ -27,8 +27,8 @@ export async function stageWork(worktrees: Worktrees, record: WorktreeRecord, ba
   const findExtra = extraFinder(record);
   const isExtra = (file: string): boolean => findExtra(file) !== undefined;
 
-  await assertOnBranch(git, record);
-  const status = await git.status(path);
+  const { branch: current, entries: status } = await git.scan(path);
+  assertOnBranch(record, current);
   assertNoConflicts(record, status);
 
   // Stage the edits to tracked files. The index then also has all that the agent added or committed itself.
@@ -63,9 +63,9 @@ export async function stageWork(worktrees: Worktrees, record: WorktreeRecord, ba
 
 const pathsOf = (files: readonly { readonly path: string }[]): string[] => files.map(({ path }) => path);
 
-async function assertOnBranch(git: Git, record: WorktreeRecord): Promise<void> {
-  const { path, branch } = record;
-  if ((await git.currentBranch(path)) === branch) return;
+function assertOnBranch(record: WorktreeRecord, current: string): void {
+  const { branch } = record;
+  if (current === branch) return;
   throw cannotCommit(record, `it is not on its branch ${branch}`, "finish any rebase there, and switch back to it");
 }
 

@@ -18,7 +18,7 @@ import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.
 import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
 import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, restoreCheckout } from "./checkouts.ts";
 import { withWorktreeList } from "../processes/git.ts";
-import { moveFiles } from "./extra-files.ts";
+import { listIgnored, moveFiles } from "./extra-files.ts";
 import { wrapHooks } from "./hooks.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
@@ -172,7 +172,9 @@ export class Worktrees {
     const use = { path: worktree.path };
     this.#uses.add(use);
     try {
-      return await task(await this.exclusively(use.path, () => this.#ensure(worktree, creator, signal)));
+      return await this.tools.git.recent.duringStep(use.path, async () =>
+        task(await this.exclusively(use.path, () => this.#ensure(worktree, creator, signal))),
+      );
     } finally {
       this.#uses.delete(use);
       if (this.#releaseLater.has(use.path)) await this.tryRelease(worktree);
@@ -330,7 +332,7 @@ export class Worktrees {
     const isPristine =
       record.landed === undefined && (await git.tipOf(record.repository, record.branch)) === record.start;
     const preparation = await prepareCheckout(this.tools, record, { signal, isPristine });
-    return this.records.save(record, { ...preparation, state: "ready", prepared: await git.ignored(record.path) });
+    return this.records.save(record, { ...preparation, state: "ready", prepared: await listIgnored(git, record.path) });
   }
 
   async #create(worktree: Worktree, creator: Creator, earlier: WorktreeRecord | undefined): Promise<WorktreeRecord> {

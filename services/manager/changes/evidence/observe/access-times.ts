@@ -5,7 +5,8 @@
  * 1. There is a result only if every time was set back, and the read of a control file was recorded.
  * 2. Between setting the times and collecting them, Cotal reads none of the files.
  * 3. Times are set by Git's user, in the worktree's sandbox if it has one, and never through a link.
- * 4. Git's index is up to date before and after, so that the files do not look modified.
+ * 4. Git's index is up to date before, so that the files do not look modified. Afterwards, the caller's scan updates it.
+ *    Without that, `git reset` would write the files again, and the next build would repeat its work.
  */
 import { lstatSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -50,8 +51,6 @@ export async function recordReads<T>(
   const wasRead = (path: string): boolean => accessOf(checkout, path) === "read";
   const readsEverything = watch.unrelated.some(wasRead);
   const reads = { files: new Set(watch.files.filter(wasRead)), isSelective: !readsEverything && !wasRead(index) };
-  // Otherwise `git reset` would write the files again, and the next build would repeat its work.
-  await refreshIndex(git, checkout).catch(unlessGitFails);
   return isRecording === true ? { result, reads } : { result };
 }
 
@@ -65,7 +64,7 @@ async function startRecording(git: Git, checkout: string, watch: Watch, index: s
   const [control = ""] = watch.files;
 
   await touch(["-m"], watch.renewed);
-  await refreshIndex(git, checkout);
+  await git.run(checkout, ["update-index", "-q", "--ignore-submodules", "--refresh"], { isQuery: true });
   await setBack([control]);
   await git.program(checkout, ["head", "-c", "1", join(checkout, control)]);
   if (accessOf(checkout, control) !== "read") return false;
@@ -73,10 +72,6 @@ async function startRecording(git: Git, checkout: string, watch: Watch, index: s
   const all = [...watch.files, ...watch.unrelated, index];
   await setBack(all);
   return all.every((path) => accessOf(checkout, path) !== "read");
-}
-
-async function refreshIndex(git: Git, checkout: string): Promise<void> {
-  await git.run(checkout, ["update-index", "-q", "--ignore-submodules", "--refresh"], { isQuery: true });
 }
 
 function accessOf(checkout: string, path: string): "read" | "unread" | "missing" {
