@@ -79,8 +79,9 @@ async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings)
 
 /** No later process of this manager would do it. */
 async function tearDownAll({ worktrees }: HostContext): Promise<void> {
-  const { reservations, teardowns } = worktrees.tools;
+  const { reservations, teardowns, spares } = worktrees.tools;
   await Promise.all(reservations.all().map(({ path }) => teardowns.run(path)));
+  await spares.removeAll();
   const [problem] = teardowns.problems();
   if (problem !== undefined)
     throw notExecuted(ErrorCode.FailedPrecondition, problem.message, "fix the cause in the log, and run this again");

@@ -18,6 +18,7 @@ import { worktreeRecords } from "./worktrees/records.ts";
 import { giveUp } from "./worktrees/resources/give-up.ts";
 import { Reservations } from "./worktrees/resources/reservations.ts";
 import { Teardowns } from "./worktrees/resources/teardown.ts";
+import { type SpareSettings, SpareFiles } from "./worktrees/spare-files.ts";
 import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
@@ -29,6 +30,7 @@ export type WorkspaceSettings = ForgeSettings & {
   /** The directory for worktrees. */
   readonly worktreeRoot: string;
   readonly minFreeMib?: number | undefined;
+  readonly largeIndexBytes?: SpareSettings["largeIndexBytes"];
   readonly users: AgentUsers | undefined;
   readonly closing: AbortSignal;
   readonly log: Log;
@@ -60,10 +62,23 @@ export function openWorkspace(settings: WorkspaceSettings): {
     reservations,
     giveUp: (reservation) => giveUp({ ...settings, tools, records }, reservation),
   });
-  const tools: Tools = { git, remotes, commands, workspace, data, root, shellOf, copies, reservations, teardowns };
+  const spares = new SpareFiles(git, { ...settings, root });
+  const tools: Tools = {
+    git,
+    remotes,
+    commands,
+    workspace,
+    data,
+    root,
+    shellOf,
+    copies,
+    spares,
+    reservations,
+    teardowns,
+  };
   return {
     worktrees: new Worktrees(tools, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),
-    waits: new Waits(settings),
+    waits: new Waits({ ...settings, freeSpace: () => spares.removeAll() }),
   };
 }

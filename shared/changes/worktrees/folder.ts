@@ -6,6 +6,7 @@
  *   .checkout        the path of the repository
  *   .cache/          installed dependencies, for the next worktree
  *   .scratch/NAME/   a worktree's caches and Python environment
+ *   .spare-ID/       the unchanged files of a large worktree, for the next one
  *   NAME/            a worktree; that of a run is RUN--NAME
  */
 import { homedir } from "node:os";

@@ -17,6 +17,7 @@ const VERSION = /(\d+)\.(\d+)/;
 /** The commands that change neither a ref nor the index. It saves a process not to look for hooks before these. */
 const WITHOUT_HOOKS = new Set([
   "cat-file",
+  "check-attr",
   "check-ignore",
   "commit-tree",
   "config",

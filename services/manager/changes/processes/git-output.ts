@@ -5,6 +5,7 @@
  */
 
 const SUBMODULE_MODE = "160000";
+const EXECUTABLE_MODE = "100755";
 
 /** Splits the output of a command that has the option `-z`. */
 export const splitFields = (output: string): string[] => output.split("\0").filter((field) => field !== "");
@@ -120,16 +121,28 @@ export function parseChangedFiles(output: string): ChangedFile[] {
   return files;
 }
 
-export type TreeFile = { readonly path: string; readonly bytes: number };
+export type TreeFile = { readonly path: string; readonly bytes: number; readonly isExecutable: boolean };
 
 /** A regular file in `git ls-tree --long`, such as `100644 blob ID      12\tsrc/a.c`. */
-const REGULAR_FILE = /^100\d+ blob \w+ +(\d+)\t(.*)$/s;
+const REGULAR_FILE = /^(100\d+) blob \w+ +(\d+)\t(.*)$/s;
 
 /** Parses `git ls-tree -r -z --long`, and leaves out links and submodules. */
 export function parseRegularFiles(output: string): TreeFile[] {
   return splitFields(output).flatMap((entry) => {
-    const [, bytes, path] = REGULAR_FILE.exec(entry) ?? [];
-    return path === undefined ? [] : [{ path, bytes: Number(bytes) }];
+    const [, mode, bytes, path] = REGULAR_FILE.exec(entry) ?? [];
+    return path === undefined ? [] : [{ path, bytes: Number(bytes), isExecutable: mode === EXECUTABLE_MODE }];
+  });
+}
+
+/** `value` is `set` or `unset` for an attribute without one. */
+export type Attribute = { readonly path: string; readonly name: string; readonly value: string };
+
+/** Parses `git check-attr -z`, such as `a.bat␀eol␀crlf␀`. A value can be empty. */
+export function parseAttributes(output: string): Attribute[] {
+  const fields = output.split("\0");
+  return Array.from({ length: Math.floor(fields.length / 3) }, (_, index) => {
+    const [path = "", name = "", value = ""] = fields.slice(index * 3, index * 3 + 3);
+    return { path, name, value };
   });
 }
 

@@ -19,6 +19,7 @@ import {
 } from "./configured-hooks.ts";
 import { withShellsGit, workspaceEnvironment } from "./environment.ts";
 import {
+  type Attribute,
   type ChangedFile,
   type Commit,
   type ConfigEntry,
@@ -28,6 +29,7 @@ import {
   type Scan,
   type StatusEntry,
   type TreeFile,
+  parseAttributes,
   parseChangedFiles,
   parseCommit,
   parseCommitList,
@@ -176,6 +178,13 @@ export class Git {
   /** Lists a commit's files, without links and submodules. */
   async regularFiles(cwd: string, commit: string): Promise<TreeFile[]> {
     return parseRegularFiles(await this.run(cwd, ["ls-tree", "-r", "-z", "--long", commit]));
+  }
+
+  /** Lists the attributes of files. Of the `.gitattributes` files, it reads those in the index. */
+  async attributes(cwd: string, paths: readonly string[]): Promise<Attribute[]> {
+    // Git would otherwise write its answer for each path separately.
+    const options = { input: paths.join("\0"), env: { GIT_FLUSH: "0" } };
+    return parseAttributes(await this.run(cwd, ["check-attr", "--cached", "--all", "-z", "--stdin"], options));
   }
 
   async lineCounts(cwd: string, from: string, to: string): Promise<LineCounts[]> {

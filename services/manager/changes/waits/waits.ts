@@ -25,7 +25,13 @@ const SAME_TOKEN_MS = 300_000;
 export type WaitReason = "token" | "disk";
 type Obstacle = Problem & { readonly reason: WaitReason };
 type Wait = Obstacle & Pick<JobRequest, "owner" | "runActor">;
-type Settings = DiskSettings & ForgeSettings & { readonly closing: AbortSignal; readonly log: Log };
+type Settings = DiskSettings &
+  ForgeSettings & {
+    /** Deletes what is kept only to save time. */
+    readonly freeSpace?: () => Promise<void>;
+    readonly closing: AbortSignal;
+    readonly log: Log;
+  };
 
 export class Waits {
   readonly #settings: Settings;
@@ -109,7 +115,10 @@ export class Waits {
     const [problem] = this.disk().problems;
     if (problem === undefined) return false;
     await this.#wait(request, { ...problem, reason: "disk" }, signal, async () => {
-      while (!signal.aborted && this.disk().problems.length > 0) await pause(CHECK_MS, signal);
+      while (!signal.aborted && this.disk().problems.length > 0) {
+        await this.#settings.freeSpace?.();
+        await pause(CHECK_MS, signal);
+      }
     });
     return true;
   }

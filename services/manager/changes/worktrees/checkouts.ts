@@ -15,6 +15,7 @@ import type { Shell } from "../../../../shared/changes/setup/shell.ts";
 import type { Worktree, WorktreeRecord } from "./records.ts";
 import type { Reservations } from "./resources/reservations.ts";
 import type { Teardowns } from "./resources/teardown.ts";
+import type { SpareFiles } from "./spare-files.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
@@ -29,6 +30,7 @@ export type Tools = {
   readonly shellOf: (persona: string) => Shell | undefined;
   /** The temporary checkouts that exist now. */
   readonly copies: Set<Copy>;
+  readonly spares: SpareFiles;
   readonly reservations: Reservations;
   readonly teardowns: Teardowns;
 };
@@ -56,7 +58,11 @@ export function commandDirectory({ workspace }: Tools, { repository, path }: Che
 }
 
 /** `what` is the rest of the arguments of `git worktree add`. */
-export async function addCheckout({ git }: Tools, { repository, path }: Checkout, what: string[]): Promise<void> {
+export async function addCheckout(
+  { git, spares }: Tools,
+  { repository, path }: Checkout,
+  what: string[],
+): Promise<void> {
   const folder = dirname(path);
   // Git's user writes the file, because agents could replace a directory of the path with a link.
   if (!existsSync(join(folder, CHECKOUT_FILE))) {
@@ -66,7 +72,9 @@ export async function addCheckout({ git }: Tools, { repository, path }: Checkout
   }
   await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
   await adaptGitDirectory(git, { repository, path });
+  await spares.moveInto({ repository, path });
   await discardChanges(git, path);
+  await spares.noteWritten({ repository, path });
 }
 
 /** Changes a new worktree's own Git directory, where it must differ from the one that Git made. */
@@ -132,8 +140,9 @@ export async function packObjects(git: Git, repository: string): Promise<void> {
   await withWorktreeList(() => git.run(repository, ["repack", "--quiet", "-n", "--no-write-bitmap-index"]));
 }
 
-/** Deletes the directory, whatever it contains. */
-export async function discardCheckout({ git }: Tools, { repository, path }: Checkout): Promise<void> {
+/** Deletes the directory, whatever it contains. Of a large one, the unchanged files are kept for the next checkout. */
+export async function discardCheckout({ git, spares }: Tools, { repository, path }: Checkout): Promise<void> {
+  await spares.keepFrom({ repository, path });
   const paths = [path, scratchOf(path)].filter((each) => existsSync(each));
   const remove = shellScript("services/manager/changes/worktrees/scripts/remove-directories.sh", ...paths);
   if (paths.length > 0) await git.program(repository, remove, {}, "rm");

@@ -34,6 +34,7 @@ export type ExpiryContext = {
 /** A task to repeat. A worktree that fails is tried again the next time, and does not hold up the others. */
 export async function expireWorktrees(context: ExpiryContext, now = Date.now()): Promise<void> {
   const { worktrees, closing, log } = context;
+  await worktrees.tools.spares.removeOld(now);
   for (const { path } of worktrees.records.all().filter(isCandidate)) {
     if (worktrees.isInUse(path)) continue;
     try {

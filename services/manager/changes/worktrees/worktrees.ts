@@ -263,7 +263,10 @@ export class Worktrees {
     }
   }
 
-  /** Deletes the directory and the branch, with any work in them. Throws, and keeps both, if the teardown fails. */
+  /**
+   * Deletes the directory and the branch, with any work in them, and the repository's spare files. Throws, and keeps
+   * them, if the teardown fails.
+   */
   remove(record: WorktreeRecord): Promise<RemovedWorktree> {
     const { name, path, repository, branch } = record;
     const assertUnused = (): void => {
@@ -276,6 +279,7 @@ export class Worktrees {
       assertUnused();
       await this.tools.teardowns.require(path);
       const commit = await this.tools.git.tipOf(repository, branch);
+      await this.tools.spares.removeFor(record);
       await this.#delete(record, true);
       return { branch, commit };
     });

@@ -109,7 +109,8 @@ test("a change with a rename, a deletion, a binary file, a new mode and a new ty
     ]),
   );
   const regular = await parsed.regularFiles(repository, "HEAD");
-  expect(regular).toContainEqual({ path: "new name", bytes: 18 });
+  expect(regular).toContainEqual({ path: "new name", bytes: 18, isExecutable: false });
+  expect(regular).toContainEqual({ path: "a.txt", bytes: 4, isExecutable: true });
   expect(regular.map(({ path }) => path)).not.toContain("link");
   expect(await changedLines("--unified=0")).toEqual([
     { path: "gone", line: 1, text: "x", isAdded: false },

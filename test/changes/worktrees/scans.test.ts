@@ -1,0 +1,45 @@
+/** In a large repository, a task's time is mostly that of the Git commands that look at every file. */
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { listIgnored } from "../../../services/manager/changes/worktrees/extra-files.ts";
+import { git, writeFiles } from "../../support/changes/repository.ts";
+import { checkedProject } from "../support/checked-project.ts";
+
+const SCANNING = new Set(["status", "add", "commit", "checkout", "clean", "cherry-pick", "rebase", "diff-files"]);
+const SCANNING_OPTIONS = new Set(["--hard", "--others", "--deleted", "--modified", "--refresh", "--ff-only"]);
+
+test("the steps of a task scan a tree at most 15 times", async () => {
+  const files = { "add.sh": "echo 4\n", "tests/add.sh": 'test "$(sh add.sh)" = 4\n' };
+  const { worktrees, diff, edit, land } = checkedProject("sh tests/add.sh", files);
+  const run = vi.spyOn(worktrees.tools.git.constructor.prototype, "program");
+  // These are the steps of `workflows/do.ts` for a change that is accepted at once.
+  await diff("fix", undefined, { check: "test" });
+  edit({ "add.sh": "echo $((2 + 2))\n" });
+  const change = await diff("fix", "Fix it", { squash: true });
+  const tested = await diff("fix", undefined, { reset: change, check: "test" });
+  await diff("fix", undefined, { reset: change });
+  await diff("fix", "Edit by hand");
+  const result = await land(change, { check: "test", squash: true });
+  const commands = run.mock.calls.map(([, args]) => args as string[]);
+  run.mockRestore();
+
+  expect([tested.evidence?.tests?.after?.reads?.observedBy, result.landed]).toEqual([["access-times"], true]);
+  const scans = commands.flatMap((args) => args.find((arg) => SCANNING.has(arg) || SCANNING_OPTIONS.has(arg)) ?? []);
+  expect(scans.slice(15)).toEqual([]);
+  expect(scans).toContain("status");
+});
+
+test("an edit that a flag hides from a scan is not tested", async () => {
+  const { check, edit, folder } = checkedProject("cat a.txt", {});
+  await check();
+  git(join(folder, "fix"), "update-index", "--assume-unchanged", "a.txt");
+  edit({ "a.txt": "hidden\n", "b.txt": "" });
+  expect((await check()).evidence?.tests?.after?.output).toBe("one");
+});
+
+test("the ignored entries of a scan include the directories that have nothing else", async () => {
+  const { repository, worktrees } = checkedProject("true", { ".gitignore": "*.log\nout\n", "src/a": "" });
+  writeFiles(repository, { "src/a.log": "", "out/a/b": "", "only/deep/a.log": "", "mix/a": "", "mix/b.log": "" });
+  const expected = ["mix/b.log", "only/", "only/deep/", "only/deep/a.log", "out/", "src/a.log"];
+  expect(await listIgnored(worktrees.tools.git, repository)).toEqual(expected);
+});
