@@ -9,6 +9,7 @@ import { doTask } from "./changes/do.ts";
 import { ends } from "./identity/ends.ts";
 import { fanout } from "./fanout/fanout.ts";
 import { flood } from "./load/flood.ts";
+import { largeDiff, largeRepository, manyTasks, smallTask } from "./changes/growth.ts";
 import { idle } from "./space/idle.ts";
 import { idleAgainstRelease } from "./space/idle-release.ts";
 import { land } from "./changes/land.ts";
@@ -54,6 +55,10 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   "load-copies": (report) => loadSlow(report, "load-copies"),
   manager,
   do: doTask,
+  "do-small": smallTask,
+  "do-large": largeRepository,
+  "do-history": manyTasks,
+  "do-diff": largeDiff,
   land,
   plan,
   prepare,
