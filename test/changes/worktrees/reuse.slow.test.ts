@@ -11,7 +11,6 @@ import { sweep } from "../support/expiry.ts";
 import { identityOf, reusingProject, sh } from "../support/reuse.ts";
 import { newJobId, openTestWorkspace } from "../support/workspace.ts";
 
-const LONG = { tags: "long" };
 const KEEP_SIZE_AND_TIME = 'cp -p "$file" ../time; echo edit > "$file"; touch -r ../time "$file"; rm ../time';
 
 /** `between` runs after the first worktree has been removed. */
@@ -95,7 +94,7 @@ test("there is one spare directory, until a worktree is removed or a week has pa
   expect([project.spares(), readdirSync(join(project.root, "data/spares"))]).toEqual([[], []]);
 });
 
-describe("variants", LONG, () => {
+describe("variants", { tags: "long" }, () => {
   test.each([
     ["swapped directories", "mv src/one src/t; mv src/two src/one; mv src/t src/two"],
     ["a directory that became a link", 'mv lib ../lib; ln -s "$PWD/../lib" lib'],
