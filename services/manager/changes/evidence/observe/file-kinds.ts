@@ -130,11 +130,11 @@ const LANGUAGES = {
 } as const;
 export type Language = keyof typeof LANGUAGES | "other";
 
-export function languageOf(path: string): Language {
-  const extension = extensionOf(path);
-  const names = Object.keys(LANGUAGES) as (keyof typeof LANGUAGES)[];
-  return names.find((name) => LANGUAGES[name].has(extension)) ?? "other";
-}
+const LANGUAGE_OF_EXTENSION = new Map(
+  Object.entries(LANGUAGES).flatMap(([name, extensions]) => [...extensions].map((each) => [each, name as Language])),
+);
+
+export const languageOf = (path: string): Language => LANGUAGE_OF_EXTENSION.get(extensionOf(path)) ?? "other";
 
 export const isGoOrRust = (path: string): boolean => ["go", "rust"].includes(languageOf(path));
 

@@ -64,7 +64,7 @@ export async function readProject(revision: Revision, changed: readonly string[]
   }
 
   const paths = [...kinds.keys()];
-  const isGoTest = (path: string): boolean => languageOf(path) === "go" && kinds.get(path) === "test";
+  const isGoTest = (path: string): boolean => kinds.get(path) === "test" && languageOf(path) === "go";
   const hasRust = paths.some((path) => languageOf(path) === "rust");
   const changesGoOrRust = changed.some(isGoOrRust);
   const withTests = hasRust ? await search(revision, RUST_TEST, ["*.rs"]) : [];
