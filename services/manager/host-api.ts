@@ -152,7 +152,7 @@ const OPERATIONS = {
   patch: [workspace.PatchArgs.extend({ owner: text }), workspace.PatchPart.nullable(), WAITS],
   progress: [workspace.ProgressArgs.extend({ owner: text }), workspace.WorktreeProgress, WAITS],
   repositories: [RepositoriesArgs, z.array(ServedRepository), WAITS],
-  worktrees: [z.object({ owner: text }), z.array(workspace.WorktreeInfo)],
+  worktrees: [z.object({ owner: text, sizes: z.boolean().optional() }), z.array(workspace.WorktreeInfo)],
   removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree, WAITS],
   /** Returns whether this manager has the worktree. */
   adoptWorktree: [workspace.AdoptArgs.extend({ owner: text }), z.boolean()],

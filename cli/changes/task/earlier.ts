@@ -220,7 +220,7 @@ async function unlandedChange(
   steps: readonly RunStep[],
 ): Promise<ChangeRef | undefined> {
   const { session, out } = context;
-  const { worktrees, unreachable } = await agentsOf(session).worktrees();
+  const { worktrees, unreachable } = await agentsOf(session).worktrees({ sizes: false });
   const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
   const own = worktrees.find(
     ({ run, worktree }) =>

@@ -26,7 +26,7 @@ export async function worktreeOpener(
 ): Promise<OpenWorktree | undefined> {
   if (session === undefined || !isLocal(target)) return undefined;
   const listed = await agentsOf(session)
-    .worktrees()
+    .worktrees({ sizes: false })
     .catch((thrown: unknown) => {
       // An actor may answer a question without the right to list worktrees.
       const { code, message } = toCotalError(thrown);

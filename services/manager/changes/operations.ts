@@ -122,9 +122,9 @@ export function workspaceOperations(
       const current = waits.ofRun(args.owner, args.run);
       return { ...(await readProgress(worktrees, args)), ...(current.length > 0 && { waits: current }) };
     },
-    worktrees: async ({ owner }) => {
+    worktrees: async ({ owner, sizes: wantsSizes = true }) => {
       const own = worktrees.records.all().filter((record) => record.owner === owner && record.state !== "deleted");
-      const sizes = await measureSizes(own);
+      const sizes = await measureSizes(wantsSizes ? own : []);
       return own.map(({ name, run, branch, target, path, createdAt }): WorktreeInfo => {
         const directory = existsSync(path) ? { path, bytes: sizes.get(path) } : {};
         const place = { ...directory, manager: executor.instanceId };

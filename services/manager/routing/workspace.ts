@@ -91,15 +91,15 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
       const waits = answers.flatMap(({ result }) => result.waits ?? []);
       return { tests, ...(diff && { diff }), ...(waits.length > 0 && { waits }) };
     },
-    worktrees: async (_args, { caller: { principal } }) => {
-      const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner }, principal);
+    worktrees: async ({ sizes }, { caller: { principal } }) => {
+      const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner, sizes }, principal);
       const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);
       return { worktrees, unreachable: relevant(failures).map(({ manager }) => manager) };
     },
     "worktree-remove": async (ref, { caller }) => {
       await assertNotAgent(context, caller, "remove a worktree");
       const { owner } = caller.principal;
-      const { answers, failures } = await fleet.gather("worktrees", { owner }, { owner });
+      const { answers, failures } = await fleet.gather("worktrees", { owner, sizes: false }, { owner });
       const holders = answers.filter(({ result }) =>
         result.some((each) => each.worktree === ref.worktree && each.run === ref.run),
       );

@@ -107,7 +107,7 @@ export type Agents = {
   /** Sets a status on a commit of the workspace's repository, which its forge shows among the commit's checks. */
   readonly commitStatus: (args: CommitStatusArgs, options?: AgentGoalOptions) => Promise<void>;
   /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */
-  readonly worktrees: () => Promise<workspace.WorktreesAnswer>;
+  readonly worktrees: (args?: { readonly sizes?: boolean }) => Promise<workspace.WorktreesAnswer>;
   /** Deletes a worktree that is not in use, with its branch and any work that has not landed. */
   readonly removeWorktree: (worktree: workspace.WorktreeRef) => Promise<workspace.RemovedWorktree>;
   /** Cancels a `spawn`, `turn`, `ask`, `exec`, `diff` or `land`. Does nothing if it has finished. */
@@ -202,7 +202,8 @@ export function agentsOf(session: Transport): Agents {
       }
     },
     progress: async (args) => request("progress", checked(workspace.ProgressArgs, args), workspace.WorktreeProgress),
-    worktrees: () => request("worktrees", {}, workspace.WorktreesAnswer),
+    worktrees: async (args = {}) =>
+      request("worktrees", checked(workspace.WorktreesArgs, args), workspace.WorktreesAnswer),
     removeWorktree: async ({ worktree, run }) =>
       request("worktree-remove", checked(workspace.WorktreeRef, { worktree, run }), workspace.RemovedWorktree),
     cancel: async (goalId) => {

@@ -263,6 +263,11 @@ export const WorktreeInfo = z.object({
   createdAt: count,
 });
 export type WorktreeInfo = z.infer<typeof WorktreeInfo>;
+/** The argument of `Agents.worktrees`. */
+export const WorktreesArgs = z.strictObject({
+  /** With `false`, the result has no `bytes`. Measuring large directories can take over a second. */
+  sizes: added(4, z.boolean()),
+});
 /** The result of `Agents.worktrees`. It may be incomplete if a manager is `unreachable`. */
 export const WorktreesAnswer = z.object({ worktrees: z.array(WorktreeInfo), unreachable: z.array(z.string()) });
 export type WorktreesAnswer = z.infer<typeof WorktreesAnswer>;
@@ -314,7 +319,7 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "commit-status", ...action, input: CommitStatusArgs, output: z.object({}), callers: ["cap:spawn"] },
     read("patch", PatchArgs, PatchPart, { callers: ["cap:spawn", "cap:review"] }),
     read("progress", ProgressArgs, WorktreeProgress, { callers: ["cap:spawn"] }),
-    read("worktrees", z.strictObject({}), WorktreesAnswer, { callers: ["cap:spawn"] }),
+    read("worktrees", WorktreesArgs, WorktreesAnswer, { callers: ["cap:spawn"] }),
     write("worktree-remove", WorktreeRef, RemovedWorktree, { callers: ["cap:spawn"] }),
     write("worktree-adopt", AdoptArgs, z.strictObject({}), { callers: ["cap:spawn"] }),
   ],

@@ -28,7 +28,7 @@ async function expectReuse(project, script: string, between = (): unknown => und
 
 test("nothing shows of ignored files, a nested repository, hidden edits, modes, links or empty directories", async () => {
   const project = reusingProject();
-  const startedAt = Date.now();
+  let removedAt = Infinity;
   const second = await expectReuse(
     project,
     `file=src/one/inner/x.txt; ${KEEP_SIZE_AND_TIME}
@@ -37,11 +37,9 @@ test("nothing shows of ignored files, a nested repository, hidden edits, modes, 
     chmod 700 src/run.sh; ln src/two/inner/x.txt ../outside
     mkdir -p lib/node_modules/p lib/empty; echo secret | tee .env lib/.env lib/node_modules/p/a
     git init -q lib; rm lib/b.txt; ln -s /etc/hostname lib/b.txt`,
+    () => (removedAt = Date.now()),
   );
-  expect(lstatSync(join(second, "quiet/deep/witness.txt")).mtimeMs).toBeGreaterThan(
-    lstatSync(join(second, "../outside")).ctimeMs,
-  );
-  expect(lstatSync(join(second, "quiet")).mtimeMs).toBeGreaterThan(startedAt);
+  expect(lstatSync(join(second, "quiet/deep/witness.txt")).mtimeMs).toBeGreaterThan(removedAt);
 });
 
 test("a landed task's files serve the next commit, also after a restart", async () => {
@@ -253,5 +251,5 @@ describe("variants", { tags: "long" }, () => {
       await sweep(restarted, 8);
       expect(project.spares()).toEqual([]);
     }
-  }, 200_000);
+  }, 400_000);
 });

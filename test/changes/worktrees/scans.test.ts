@@ -24,7 +24,10 @@ test("the steps of a task scan a tree at most 15 times", async () => {
   run.mockRestore();
 
   expect([tested.evidence?.tests?.after?.reads?.observedBy, result.landed]).toEqual([["access-times"], true]);
-  const scans = commands.flatMap((args) => args.find((arg) => SCANNING.has(arg) || SCANNING_OPTIONS.has(arg)) ?? []);
+  const scans = commands.flatMap(([, ...args]) => {
+    const subcommand = args.find((arg, index) => arg !== "-c" && args[index - 1] !== "-c") ?? "";
+    return SCANNING.has(subcommand) || args.some((arg) => SCANNING_OPTIONS.has(arg)) ? subcommand : [];
+  });
   expect(scans.slice(15)).toEqual([]);
   expect(scans).toContain("status");
 });
@@ -35,6 +38,13 @@ test("an edit that a flag hides from a scan is not tested", async () => {
   git(join(folder, "fix"), "update-index", "--assume-unchanged", "a.txt");
   edit({ "a.txt": "hidden\n", "b.txt": "" });
   expect((await check()).evidence?.tests?.after?.output).toBe("one");
+});
+
+test("a listing measures no directory if its caller needs no sizes", async () => {
+  const { create, operations } = checkedProject("true", {});
+  const path = await create("fix");
+  expect(await operations.worktrees({ owner: "owner", sizes: false })).toMatchObject([{ path, bytes: undefined }]);
+  await expect.poll(() => operations.worktrees({ owner: "owner" })).toMatchObject([{ bytes: expect.any(Number) }]);
 });
 
 test("the ignored entries of a scan include the directories that have nothing else", async () => {

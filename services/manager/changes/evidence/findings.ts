@@ -35,6 +35,7 @@ export async function findInChange(
   command = "",
 ): Promise<ChangeFinding[]> {
   const { repository } = record;
+  if (range.base === range.commit) return [];
   const files = await git.changedFiles(repository, range.base, range.commit, "--find-renames");
   if (files.length === 0) return [];
 

@@ -3,7 +3,7 @@
  *
  * Invariant: at every moment, the work is in the worktree's files or in the record's `restoreTo`.
  */
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { HookRefusal } from "../../../../shared/changes/contract/evidence.ts";
 import type { ChangeRef } from "../../../../shared/changes/contract/workspace.ts";
@@ -25,12 +25,16 @@ const COMMIT_IN_SANDBOX = "services/manager/changes/worktrees/scripts/commit-in-
 
 type CommitOptions = Pick<GitOptions, "hooks" | "signal"> & { readonly message: string };
 
+/** Returns the commit that is being merged into a worktree, if any. Git always stores that in a file. */
+export async function mergeHeadOf(git: Git, worktree: string): Promise<string | undefined> {
+  return existsSync(join(ownGitDirectory(worktree), "MERGE_HEAD")) ? git.commitOf(worktree, "MERGE_HEAD") : undefined;
+}
+
 /** Commits what is staged, if anything. Returns whether it did. */
 export async function commitStaged(git: Git, record: WorktreeRecord, options: CommitOptions): Promise<boolean> {
   const { path } = record;
   const query = ["diff-index", "--cached", "--quiet", "--ignore-submodules=dirty", "HEAD"];
-  if ((await git.query(path, query)) !== undefined && (await git.commitOf(path, "MERGE_HEAD")) === undefined)
-    return false;
+  if ((await git.query(path, query)) !== undefined && (await mergeHeadOf(git, path)) === undefined) return false;
   const args = ["commit", "--quiet", "--cleanup=whitespace", "--file", "-"];
   const next = "the work is still in the worktree; fix what Git or its hook reports, and repeat the step";
   const gitOptions = { settings: await git.identity(path), input: options.message, signal: options.signal, next };

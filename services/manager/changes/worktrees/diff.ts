@@ -19,7 +19,7 @@ import type { WorktreeRecord } from "./records.ts";
 import type { Worktrees } from "./worktrees.ts";
 import { commitFiles } from "./add-files.ts";
 import { packObjects } from "./checkouts.ts";
-import { commitAsOne, commitStaged, moveOnto, resetTo } from "./commit.ts";
+import { commitAsOne, commitStaged, mergeHeadOf, moveOnto, resetTo } from "./commit.ts";
 import { takeSaved } from "./saved-edits.ts";
 import { stageWork } from "./stage.ts";
 import { listIgnored, preparedFinder } from "./extra-files.ts";
@@ -115,7 +115,7 @@ const messageOf = ({ name }: WorktreeRecord, { message }: DiffRequest): string =
 /** Finds where the unlanded work begins, and stages it. */
 async function stageAll(worktrees: Worktrees, record: WorktreeRecord): Promise<Start> {
   const { git } = worktrees.tools;
-  const [tip, merging] = await Promise.all([branchTip(git, record), git.commitOf(record.path, "MERGE_HEAD")]);
+  const [tip, merging] = await Promise.all([branchTip(git, record), mergeHeadOf(git, record.path)]);
   const base = await baseOf(git, record, merging === undefined ? [tip] : [tip, merging]);
   await stageWork(worktrees, record, base);
   return { base };
@@ -204,10 +204,11 @@ function recordEvidence(
 /** Returns the commit at which the unlanded work begins. `heads` are the parents of the next commit. */
 export async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]): Promise<string> {
   const { repository, branch, target, start, landed } = record;
-  const [newest, first] = await Promise.all([git.tipOf(repository, target), git.commitOf(repository, start)]);
+  const newest = await git.tipOf(repository, target);
+  const first = newest === start ? start : await git.commitOf(repository, start);
   // With several commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.
   const common = async (commit: string | undefined): Promise<string | undefined> =>
-    commit && git.query(repository, ["merge-base", commit, ...heads]);
+    commit === undefined || heads.includes(commit) ? commit : git.query(repository, ["merge-base", commit, ...heads]);
   const merged = await common(newest);
   const kept = first === newest ? merged : await common(first);
   const refuse = (problem: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, problem, next);

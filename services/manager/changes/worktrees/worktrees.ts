@@ -309,7 +309,9 @@ export class Worktrees {
   async countBehind({ repository, target }: WorktreeRecord, commit: string): Promise<number> {
     const { git } = this.tools;
     const tip = await git.tipOf(repository, target);
-    return tip === undefined ? 0 : Number(await git.run(repository, ["rev-list", "--count", `${commit}..${tip}`]));
+    return tip === undefined || tip === commit
+      ? 0
+      : Number(await git.run(repository, ["rev-list", "--count", `${commit}..${tip}`]));
   }
 
   async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
