@@ -53,8 +53,15 @@ export const upwards = (path: string): string[] =>
 /** Lists the directory where commands run and those above it, relative to the worktree. */
 export const enclosing = (site: Site): string[] => upwards(relative(site.path, site.directory) || ".");
 
-export const trackedFiles = (site: Site, name: RegExp): string[] =>
-  site.tracked.filter((path) => name.test(basename(path)));
+/** A task asks the same few questions dozens of times, and a large repository makes each answer slow. */
+const matchingFiles = new WeakMap<Site["tracked"], WeakMap<RegExp, readonly string[]>>();
+
+export function trackedFiles({ tracked }: Site, name: RegExp): string[] {
+  const byName = matchingFiles.get(tracked) ?? new WeakMap<RegExp, readonly string[]>();
+  const files = byName.get(name) ?? tracked.filter((path) => name.test(basename(path)));
+  matchingFiles.set(tracked, byName.set(name, files));
+  return [...files];
+}
 
 /** Lists the directories that have such a manifest, apart from samples and vendored code. */
 export function projectDirectories(site: Site, manifest: RegExp): string[] {

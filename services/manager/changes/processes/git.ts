@@ -53,6 +53,8 @@ const SETTINGS = [
   "submodule.recurse=false",
   "commit.gpgSign=false",
 ];
+/** A complete SHA-1 or SHA-256 id, which unlike a name such as `HEAD` always stands for the same files. */
+const OBJECT_ID = /^(?:[\da-f]{40}|[\da-f]{64})$/;
 const STATUS = ["status", "--porcelain=v2", "-z", "--no-renames", "--untracked-files=all"];
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
@@ -103,6 +105,8 @@ export class Git {
   readonly #run: RunProcess;
   readonly #root: string;
   readonly #shell: Shell | undefined;
+  #lastIndex: { readonly output: string; readonly listing: IndexListing } | undefined;
+  #lastTree: { readonly commit: string; readonly files: readonly TreeFile[] } | undefined;
 
   /** `root` is the directory for worktrees. */
   constructor(run: RunProcess, root: string, recent = new RecentReads(), shell?: Shell) {
@@ -161,7 +165,12 @@ export class Git {
 
   /** Lists the index without looking at the files. The parts of a step share the result. */
   index(cwd: string): Promise<IndexListing> {
-    return this.recent.read(cwd, "index", async () => parseIndex(await this.run(cwd, ["ls-files", "-z", "-v"])));
+    return this.recent.read(cwd, "index", async () => {
+      const output = await this.run(cwd, ["ls-files", "-z", "-v"]);
+      // With the same array, callers can reuse what they have derived from it.
+      if (this.#lastIndex?.output !== output) this.#lastIndex = { output, listing: parseIndex(output) };
+      return this.#lastIndex.listing;
+    });
   }
 
   /** Lists the files that differ between two commits. Without `--find-renames`, a renamed file is deleted and added. */
@@ -176,8 +185,11 @@ export class Git {
   }
 
   /** Lists a commit's files, without links and submodules. */
-  async regularFiles(cwd: string, commit: string): Promise<TreeFile[]> {
-    return parseRegularFiles(await this.run(cwd, ["ls-tree", "-r", "-z", "--long", commit]));
+  async regularFiles(cwd: string, commit: string): Promise<readonly TreeFile[]> {
+    if (this.#lastTree?.commit === commit) return this.#lastTree.files;
+    const files = parseRegularFiles(await this.run(cwd, ["ls-tree", "-r", "-z", "--long", commit]));
+    if (OBJECT_ID.test(commit)) this.#lastTree = { commit, files };
+    return files;
   }
 
   /** Lists the attributes of files. Of the `.gitattributes` files, it reads those in the index. */

@@ -1,9 +1,15 @@
 /** Finds the places where a command, a project's settings or a tracked link names the user's checkout. */
 import { readdirSync } from "node:fs";
-import { basename, dirname, join, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { unlessFailing } from "../../../../shared/core/files.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
-import { isInCheckout, projectDirectories, readText, tryRealPath } from "../../../../shared/changes/setup/files.ts";
+import {
+  isInCheckout,
+  projectDirectories,
+  readText,
+  trackedFiles,
+  tryRealPath,
+} from "../../../../shared/changes/setup/files.ts";
 import type { Site } from "../../../../shared/changes/setup/site.ts";
 
 /** The names of the files that can tell a build or test where code is, such as `Makefile` and `jest.config.js`. */
@@ -49,7 +55,7 @@ function trackedLinks(site: Site): string[] {
 export function findReferences(site: Site, commandLine: readonly string[]): string[] {
   const directories = new Set([".", ...projectDirectories(site, SETTINGS)]);
   const settings = [
-    ...site.tracked.filter((path) => SETTINGS.test(basename(path)) && directories.has(dirname(path))),
+    ...trackedFiles(site, SETTINGS).filter((path) => directories.has(dirname(path))),
     ...[...directories].flatMap((directory) => LOCAL_SETTINGS.map((name) => join(directory, name))),
   ];
   const isLinkToCheckout = (path: string): boolean => isInCheckout(site, tryRealPath(path) ?? path);

@@ -18,7 +18,8 @@ export async function canHavePlainFiles(git: Git, checkout: string): Promise<boo
 
 /** The checkout's index must have the files of `HEAD`. */
 export async function listPlainFiles(git: Git, checkout: string): Promise<TreeFile[]> {
-  const files = await git.regularFiles(checkout, "HEAD");
+  const head = await git.run(checkout, ["rev-parse", "HEAD"]);
+  const files = await git.regularFiles(checkout, head);
   const attributes = await git.attributes(
     checkout,
     files.map(({ path }) => path),

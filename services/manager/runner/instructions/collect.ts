@@ -123,7 +123,8 @@ async function load(
 
 /** A program that reads no instructions from the worktree also misses those for single directories and paths. */
 function innerFiles({ commit }: InstructionSource, given: readonly Loaded[]): string[] {
-  const isInstructions = (path: string): boolean => FILE_NAMES.flat().includes(basename(path)) || RULE_FILE.test(path);
+  const names = new Set(FILE_NAMES.flat());
+  const isInstructions = (path: string): boolean => names.has(basename(path)) || RULE_FILE.test(path);
   const givenDirectories = new Set(given.map(({ directory }) => directory || "."));
   const isGiven = (path: string): boolean =>
     givenDirectories.has(dirname(path)) || given.some(({ name }) => name === path);

@@ -49,14 +49,21 @@ export function readFile({ git, repository, commit }: Revision, path: string): P
   return readTextRange(content, 0, MAX_FILE_CHARACTERS);
 }
 
+/** Telling the kinds of 100,000 files takes a second, and the next commit has nearly the same paths. */
+let lastKinds: ReadonlyMap<string, FileKind> = new Map();
+
+function kindsOf(paths: readonly string[]): Map<string, FileKind> {
+  const kinds = new Map<string, FileKind>();
+  for (const path of paths) kinds.set(path, lastKinds.get(path) ?? kindOf(path));
+  lastKinds = new Map(kinds);
+  return kinds;
+}
+
 export async function readProject(revision: Revision, changed: readonly string[]): Promise<Project> {
   const { git, repository, commit } = revision;
-  const kinds = new Map<string, FileKind>();
-  const emptyFiles = new Set<string>();
-  for (const { path, bytes } of await git.regularFiles(repository, commit)) {
-    kinds.set(path, kindOf(path));
-    if (bytes === 0) emptyFiles.add(path);
-  }
+  const files = await git.regularFiles(repository, commit);
+  const kinds = kindsOf(files.map(({ path }) => path));
+  const emptyFiles = new Set(files.filter(({ bytes }) => bytes === 0).map(({ path }) => path));
   const typescript = changed.filter((path) => kinds.get(path) === "source" && TYPESCRIPT_FILE.test(path));
   for (const path of typescript.slice(0, MAX_INSPECTED_FILES)) {
     const text = await readFile(revision, path);

@@ -112,7 +112,8 @@ function scriptCommand(site: Site, project: NodeProject, { directory, manifest }
 }
 
 async function buildProject(site: Site, project: NodeProject): Promise<BuildFailure | undefined> {
-  const tracked = new Set(site.tracked.flatMap(upwards));
+  const directories = new Set(site.tracked.map((path) => dirname(path)));
+  const tracked = new Set([...site.tracked, ...[...directories].flatMap(upwards)]);
   const imported = new Set(project.packages.flatMap(namesUsedBy));
   const packages = inBuildOrder(project.packages);
   const candidates = packages.map((each) => {
