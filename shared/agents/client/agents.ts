@@ -106,7 +106,10 @@ export type Agents = {
   readonly pullRequest: (args: PullRequestArgs, options?: AgentGoalOptions) => Promise<PullRequestInfo>;
   /** Sets a status on a commit of the workspace's repository, which its forge shows among the commit's checks. */
   readonly commitStatus: (args: CommitStatusArgs, options?: AgentGoalOptions) => Promise<void>;
-  /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */
+  /**
+   * Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. With
+   * `sizes: false`, it does not wait for their directories to be measured.
+   */
   readonly worktrees: (args?: { readonly sizes?: boolean }) => Promise<workspace.WorktreesAnswer>;
   /** Deletes a worktree that is not in use, with its branch and any work that has not landed. */
   readonly removeWorktree: (worktree: workspace.WorktreeRef) => Promise<workspace.RemovedWorktree>;
