@@ -38,6 +38,8 @@ const CLOCK_LAG_MS = 25;
 
 const SpareRecord = z.object({
   v: z.literal(1),
+  /** Also the name of its file. */
+  name: z.string(),
   repository: z.string(),
   path: z.string(),
   /** When its files were checked out, and when its directories were moved. */
@@ -72,17 +74,12 @@ export class SpareFiles {
 
   /** Moves the usable files into a worktree that has none yet. `git reset --hard` must follow. */
   async moveInto({ repository, path }: Checkout): Promise<void> {
-    const hasMoved = await this.#oneAtATime(repository, async () => {
-      const spare = this.#read(this.#nameOf(repository));
-      if (spare === undefined) return false;
-      this.#save({ ...spare, times: undefined });
-      const isDone = await this.#attempt(path, () => this.#moveVerified(spare, path));
-      if (!isDone) await this.#remove(readdirSync(path).flatMap((name) => (name === ".git" ? [] : join(path, name))));
-      await this.#discard(spare);
-      return isDone;
+    const isUsable = await this.#attempt(path, async () => {
+      if (!(await this.#oneAtATime(repository, () => this.#useSpare({ repository, path })))) return;
+      // The new index knows no file's times, so Git reads each file, and accepts it only if it has the committed content.
+      await this.#git.run(path, ["update-index", "-q", "--refresh"], { isQuery: true });
     });
-    // The new index knows no file's times, so Git reads each file, and accepts it only if it has the committed content.
-    if (hasMoved) await this.#git.run(path, ["update-index", "-q", "--refresh"], { isQuery: true });
+    if (!isUsable) await this.#remove(readdirSync(path).flatMap((name) => (name === ".git" ? [] : join(path, name))));
   }
 
   /** Call this when Git has written a checkout, before anything else runs there. */
@@ -105,7 +102,7 @@ export class SpareFiles {
       const earlier = this.#read(name);
       if (earlier?.times !== undefined) return;
       const folder = worktreeFolder(this.#settings.root, repository);
-      const spare: SpareRecord = { v: 1, repository, path: join(folder, `.spare-${name}`) };
+      const spare: SpareRecord = { v: 1, name, repository, path: join(folder, `.spare-${name}`) };
       await this.#discard(earlier ?? spare);
       const isDone = await this.#attempt(path, async () => {
         this.#save(spare);
@@ -132,12 +129,25 @@ export class SpareFiles {
     return this.#removeWhere(({ times }) => times === undefined || now - times.directories > KEEP_MS);
   }
 
-  async #moveVerified({ path: from, times }: SpareRecord, to: string): Promise<void> {
-    if (times === undefined || !(await canHavePlainFiles(this.#git, to))) return;
+  /** Returns whether it moved any files. The spare directory is deleted in any case. */
+  async #useSpare({ repository, path }: Checkout): Promise<boolean> {
+    const spare = this.#read(this.#nameOf(repository));
+    if (spare === undefined) return false;
+    try {
+      this.#save({ ...spare, times: undefined });
+      return await this.#moveVerified(spare, path);
+    } finally {
+      await this.#discard(spare);
+    }
+  }
+
+  async #moveVerified({ path: from, times }: SpareRecord, to: string): Promise<boolean> {
+    if (times === undefined || !(await canHavePlainFiles(this.#git, to))) return false;
     await this.#git.run(to, ["read-tree", "HEAD"]);
     const plain = await listPlainFiles(this.#git, to);
     const wanted = plain.map(({ path, bytes, isExecutable }): WantedFile => [path, bytes, isExecutable]);
     await this.#move({ from, to, directoriesAt: times.directories, files: { at: times.files, wanted } });
+    return true;
   }
 
   /** It runs as Git's user, and outside any sandbox, which would show it only one of the directories. */
@@ -175,7 +185,7 @@ export class SpareFiles {
         this.#save({ ...spare, times: undefined });
         throw thrown;
       });
-      rmSync(join(this.#directory, this.#nameOf(spare.repository)), { force: true });
+      rmSync(join(this.#directory, spare.name), { force: true });
     });
   }
 
@@ -191,10 +201,12 @@ export class SpareFiles {
   }
 
   #read(name: string): SpareRecord | undefined {
-    return SpareRecord.safeParse(parseJson(tryReadFile(join(this.#directory, name)) ?? "")).data;
+    const spare = SpareRecord.safeParse(parseJson(tryReadFile(join(this.#directory, name)) ?? "")).data;
+    // An interrupted write leaves a copy under another name.
+    return spare?.name === name ? spare : undefined;
   }
 
   #save(spare: SpareRecord): void {
-    writePrivateInSharedFolder(join(this.#directory, this.#nameOf(spare.repository)), JSON.stringify(spare));
+    writePrivateInSharedFolder(join(this.#directory, spare.name), JSON.stringify(spare));
   }
 }
