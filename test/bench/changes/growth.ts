@@ -31,8 +31,9 @@ async function untilRemoved({ cwd }: TaskSpace): Promise<void> {
   }
 }
 
-/** The removal would otherwise slow down the other side's task. */
+/** The removal, and what the kernel has yet to write, would otherwise slow down the other side's task. */
 async function runAndSettle(space: TaskSpace, task?: Task): Promise<{ command: number; withRemoval: number }> {
+  await execa("sync");
   const command = await space.runTask(task);
   return { command, withRemoval: command + (await timed(() => untilRemoved(space))) };
 }

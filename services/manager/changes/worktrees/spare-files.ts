@@ -1,6 +1,6 @@
 /**
- * Keeps the files of a large checkout that is being deleted, and moves them into the repository's next one. That is much
- * faster than deleting and writing them all.
+ * Keeps the files of a large checkout that is being deleted, and moves them into the repository's next one. Verifying
+ * them takes about as long as writing them, but they need not be deleted and stored again.
  *
  * Invariants
  * 1. Nothing of the earlier checkout's Git directory is used, so neither its index nor its flags or settings matter.

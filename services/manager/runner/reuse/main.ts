@@ -35,6 +35,8 @@ for (const path of wantedFiles.keys())
 /** What Git creates has the owner of `to`, and its permissions, which come from the umask. */
 const model = fs.lstatSync(to);
 const nowSeconds = Date.now() / 1000;
+/** Git reads every file next. Linux would write each inode again, unless its access time is the latest of its times. */
+const accessSeconds = nowSeconds + 60;
 
 const hasUsualOwner = ({ uid, gid }: fs.Stats): boolean => uid === model.uid && gid === model.gid;
 const isWantedDirectory = (path: string): boolean => files === undefined || wantedDirectories.has(path);
@@ -83,7 +85,7 @@ function removeChanged(path: string): void {
     if (!entry.isDirectory()) {
       if (files === undefined) continue;
       // A build would take its older products for current if the files kept the time of an earlier checkout.
-      if (isUnchangedFile(child, files.at)) fs.lutimesSync(location, nowSeconds, nowSeconds);
+      if (isUnchangedFile(child, files.at)) fs.lutimesSync(location, accessSeconds, nowSeconds);
       else fs.unlinkSync(location);
     } else if (isWantedDirectory(child) && isUnchangedDirectory(location)) removeChanged(child);
     else {
