@@ -129,7 +129,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   Administer: [
     command("broker", "Install or locate nats-server", () => import("./spaces/commands/broker.ts")),
-    command("space", "Add or inspect a space", () => import("./spaces/commands/space.ts")),
+    command("space", "Add, list, inspect or remove spaces", () => import("./spaces/commands/space.ts")),
     command("limits", "Show or set history limits", () => import("./spaces/commands/limits.ts")),
     command("groups", "Show or set the number of member groups", () => import("./messaging/commands/groups.ts")),
     command("backup", "Back up a running space", () => import("./backup/commands/backup.ts")),

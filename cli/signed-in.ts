@@ -5,12 +5,14 @@
  * const session = await connect({ servers: ["127.0.0.1:4222"], credentials: signedIn({ actor: "scout" }) });
  * ```
  */
+import { requestWake } from "../launcher/stack/wake.ts";
 import { spaceOfDirectory } from "../launcher/state/project-spaces.ts";
 import { defaultState, launcherPaths } from "../launcher/state/state-folder.ts";
 import { ErrorCode, notExecuted } from "../shared/core/contract/errors.ts";
 import { parseJson } from "../shared/core/contract/json.ts";
 import { tryReadFile } from "../shared/core/files.ts";
 import { agentExchange } from "../shared/identity/client/agent-exchange.ts";
+import type { ExchangeAt } from "../shared/identity/client/exchange.ts";
 import type { AgentCredentials, UserCredentials } from "../shared/identity/client/identity.ts";
 import { SecretFile } from "./identity/actor-secret.ts";
 import { exchangeUrl, readLogin } from "./identity/login-file.ts";
@@ -29,6 +31,7 @@ export type SignedInOptions = {
 
 /**
  * Returns credentials for `connect`. The stored login is read on each use, so a later `cotal login` takes effect.
+ * Connecting wakes a local space that sleeps.
  * @see docs/guides/sdk.md#receive-and-reply
  */
 export function signedIn({ actor, space, state = defaultState(process.env) }: SignedInOptions): UserCredentials {
@@ -63,6 +66,12 @@ export function withSecret(file: string, options: SecretOptions = {}): AgentCred
   const { state = defaultState(process.env), exchange = exchangeUrl(readLogin({ state, space: stored.space })) } =
     options;
   const locate = agentExchange(exchange ?? launcherPaths(state).exchangeFile(stored.space));
-  // Omits `plaintext`, so that the secret never leaves this machine without TLS.
-  return { kind: "agent", ...stored, exchange: () => ({ url: locate().url }) };
+  const address = (): ExchangeAt => {
+    // The session repeats a failed exchange, and so waits for the space.
+    if (exchange === undefined && !requestWake({ state, space: stored.space }))
+      throw notExecuted(ErrorCode.Unavailable, `space ${stored.space} is waking`, "try again in a moment");
+    // Omits `plaintext`, so that the secret never leaves this machine without TLS.
+    return { url: locate().url };
+  };
+  return { kind: "agent", ...stored, exchange: address };
 }

@@ -19,6 +19,7 @@ import { type AskedView, DevToken, ExchangePath, LocalExchangeFile } from "../..
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
+import { wakeSpace } from "../../launcher/stack/wake.ts";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import {
   type Login,
@@ -147,6 +148,7 @@ function readLocalExchange({ state, space }: LoginLocation): ExchangeAt {
 /** Throws unless the local exchange works. A 404 only means no development issuer. Skips a remote exchange. */
 export async function checkLocalExchange(location: LoginLocation): Promise<void> {
   if (exchangeUrl(readLogin(location)) !== undefined) return;
+  await wakeSpace(location);
   const exchange = readLocalExchange(location);
   const { status, retryAfter, body } = await requestDevToken(exchange);
   if (status !== 200 && status !== 404) throw exchangeResponseError(status, retryAfter, body, [exchange.capability]);
@@ -157,6 +159,8 @@ function requestDevToken(exchange: ExchangeAt) {
 }
 
 async function idTokenOf(location: LoginLocation, login: SignedIn): Promise<string> {
+  // Every exchange starts here, also those with which a connected program renews its sign-in.
+  if (exchangeUrl(login) === undefined) await wakeSpace(location);
   if (login.kind === "token") return requireUnexpired(currentToken(login));
   if (login.kind === "provider") {
     // Imported on demand, because most commands do not need the OIDC libraries.

@@ -17,16 +17,20 @@ export function compileCache(): string {
 /** With the value `off`, desktop notifications are shown only for spaces that have turned them on. */
 export const DESKTOP_VARIABLE = "COTAL_NOTIFY_DESKTOP";
 
+/** With the value `off`, no space sleeps. */
+export const SLEEP_VARIABLE = "COTAL_SLEEP";
+
 const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
 /**
  * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, strict
- * mode, the choice of desktop notifications, and the settings for clients that send too many requests.
+ * mode, the choices about desktop notifications and sleep, and the settings for clients that send too many requests.
  */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
   name === STRICT_VARIABLE ||
   name === DESKTOP_VARIABLE ||
+  name === SLEEP_VARIABLE ||
   FLOOD_SETTING.test(name) ||
   (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
 

@@ -26,9 +26,18 @@ export async function failingChecks(port: number): Promise<readonly HealthCheck[
 
 /** Whether the daemon has opened the space and registered there. It has no checks for a space that it has not found. */
 export async function servesSpace(port: number, space: string): Promise<boolean> {
-  const checks = (await healthChecks(port)) ?? [];
+  return showsServed((await healthChecks(port)) ?? [], space);
+}
+
+export function showsServed(checks: readonly HealthCheck[], space: string): boolean {
   return checks.some(({ name, ok }) => ok && name === `loop:space:${space}`) && !isUnregistered(checks, space);
 }
+
+/** Matches the checks of one space: `loop:space:main`, `connection:main.store`, `claim:main` or `plane:main`. */
+const SPACE_CHECK = /^(?:loop:space:|connection:|claim:|plane:)([^.]+)/;
+
+/** Undefined for a check of the whole process. */
+export const spaceOfCheck = (name: string): string | undefined => SPACE_CHECK.exec(name)?.[1];
 
 function fetchReadyz(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {

@@ -27,6 +27,8 @@ const ErrorReply = z.looseObject({
 export const TrustCommand = {
   Init: "init",
   Space: "space",
+  Work: "work",
+  Remove: "remove",
   Renew: "renew",
   Revoke: "revoke",
   Servers: "servers",

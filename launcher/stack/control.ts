@@ -10,14 +10,21 @@ import { OPTIONAL_DAEMONS, daemonsFor } from "../../shared/identity/keys/daemons
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { sendsNatsGreeting } from "../broker/process.ts";
 import { isLocked } from "./lock.ts";
-import { type ChildRecord, type StackRecord, liveChildren, readStackRecord, removeStackRecord } from "./record.ts";
+import {
+  type ChildRecord,
+  type StackRecord,
+  liveChildren,
+  readStackRecord,
+  removeStackRecord,
+  stateOfSpace,
+} from "./record.ts";
 import {
   terminateProcess,
   isAlive,
   signalProcess,
   waitForProcessExit,
 } from "../../shared/daemon/process/process-identity.ts";
-import { type HealthCheck, failingChecks } from "../processes/readyz.ts";
+import { type HealthCheck, failingChecks, spaceOfCheck } from "../processes/readyz.ts";
 import { LOOPBACK, launcherPaths } from "../state/state-folder.ts";
 import { stopRemainingAgents } from "./managed-agents.ts";
 
@@ -68,7 +75,7 @@ async function childStatus(record: StackRecord, name: string): Promise<ChildStat
   if (child === undefined || !isAlive(child.process)) {
     return { name, pid: child?.process.pid ?? 0, restarts: child?.restarts ?? 0, health: "down", failing: [] };
   }
-  const health = name === "broker" ? await brokerHealth(record) : await daemonHealth(child);
+  const health = name === "broker" ? await brokerHealth(record) : await daemonHealth(record, child);
   return { name, pid: child.process.pid, restarts: child.restarts, ...health };
 }
 
@@ -78,9 +85,11 @@ async function brokerHealth(record: StackRecord): Promise<ChildHealth> {
   return { health: (await sendsNatsGreeting(LOOPBACK, record.port, 2000)) ? "ok" : "silent", failing: [] };
 }
 
-async function daemonHealth(child: ChildRecord): Promise<ChildHealth> {
-  const failing = child.health === undefined ? undefined : await failingChecks(child.health);
-  if (failing === undefined) return { health: "silent", failing: [] };
+async function daemonHealth(record: StackRecord, child: ChildRecord): Promise<ChildHealth> {
+  const checks = child.health === undefined ? undefined : await failingChecks(child.health);
+  if (checks === undefined) return { health: "silent", failing: [] };
+  // A space's checks fail while it opens or closes. The launcher lists it as opening only for a limited time.
+  const failing = checks.filter(({ name }) => stateOfSpace(record, spaceOfCheck(name) ?? "") === "awake");
   return { health: failing.length === 0 ? "ok" : "failing", failing };
 }
 

@@ -56,14 +56,14 @@ export function storedAgents(state: string, space: string): z.infer<typeof Store
     .toSorted((a, b) => b.spawnedAt - a.spawnedAt);
 }
 
-function agentDirectories(state: string, space: string): string[] {
+export function agentDirectories(state: string, space: string): string[] {
   const agents = join(launcherPaths(state).managed(space), "agents");
   return existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : [];
 }
 
 /** Stops the agents' processes, which outlive a killed manager. The manager restarts the agents at its next start. */
-export async function stopRemainingAgents(state: string): Promise<void> {
-  const directories = knownSpaces(state).flatMap((space) => agentDirectories(state, space));
+export async function stopRemainingAgents(state: string, spaces = knownSpaces(state)): Promise<void> {
+  const directories = spaces.flatMap((space) => agentDirectories(state, space));
   await Promise.all(
     directories.map(async (directory) => {
       const runner = ProcessIdentity.safeParse(parseJson(readIfThere(join(directory, "runner.json")) ?? "")).data;

@@ -40,9 +40,18 @@ export const StackRecord = z.looseObject({
   standby: z.array(z.string()).optional(),
   /** Missing if no manager runs, or if written by a version that had no projects. */
   manager: ManagerStart.optional(),
+  /** The spaces that the daemons have closed, and those that they do not all serve yet (`sleep.ts`). */
+  sleeping: z.array(z.string()).optional(),
+  opening: z.array(z.string()).optional(),
   children: z.array(ChildRecord),
 });
 export type StackRecord = z.infer<typeof StackRecord>;
+export type OtherSpaces = Required<Pick<StackRecord, "sleeping" | "opening">>;
+
+export function stateOfSpace({ sleeping, opening }: StackRecord, space: string): "awake" | "opening" | "sleeping" {
+  if (sleeping?.includes(space) === true) return "sleeping";
+  return opening?.includes(space) === true ? "opening" : "awake";
+}
 
 /** Returns `undefined` if the record is missing or corrupt. */
 export function readStackRecord(state: string): StackRecord | undefined {

@@ -4,7 +4,7 @@
  * A child is recorded as soon as it has a PID, so it can be found if the launcher is killed. `end` stops all writes.
  */
 import { isDeepStrictEqual } from "node:util";
-import { type StackRecord, removeStackRecord, writeStackRecord } from "./record.ts";
+import { type OtherSpaces, type StackRecord, removeStackRecord, writeStackRecord } from "./record.ts";
 import type { Supervised } from "../processes/supervisor.ts";
 
 export type Recorder = {
@@ -12,6 +12,8 @@ export type Recorder = {
   readonly phase: (phase: StackRecord["phase"]) => void;
   /** Moves the daemons on standby to those that should be running. */
   readonly endStandby: () => void;
+  readonly runsDaemon: (daemon: string) => boolean;
+  readonly otherSpaces: (spaces: OtherSpaces) => void;
   /** Sets a child's health port, or clears it while the child restarts. */
   readonly health: (child: string, port: number | undefined) => void;
   readonly healthPort: (child: string) => number | undefined;
@@ -58,6 +60,11 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
       if (record === undefined) return;
       const { standby = [], daemons = [], ...rest } = record;
       record = { ...rest, daemons: [...daemons, ...standby] };
+      write();
+    },
+    runsDaemon: (daemon) => record?.daemons?.includes(daemon) === true,
+    otherSpaces: (spaces) => {
+      if (record !== undefined) record = { ...record, ...spaces };
       write();
     },
     health: (child, port) => {

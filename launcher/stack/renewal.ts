@@ -35,7 +35,7 @@ export async function updateSpaces(
     if (signal.aborted) break;
     trust ??= start(signal);
     try {
-      await trust.run(TrustCommand.Space, { state, space, server });
+      await trust.run(TrustCommand.Space, { state, space, server, existing: true });
     } catch (thrown) {
       warnAbout(`space ${space}`, options)(thrown);
       // The program exits after a failure.

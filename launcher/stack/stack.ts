@@ -1,8 +1,8 @@
 /**
  * Starts and stops the local stack: the broker and the daemons, as children of one launcher process.
  *
- * Start-up creates the operator keys, starts the broker, creates the space's accounts and starts the daemons. Shutdown
- * stops the daemons before the broker.
+ * Start-up creates the operator keys, starts the broker, creates the space's accounts and starts the daemons. They
+ * open the other spaces only once that one is ready (`sleep.ts`). Shutdown stops the daemons before the broker.
  *
  * Invariants
  * 1. A state directory has one launcher. Orphans of a killed launcher are identified and stopped first.
@@ -19,6 +19,7 @@ import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/error
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
+import { isBeingRemoved } from "../../shared/identity/keys/folder.ts";
 import { type BrokerBinary, brokerVersion, findBroker } from "../broker/binary.ts";
 import { assertPortFree, launchBroker } from "../broker/process.ts";
 import { DAEMON_DRAIN_MS, launchDaemon } from "../processes/daemon-process.ts";
@@ -32,9 +33,9 @@ import { terminateProcess, ownIdentity } from "../../shared/daemon/process/proce
 import {
   DEFAULT_SPACE,
   LOOPBACK,
-  knownSpaces,
   launcherPaths,
   prepareState,
+  readSavedSettings,
   sweepState,
   writeSavedSettings,
 } from "../state/state-folder.ts";
@@ -46,8 +47,12 @@ import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
 import { managerStart } from "./manager-start.ts";
 import { superviseNotifier } from "./notifier.ts";
 import { assignProjects, spaceOfDirectory } from "../state/project-spaces.ts";
+import { spaceOfCheck } from "../processes/readyz.ts";
+import { removeLocalSpace } from "./remove-space.ts";
+import { forgetSleep, holdOtherSpaces } from "./sleep.ts";
+import { spaceActions } from "./space-actions.ts";
 import { waitForRegistration } from "./registration.ts";
-import { renewUntilStopped, updateSpaces } from "./renewal.ts";
+import { renewUntilStopped } from "./renewal.ts";
 
 export type StackOptions = {
   /** Path of the state directory. */
@@ -225,6 +230,8 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     ),
   );
   if (!isOpen) {
+    // The project gets a new space of the same name.
+    if (isBeingRemoved(state, space)) await removeLocalSpace({ state, space, server }, { keepsProject: true });
     // `auth` is passed only for a new space, because an existing one keeps its mode.
     const isNew = storedAuthMode(state, space) === undefined;
     await timed("space", `accounts and keys for ${space}`, () =>
@@ -233,7 +240,9 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   }
   void trust.close();
   if (!isOpen) void renewUntilStopped(options);
-  writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : {}) });
+  if (readSavedSettings(state)?.tracksSleep !== true) forgetSleep(state);
+  writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : { tracksSleep: true }) });
+  const openOtherSpaces = isOpen ? undefined : holdOtherSpaces(options, space, spaceActions(options, server, recorder));
   while (loading.size < daemons.length) loadNext();
   accountsReady.resolve();
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
@@ -246,8 +255,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     void startWhenNeeded(options, start, recorder.endStandby);
   }
   if (!isOpen) superviseNotifier(options, children, recorder);
-  const otherSpaces = isOpen ? [] : knownSpaces(state).filter((name) => name !== space);
-  void updateSpaces(options, server, otherSpaces);
+  void openOtherSpaces?.();
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }
 
@@ -283,11 +291,7 @@ function brokerOptions(state: string, binary: BrokerBinary, port: number): Param
   };
 }
 
-/** Takes the space `<s>` from a health check's name: `loop:space:<s>`, `connection:<s>.*`, `claim:<s>`, `plane:<s>`. */
-function belongsToOtherSpace(check: string, space: string): boolean {
-  const checkedSpace = /^(?:loop:space:|connection:|claim:|plane:)([^.]+)/.exec(check)?.[1];
-  return checkedSpace !== undefined && checkedSpace !== space;
-}
+const belongsToOtherSpace = (check: string, space: string): boolean => (spaceOfCheck(check) ?? space) !== space;
 
 const cancelled = (): CotalError => new CotalError(ErrorCode.Cancelled, "start-up was cancelled");
 

@@ -46,6 +46,10 @@ export function launcherPaths(state: string) {
     restoreLock: join(state, "run", "restore.lock"),
     servingPort: join(state, "run", "serving.port"),
     servingStandby: join(state, "run", "serving.standby"),
+    /** Its time is that of the space's last use (`space-use.ts`). */
+    used: (space: string) => join(state, "run", `used-${space}`),
+    /** Exists while a space sleeps (`../stack/sleep.ts`). */
+    asleep: (space: string) => join(state, "spaces", space, "asleep"),
     logs: join(state, "logs"),
     log,
     /** Holds the token exchange's URL and its access secret, which changes at each start. */
@@ -130,6 +134,8 @@ export const SavedStackSettings = z.looseObject({
   auth: AuthMode,
   /** The spaces of a broker in auth mode `open`. They are recorded nowhere else. */
   spaces: z.array(z.string().regex(SPACE_TOKEN)).optional(),
+  /** Absent after a start by an earlier version, which serves sleeping spaces too, and so may give them work. */
+  tracksSleep: z.literal(true).optional(),
 });
 export type SavedStackSettings = z.infer<typeof SavedStackSettings>;
 

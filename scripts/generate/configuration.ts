@@ -115,6 +115,7 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
     "That client's secret, if its provider requires one.",
   ],
   ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
+  ["COTAL_SLEEP", "unset", "With `off` for `cotal up`, no [space sleeps](local-spaces.md#sleeping-spaces)."],
   ["COTAL_NOTIFY_DESKTOP", "unset", "With `off`, only `cotal notify desktop on` turns on desktop notifications."],
   ["COTAL_CONSOLE_URL", "unset", "The console that notifications link to. Overridden by `cotal notify set --console`."],
   ["COTAL_HEALTH_PORT", "unset", "The port of `/metrics` for `cotal notify serve` and `cotal run trigger serve`."],

@@ -4,8 +4,8 @@
  * Invariants
  * 1. The instance id is stored with the agents' records, and a file lock lets only one process use the id and the
  *    records. A lease is not used, because it would expire during a broker outage, when the agents must keep running.
- * 2. Agents are stopped only when the process shuts down. If it only restarts its work for this space, they keep
- *    running and are adopted again.
+ * 2. Agents are stopped only when the process shuts down or the space is closed. If the manager only restarts its work
+ *    for this space, they keep running and are adopted again.
  */
 import { randomBytes } from "node:crypto";
 import { readPools } from "../../shared/pools/client.ts";
@@ -45,7 +45,7 @@ const MAX_REQUEST_BYTES = 256 * 1024;
 
 /**
  * `settingsTemplate` is shared by all spaces, and still has placeholders such as `{space}`. `shutdown` aborts when the
- * process starts to drain, whereas `scope.signal` aborts only after the space has stopped.
+ * process starts to drain, whereas `scope.signal` aborts after the space has stopped, or when it alone is closed.
  */
 export async function openSpace(
   scope: SpaceScope,
@@ -127,7 +127,7 @@ function startHosting(
     agents,
     sessions,
   );
-  scope.onStop(() => agents.close(shutdown.aborted ? "stop" : "keep"));
+  scope.onStop(() => agents.close(shutdown.aborted || scope.signal.aborted ? "stop" : "keep"));
   scope.onClose(closed);
   void activateOnDemand(context, agents, () => readPools(callOn(transport)));
   void repeatMaintenance(context, REPAIR_MS, orphanRepair(context, agents, routing));

@@ -23,6 +23,7 @@ import { formatCreds } from "../../shared/identity/keys/creds.ts";
 import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import {
   ProvisionerFile,
+  assertNotBeingRemoved,
   createPrivate,
   readOrCreateUid,
   readTrustFile,
@@ -76,6 +77,7 @@ export type RestoreProgress = { readonly phase: RestoreRecord["phase"] };
 
 /** Runs before any key is generated. Idempotent. */
 export function beginRestore(state: string, space: string, folder: string, digest: string): RestoreProgress {
+  assertNotBeingRemoved(state, space);
   const before = readRecord(state, space);
   const isFullyPublished = existsSync(join(trustPaths(state).provisioner(space), ProvisionerFile.Space));
   // An earlier run verified this backup but stopped before publishing the space, so only that step remains.
@@ -133,12 +135,23 @@ export function exportOwnerIdentity(state: string, { space, ownerSecret }: Space
 
 /** Writes a credential for one backup or restore. The caller deletes the file. */
 export async function mintBackupCredential(
+  ...args: Parameters<typeof mintStoreCredential>
+): Promise<{ readonly creds: string; readonly owner: string }> {
+  const [state, { space }, , purpose] = args;
+  const { text, owner } = await mintStoreCredential(...args);
+  const creds = join(trustPaths(state).space(space), "operator", `${purpose}.creds`);
+  writePrivate(creds, text);
+  return { creds, owner };
+}
+
+/** Returns the text of a credential that can read the store for a backup, or write it for a restore. */
+export async function mintStoreCredential(
   state: string,
   trust: SpaceTrust,
   auth: KeyedAuthMode,
   purpose: "backup" | "restore",
   nowSeconds: number,
-): Promise<{ readonly creds: string; readonly owner: string }> {
+): Promise<{ readonly text: string; readonly owner: string }> {
   const { space, keys, ownerSecret } = trust;
   const paths = trustPaths(state);
   const uid = readOrCreateUid(join(paths.spaceTrust(space), `${purpose}.uid`));
@@ -164,7 +177,5 @@ export async function mintBackupCredential(
     const current = readRecord(state, space);
     if (current !== undefined) writeRecord(state, space, { ...current, users: [...current.users, user.publicKey] });
   }
-  const creds = join(paths.space(space), "operator", `${purpose}.creds`);
-  writePrivate(creds, formatCreds(jwt, user));
-  return { creds, owner };
+  return { text: formatCreds(jwt, user), owner };
 }

@@ -28,7 +28,14 @@ import { parseArgs } from "node:util";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";
-import { readOrCreateFile, readOrCreateSecret, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import {
+  assertNotBeingRemoved,
+  isBeingRemoved,
+  readOrCreateFile,
+  readOrCreateSecret,
+  trustPaths,
+  writePrivate,
+} from "../../shared/identity/keys/folder.ts";
 import { DEV_ISSUER_FILES, loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
 import { FIRST_ADDED_PORT, FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
@@ -100,7 +107,7 @@ function clusterText(brokers: readonly string[]): string {
 async function initSpaces(names: readonly string[]): Promise<void> {
   if (names.length === 0) throw badRequest("no space was given", "set COTAL_SPACES, for example to main");
   const tokens = names.map((text) => spaceToken(text.trim()));
-  const added = [...addedPorts()].filter(([name]) => !tokens.includes(name));
+  const added = [...addedPorts()].filter(([name]) => !tokens.includes(name) && !isBeingRemoved(VOLUMES.state, name));
   await sweep([...tokens, ...added.map(([name]) => name)]);
   for (const [n, name] of tokens.entries()) {
     initSpace(name, FIRST_EXCHANGE_PORT + n);
@@ -137,6 +144,7 @@ function initAddedSpace(name: string, port: number): void {
 }
 
 function linkFolders(name: string): void {
+  assertNotBeingRemoved(VOLUMES.state, name);
   for (const daemon of DAEMON_NAMES) link(statePaths.keys(daemon, name), join(VOLUMES.keys, daemon, name));
   link(dirname(statePaths.operatorCreds(name)), dirname(operatorState.operatorCreds(name)));
 }

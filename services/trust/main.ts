@@ -8,6 +8,9 @@
  *                  [--unlimited-consumers]
  * space            --space S --server URL [--auth M]          create or update accounts, keys and credentials
  *                  [--disk-bytes N] [--connections N]
+ *                  [--existing]                               (fail instead of creating a space that was removed)
+ * work             --space S --server URL                     list the space's open work
+ * remove           --space S --server URL                     disable the accounts, and delete the data and keys
  * renew                                                       replace every credential file that is due
  * revoke           --space S --server URL --users U,U         revoke users and confirm that they are disconnected
  * servers          --server URL                               print each server's limits
@@ -40,7 +43,8 @@ import { publishKeyFolders } from "./daemon-trust.ts";
 import { CotalError, ErrorCode, badRequest, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";
 import { USER_NKEY } from "../../shared/core/contract/grammar.ts";
-import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { parseCreds } from "../../shared/identity/keys/creds.ts";
+import { isBeingRemoved, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { ensureBrokerTrust } from "./broker-trust.ts";
 import { serverConfigText } from "./server-config.ts";
@@ -52,8 +56,11 @@ import {
   endRestore,
   exportOwnerIdentity,
   mintBackupCredential,
+  mintStoreCredential,
 } from "./backup-credentials.ts";
 import { withTrustLock } from "./lock.ts";
+import { readOpenWork } from "./open-work.ts";
+import { removeSpace } from "./removal.ts";
 import { ensureCredentials, renewSpaces } from "./renewal.ts";
 import { finishRotation, rotateSigners } from "./rotation.ts";
 import { sweepTrust } from "./sweep.ts";
@@ -61,6 +68,7 @@ import { addRevoked, ensureSpaceTrust, publishSpace } from "./space-trust.ts";
 import {
   READ_ONLY_ATTEMPTS,
   assertServers,
+  connectSystem,
   connectedUsers,
   pushAccount,
   serverFacts,
@@ -87,7 +95,9 @@ const COMMANDS: Readonly<Record<string, (options: Options) => Promise<object>>> 
   "rotate-broker": (options) => runLocked(options, () => beginBrokerRotation(required(options, "state"))),
   "finish-broker": (options) =>
     runLocked(options, () => finishBrokerRotation(required(options, "state"), required(options, "server"))),
+  remove: (options) => runLocked(options, remove),
   servers,
+  work,
 };
 
 /** A sweep visits the folders of every space, so a process that updates many spaces makes only one. */
@@ -135,6 +145,7 @@ async function init(options: Options): Promise<object> {
 async function space(options: Options): Promise<object> {
   const stateDir = required(options, "state");
   const name = spaceToken(required(options, "space"));
+  if (options["existing"] === true) assertTrust(stateDir, name);
   const trust = await ensureBrokerTrust(stateDir);
   const now = nowSeconds();
   return withSystemConnection(required(options, "server"), trust, async (connection) => {
@@ -154,6 +165,32 @@ async function space(options: Options): Promise<object> {
     publishSpace(stateDir, spaceTrust, auth);
     return { kind: "space-trust", space: name };
   });
+}
+
+/** Holds the lock only to mint a credential, because reading a large store takes long. */
+async function work(options: Options): Promise<object> {
+  const stateDir = required(options, "state");
+  const name = spaceToken(required(options, "space"));
+  const credential = await withTrustLock(stateDir, async () => {
+    assertTrust(stateDir, name);
+    assertNoUnfinishedRestore(stateDir, name);
+    const auth = authMode(undefined, storedAuthMode(stateDir, name));
+    const minted = await mintStoreCredential(stateDir, ensureSpaceTrust(stateDir, name), auth, "backup", nowSeconds());
+    return parseCreds(minted.text);
+  });
+  const connection = await connectSystem(required(options, "server"), credential, READ_ONLY_ATTEMPTS);
+  try {
+    return { kind: "open-work", space: name, work: await readOpenWork(connection.nc, name) };
+  } finally {
+    await connection.close();
+  }
+}
+
+function remove(options: Options): Promise<object> {
+  const stateDir = required(options, "state");
+  const name = spaceToken(required(options, "space"));
+  if (!isBeingRemoved(stateDir, name)) assertTrust(stateDir, name);
+  return removeSpace(stateDir, name, required(options, "server"));
 }
 
 async function renew(options: Options): Promise<object> {
@@ -363,6 +400,7 @@ async function runCommand([command = "", ...rest]: readonly string[]): Promise<n
         "disk-bytes": string,
         connections: string,
         open: { type: "boolean" },
+        existing: { type: "boolean" },
         "unlimited-consumers": { type: "boolean" },
       },
     });

@@ -2,7 +2,7 @@
  * Renews the credentials that are stored in files: the operator's, the delivery service's two system credentials and
  * each `requester.creds`. The files are reread at every connect. Renewal needs neither the broker nor the operator key.
  */
-import { trustPaths, readTrustFile } from "../../shared/identity/keys/folder.ts";
+import { isBeingRemoved, trustPaths, readTrustFile } from "../../shared/identity/keys/folder.ts";
 import { keyFromSeed } from "../../shared/core/keys/keys.ts";
 import { storedAuthMode, type KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { ensureSystemCredentials } from "./delivery-trust.ts";
@@ -28,7 +28,7 @@ export async function ensureCredentials(
 /** The caller must hold `withTrustLock`. Tries every space before it throws the first error. */
 export async function renewSpaces(state: string, nowSeconds: number): Promise<void> {
   const errors: unknown[] = [];
-  for (const space of listSpaces(state)) {
+  for (const space of listSpaces(state).filter((name) => !isBeingRemoved(state, name))) {
     try {
       // A space that is still being created or restored has no stored mode.
       const auth = storedAuthMode(state, space);

@@ -20,6 +20,7 @@ import { type SpaceKeys } from "../../shared/profiles/accounts.ts";
 import { formatCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import {
   ProvisionerFile,
+  assertNotBeingRemoved,
   ensureFileText,
   readOrCreateKey,
   readOrCreateSecret,
@@ -48,6 +49,7 @@ export type SpaceTrust = {
 /** Reads or creates the keys of the space and of its provisioner. */
 export function ensureSpaceTrust(state: string, space: string): SpaceTrust {
   assertNoCaseVariant(state, space);
+  assertNotBeingRemoved(state, space);
   const paths = trustPaths(state);
   const trustFolder = paths.spaceTrust(space);
   const provisionerFolder = paths.provisioner(space);

@@ -12,6 +12,7 @@ import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
 import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
 import { violationTelemetry } from "./violations.ts";
 import { addedSpaces } from "../identity/keys/added-spaces.ts";
+import { isClosed } from "../identity/keys/closed-spaces.ts";
 import type { Metrics } from "./process/metrics.ts";
 
 /** `summary` is logged once the space is being served. */
@@ -39,6 +40,9 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
       context,
       spaces,
       ...(mode === "open" ? {} : { discover, folder: spacesFolder(keys) }),
+      isClosed: (space) => isClosed(name, keys, space),
+      // Alerts must not fire for the last values of a space that is no longer served.
+      onClosed: context.metrics.removeGaugesOf,
       open: async (hooks) => {
         const log = context.log.child({ space: hooks.space });
         const onServed: ScopeOptions["onServed"] = (event) => {

@@ -7,7 +7,7 @@ import { pause } from "../core/async/wait.ts";
 import type { ConnectionStatus } from "../core/broker/connection/connect.ts";
 import { CotalError, ErrorCode, isUnreachable, toCotalError } from "../core/contract/errors.ts";
 import type { Check, Health } from "./process/health.ts";
-import type { Loop, LoopEnd } from "./process/supervise.ts";
+import type { Loop, LoopEnd, SupervisedLoop } from "./process/supervise.ts";
 import type { Context } from "./process/lifecycle.ts";
 import type { Fields, Log } from "./process/log.ts";
 import { scanPause } from "./space-scan.ts";
@@ -33,7 +33,7 @@ export type ServedSpace = {
 
 export type SpaceHooks = {
   readonly space: string;
-  /** Aborted at shutdown, to cancel whatever `open` is waiting for. */
+  /** Aborted at shutdown and when the space is closed, to cancel whatever `open` is waiting for. */
   readonly signal: AbortSignal;
   /** Updates a connection's health check. */
   readonly onStatus: (connection: string, status: ConnectionStatus) => void;
@@ -46,6 +46,10 @@ export type SuperviseSpacesOptions<Values> = {
   readonly spaces: readonly string[];
   /** Lists the current spaces, for `*` or `+`. Omitted if they cannot be discovered. */
   readonly discover?: () => readonly string[];
+  /** Selects the discovered spaces that must not be served, or no longer. */
+  readonly isClosed?: (space: string) => boolean;
+  /** Called once such a space has been closed. */
+  readonly onClosed?: (space: string) => unknown;
   /** The folder in which new spaces appear. Watching it lets `discover` run less often. */
   readonly folder?: string | undefined;
   readonly open: (hooks: SpaceHooks) => Promise<ServedSpace>;
@@ -56,13 +60,25 @@ export type SuperviseSpacesOptions<Values> = {
 export type Spaces = { readonly stopIntake: () => Promise<void> };
 
 export function superviseSpaces<Values>(options: SuperviseSpacesOptions<Values>): Spaces {
-  const { context, spaces, discover } = options;
+  const { context, spaces, discover, isClosed = () => false, onClosed } = options;
   const open = new Map<string, ServedSpace>();
-  const known = new Set<string>();
+  /** A space stays here until its loop has ended, so that it is never opened twice. */
+  const known = new Map<string, SupervisedLoop>();
+  const closing = new Set<string>();
   const addSpace = (space: string): void => {
     if (known.has(space)) return;
-    known.add(space);
-    context.supervise(`space:${space}`, (loop) => runSpace(options, space, loop, open));
+    known.set(
+      space,
+      context.supervise(`space:${space}`, (loop) => runSpace(options, space, loop, open)),
+    );
+  };
+  const closeSpace = async (space: string, loop: SupervisedLoop): Promise<void> => {
+    closing.add(space);
+    await loop.stop();
+    known.delete(space);
+    closing.delete(space);
+    context.log.info("Closed the space", { space });
+    await onClosed?.(space);
   };
   const named = spaces.filter((space) => space !== EVERY_SPACE && space !== ADDED_SPACES);
   for (const space of named) addSpace(space);
@@ -72,7 +88,10 @@ export function superviseSpaces<Values>(options: SuperviseSpacesOptions<Values>)
     context.supervise("spaces", async (loop): Promise<LoopEnd> => {
       while (!loop.stopping.aborted) {
         untilNextScan ??= scanPause(options.folder, loop.stopping);
-        for (const space of discover()) addSpace(space);
+        for (const [space, spaceLoop] of known) {
+          if (!named.includes(space) && !closing.has(space) && isClosed(space)) void closeSpace(space, spaceLoop);
+        }
+        for (const space of discover()) if (!isClosed(space)) addSpace(space);
         loop.ok(`${known.size} spaces`);
         if (known.size === 0 && !hasScanned) context.log.warn("No space has keys yet", { next: NO_SPACE_ADVICE });
         hasScanned = true;

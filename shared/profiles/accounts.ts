@@ -176,6 +176,12 @@ export async function spaceAccounts(
   return { front, store, auth };
 }
 
+/** Replaces the JWT of a removed space's account, which the resolver cannot delete. It admits nobody. */
+export function disabledAccount(operator: SigningKey, account: SigningKey, name: string): Promise<string> {
+  const claims = { limits: { ...UNLIMITED, conn: 0, ...NO_JETSTREAM }, revocations: { "*": REVOKE_ALL_BEFORE } };
+  return encodeAccount(name, account.pair, claims, { signer: operator.pair });
+}
+
 /** The broker keeps a route for the replies to each request. It drops one that is unused for 1 to 2 times this long. */
 const ROUTE_NS = { pull: MAX_PULL_NS + 5e9, unanswered: 1e9 };
 

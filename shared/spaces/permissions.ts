@@ -115,5 +115,6 @@ export function systemAdministratorRows(scope: HolderScope): Row[] {
     pub(system, sys.ping("VARZ"), "read each server's control line and payload limits"),
     pub(system, sys.ping("STATSZ"), "check that every server answered"),
     pub(system, sys.ping("CONNZ"), "list connections after a revocation"),
+    pub(system, jsApi.accountPurge("*"), "delete the data of a removed space"),
   ];
 }

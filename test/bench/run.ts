@@ -24,6 +24,7 @@ import { manager } from "./manager/manager.ts";
 import { manySpaces } from "./space/many-spaces.ts";
 import { plan } from "./changes/plan.ts";
 import { prepare } from "./changes/prepare.ts";
+import { projects } from "./space/projects.ts";
 import { recovery } from "./space/recovery.ts";
 import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
@@ -55,6 +56,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   "load-copies": (report) => loadSlow(report, "load-copies"),
   manager,
   do: doTask,
+  projects,
   "do-small": smallTask,
   "do-large": largeRepository,
   "do-history": manyTasks,

@@ -13,8 +13,14 @@ import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/co
 import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { runningStack } from "../../../launcher/stack/record.ts";
+import { wakeSpace } from "../../../launcher/stack/wake.ts";
 import type { Target } from "./target.ts";
 import { containerAdvice, deploymentOf, setupCommand } from "../../../shared/core/keys/deployment.ts";
+
+/** Records a use of the space, and wakes it if it sleeps. Only a target on the local broker has a known auth mode. */
+export async function wakeTarget(target: Target): Promise<void> {
+  if (target.auth !== undefined) await wakeSpace(target);
+}
 
 /** Calls `connect`. Without `credentials`, a rejected login is rethrown with no added advice. */
 export async function withConnectAdvice<T>(

@@ -29,7 +29,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { runningStack } from "../../../launcher/stack/record.ts";
 import { knownSpaces } from "../../../launcher/state/state-folder.ts";
-import { addSpaceAdvice, notRunningError, withConnectAdvice } from "./connect.ts";
+import { addSpaceAdvice, notRunningError, wakeTarget, withConnectAdvice } from "./connect.ts";
 import { readFullRoster } from "../../messaging/roster.ts";
 import type { Target } from "./target.ts";
 import type {
@@ -105,6 +105,7 @@ export function assertSpaceExists({ state, space, hasExplicitServer, auth }: Tar
 }
 
 async function openClient(target: Target, credentials: SessionCredentials): Promise<CommandClient> {
+  await wakeTarget(target);
   const reconnect = { kind: "bounded", attempts: 3 } as const;
   const identity = await openIdentity({ credentials, space: target.space }, randomBytes, { reconnect });
   const connection = await withConnectAdvice(

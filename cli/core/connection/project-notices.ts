@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { runningStack } from "../../../launcher/stack/record.ts";
 import { projectOf, projectSpaces, spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
 import { findProject, realPath, searchPath } from "../../../launcher/state/project.ts";
+import { isBeingRemoved } from "../../../shared/identity/keys/folder.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine, table } from "../output/text.ts";
 import { type CommonOptions, type Target, choosesSpace } from "./target.ts";
@@ -44,15 +45,15 @@ export function noteOtherWorkspace(out: Output, space: string, workspace: string
   warn(out, `the project of space ${space}, ${workspace}, does not exist`, "run the command in a project's directory");
 }
 
-type ListedProject = { readonly space: string; readonly project: string };
+type ListedProject = { readonly space: string; readonly project: string; readonly sleeping?: true };
 
 /** Lists the running spaces that have a project. A damaged record must not keep `cotal down` from working. */
 export function listProjects(state: string): ListedProject[] {
   try {
-    const server = runningStack(state)?.server ?? "";
+    const { server = "", sleeping = [] } = runningStack(state) ?? {};
     return projectSpaces(state).flatMap(({ space }) => {
-      const project = localWorkspace({ state, space, server });
-      return project === undefined ? [] : { space, project };
+      const project = isBeingRemoved(state, space) ? undefined : localWorkspace({ state, space, server });
+      return project === undefined ? [] : { space, project, ...(sleeping.includes(space) && { sleeping: true }) };
     });
   } catch {
     return [];
@@ -61,7 +62,10 @@ export function listProjects(state: string): ListedProject[] {
 
 export function projectTable(projects: readonly ListedProject[]): string[] {
   return table(
-    projects.map(({ space, project }) => [`  ${space}`, oneLine(project), existsSync(project) ? "" : "(missing)"]),
+    projects.map(({ space, project, sleeping }) => {
+      const marks = [...(existsSync(project) ? [] : ["(missing)"]), ...(sleeping ? ["(sleeping)"] : [])];
+      return [`  ${space}`, oneLine(project), marks.join(" ")];
+    }),
   );
 }
 

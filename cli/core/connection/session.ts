@@ -14,7 +14,7 @@ import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
 import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
-import { withConnectAdvice, rejectedLoginError } from "./connect.ts";
+import { withConnectAdvice, rejectedLoginError, wakeTarget } from "./connect.ts";
 import type { Target } from "./target.ts";
 import { oneLine } from "../output/text.ts";
 
@@ -53,6 +53,7 @@ export async function openSession(
   { target, credentials, out, isLongRunning, role }: CliSessionOptions,
   overrides: Partial<SessionOptions> = {},
 ): Promise<Session> {
+  await wakeTarget(target);
   const giveUp = new AbortController();
   const notices = createNotices(out, isLongRunning);
   const startedAt = performance.now();

@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import manifest from "../../../package.json" with { type: "json" };
 import { type Diagnosis, asFinding, diagnose } from "../doctor/diagnosis.ts";
+import { wakeTarget } from "../../core/connection/connect.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { printFinding } from "../doctor/findings.ts";
 import { namedCredentials } from "../../identity/identity.ts";
@@ -35,6 +36,8 @@ async function doctor(invocation: Invocation<object>): Promise<Exit> {
 async function runChecks({ options, out, target: getTarget }: Invocation<object>): Promise<Diagnosis> {
   try {
     const target = getTarget();
+    // Only a space that is served can be checked, and waking renews its credentials.
+    await wakeTarget(target);
     const credentials = await namedCredentials(target, options, out);
     // Also check this machine's processes, unless the user named a server.
     return await diagnose(target, !target.hasExplicitServer, { credentials, out, everyService: true });

@@ -1,4 +1,4 @@
-/** `cotal space`: adds a space to a broker, or shows a space's settings. */
+/** `cotal space`: adds a space to a broker, or shows a space's settings. Other subcommands have their own files. */
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
@@ -21,11 +21,13 @@ import { oneLine, table } from "../../core/output/text.ts";
 import { addSpaceAdvice } from "../../core/connection/connect.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
+import { registerSpaceList } from "./space-list.ts";
+import { registerSpaceRemove } from "./space-remove.ts";
 
 type AddOptions = { readonly auth?: AuthMode; readonly open?: boolean };
 
 export function registerSpace(program: Command): void {
-  const space = program.command("space").description("Add or inspect a space.");
+  const space = program.command("space").description("Add, list, inspect or remove spaces.");
   const add = space
     .command("add <name>")
     .description("Add a space to the running broker.")
@@ -36,7 +38,9 @@ export function registerSpace(program: Command): void {
     )
     .option("--open", "same as --auth open");
   handle<AddOptions>(add, addSpace);
+  registerSpaceList(space);
   handle(space.command("show").description("Show the space's settings."), showSpace);
+  registerSpaceRemove(space);
 }
 
 async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Promise<void> {

@@ -1,6 +1,8 @@
 /** `cotal status`: shows the health of the local broker and services. */
 import type { Command } from "commander";
 import { type ChildStatus, type StackStatus, stackStatus } from "../../../launcher/stack/control.ts";
+import { type StackRecord, stateOfSpace } from "../../../launcher/stack/record.ts";
+import { knownSpaces } from "../../../launcher/state/state-folder.ts";
 import { projectOf, spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { ProbedService } from "../../../shared/core/contract/subjects.ts";
@@ -47,7 +49,10 @@ async function status({ options, out }: Invocation<object>): Promise<Exit> {
 
 /** The launcher's record names the space that it was started for, which may be another project's. */
 function inCurrentSpace(state: string, launcher: StackStatus): StackStatus {
-  if (launcher.kind !== "running" || projectOf(state, launcher.record.space)?.isDefault !== true) return launcher;
+  if (launcher.kind !== "running") return launcher;
+  const { auth, space: started } = launcher.record;
+  const isRemoved = auth !== "open" && !knownSpaces(state).includes(started);
+  if (!isRemoved && projectOf(state, started)?.isDefault !== true) return launcher;
   const space = spaceOfDirectory(state, ".")?.space ?? launcher.record.space;
   return { ...launcher, record: { ...launcher.record, space } };
 }
@@ -57,6 +62,7 @@ async function probeDelivery(state: string, launcher: StackStatus): Promise<Live
   if (launcher.kind !== "running" || launcher.record.auth === "open" || launcher.record.phase !== "ready")
     return undefined;
   const { space, server } = launcher.record;
+  if (stateOfSpace(launcher.record, space) !== "awake") return undefined;
   return serviceLiveness({ state, space, server }, ProbedService.Delivery);
 }
 
@@ -69,7 +75,14 @@ function toJson(state: string, launcher: StackStatus, delivery: LivenessGrade | 
     return { kind: "status", running: false, crashed: true, ...details, left: orphans };
   }
   const liveness = delivery === undefined ? {} : { planes: { delivery } };
-  return { kind: "status", running: true, phase, ...details, parts: launcher.children, standby, ...liveness };
+  const { sleeping = [], opening = [] } = launcher.record;
+  const known = knownSpaces(state);
+  const notServed = {
+    ...(sleeping.length > 0 && { sleeping: sleeping.filter((name) => known.includes(name)) }),
+    ...(opening.length > 0 && { opening }),
+  };
+  const parts = launcher.children;
+  return { kind: "status", running: true, phase, ...details, parts, standby, ...notServed, ...liveness };
 }
 
 function toLines(out: Output, state: string, launcher: StackStatus, delivery: LivenessGrade | undefined): string[] {
@@ -85,7 +98,7 @@ function toLines(out: Output, state: string, launcher: StackStatus, delivery: Li
     ];
   }
   const summary = table([
-    ["space", space],
+    ["space", `${space}${spaceRemark(state, launcher.record)}`],
     ["phase", phase],
     ["address", server],
     ["auth", `${auth}${AUTH_WARNINGS[auth] ?? ""}`],
@@ -102,6 +115,13 @@ function toLines(out: Output, state: string, launcher: StackStatus, delivery: Li
   for (const name of launcher.record.standby ?? []) processes.push([name, "standby", "starts when it is first used"]);
   const liveness = delivery === undefined ? [] : ["", `Message delivery: ${DELIVERY_TEXT[delivery.responder]}`];
   return [...summary, "", ...table(processes), ...launcher.children.flatMap(failingCheckLines), ...liveness];
+}
+
+function spaceRemark(state: string, record: StackRecord): string {
+  const isRemoved = record.phase === "ready" && record.auth !== "open" && !knownSpaces(state).includes(record.space);
+  if (isRemoved) return " (does not exist; see cotal space list)";
+  const remarks = { awake: "", opening: " (opening)", sleeping: " (sleeping; it wakes when it is used)" };
+  return remarks[stateOfSpace(record, record.space)];
 }
 
 function failingCheckLines({ name, failing: checks }: ChildStatus): string[] {

@@ -12,6 +12,7 @@ import { isLocked } from "../../../launcher/stack/lock.ts";
 import { MAX_START_MS } from "../../../launcher/processes/start-limit.ts";
 import { predatesProjects, runningStack } from "../../../launcher/stack/record.ts";
 import { alreadyRunningError } from "../../../launcher/stack/stack.ts";
+import { wakeSpace } from "../../../launcher/stack/wake.ts";
 import { spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
 import { runStack } from "../../../launcher/stack/run.ts";
 import { defaultState, knownSpaces } from "../../../launcher/state/state-folder.ts";
@@ -142,13 +143,15 @@ async function joinRunning({ state, port, auth, space, personas }: BackgroundOpt
   }
   const isAdded = space === undefined && (await addProjectSpace(state, out));
   const selected = space ?? spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE;
-  if (selected !== stack.space && !knownSpaces(state).includes(selected)) throw alreadyRunningError(state);
+  const hasWoken = await wakeSpace({ state, space: selected });
+  const exists = stack.auth === "open" ? selected === stack.space : knownSpaces(state).includes(selected);
+  if (!exists) throw alreadyRunningError(state);
   warnOfUnusedSettings(out, state, personas);
   if (predatesProjects(stack)) {
     const message = "an earlier version started the space, so its agents work where that cotal up was run";
     warn(out, message, "run cotal down and cotal up to give each project a space");
   }
-  const ms = isAdded ? Math.round(performance.now() - startedAt) : 0;
+  const ms = isAdded || hasWoken ? Math.round(performance.now() - startedAt) : 0;
   return { server: stack.server, port: stack.port, space: selected, auth: stack.auth, state, ms };
 }
 

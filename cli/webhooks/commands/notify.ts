@@ -5,6 +5,7 @@ import { Argument, type Command, Option } from "commander";
 import { NOTIFIER, changeSignalFile, notifiedSpaces, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { runningStack } from "../../../launcher/stack/record.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
+import { neverWakeSpaces } from "../../../launcher/stack/wake.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
@@ -199,6 +200,7 @@ async function serve(invocation: Invocation<{ allLocal?: boolean }>): Promise<vo
   const host = await startClientProcess("notifier", out);
   out.item({ kind: "ready", healthPort: host.healthPort }, "Ready to send notifications.");
   if (target === undefined) process.send?.(host.healthPort ?? 0);
+  if (target === undefined) neverWakeSpaces();
   const local = () => notifiedSpaces(state).map((space) => resolveTarget({ state, space }));
   await runNotifier(target === undefined ? local : () => [target], host);
 }

@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { z } from "zod";
 import { usesDesktop, webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { runningStack } from "../../../launcher/stack/record.ts";
+import { isAwake } from "../../../launcher/stack/wake.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
@@ -117,6 +118,7 @@ async function watch(
         },
       );
     for (const endsAt = performance.now() + CONNECTION_MS; performance.now() < endsAt && !signal.aborted;) {
+      if (!isAwake(target)) return;
       const found = (await unlessAborted(Promise.all([...allowed].map(read)), signal))?.filter((each) => !!each) ?? [];
       // The connection may be closed.
       if (found.length === 0 && allowed.size > 0) return;
@@ -126,6 +128,8 @@ async function watch(
   };
   let failures = 0;
   await repeat({ delay: () => backoffDelay(RECONNECT, failures), signal }, async () => {
+    // Nothing happens in a space while it sleeps.
+    if (!isAwake(target)) return;
     let isConnected = false;
     try {
       await withClient(target, actorCredentials(target, actor), (client) => ((isConnected = true), poll(client)));

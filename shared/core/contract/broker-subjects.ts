@@ -12,6 +12,8 @@ export const jsApi = {
   prefix: `${JS}.`,
   all: `${JS}.>`,
   info: `${JS}.INFO`,
+  /** Only the system account may request it. */
+  accountPurge: (account: string) => `${JS}.ACCOUNT.PURGE.${account}`,
   streamList: `${JS}.STREAM.LIST`,
   streamCreate: (stream: string) => `${JS}.STREAM.CREATE.${stream}`,
   streamUpdate: (stream: string) => `${JS}.STREAM.UPDATE.${stream}`,

@@ -67,6 +67,8 @@ export type Metrics = {
   readonly histogram: <L extends LabelName = never>(
     spec: MetricSpec<L> & { readonly buckets?: readonly number[] },
   ) => HistogramMetric<L>;
+  /** Removes the values that every gauge has for this space. */
+  readonly removeGaugesOf: (space: string) => Promise<void>;
   /** The body of `/metrics`, to be served as `contentType`. */
   readonly text: () => Promise<string>;
   readonly contentType: string;
@@ -89,6 +91,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   const { daemon, maxLabelValues = 100, processMetrics = true } = options;
   const prefix = `cotal_${daemon.replaceAll("-", "_")}_`;
   const registry = new Registry();
+  const gauges: Gauge[] = [];
   let isProcessPending = processMetrics;
 
   function prepare<L extends LabelName>(kind: MetricKind, spec: MetricSpec<L>) {
@@ -114,6 +117,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
     gauge: (spec) => {
       const { config, limitLabels } = prepare("gauge", spec);
       const gauge = new Gauge(config);
+      gauges.push(gauge);
       return {
         set: (labels, value) => gauge.set(limitLabels(labels), value),
         remove: (labels) => gauge.remove(limitLabels(labels)),
@@ -131,6 +135,11 @@ export function createMetrics(options: MetricsOptions): Metrics {
           created.add(JSON.stringify(limited));
         },
       };
+    },
+    removeGaugesOf: async (space) => {
+      for (const gauge of gauges) {
+        for (const { labels } of (await gauge.get()).values) if (labels["space"] === space) gauge.remove(labels);
+      }
     },
     text: () => {
       if (isProcessPending) addProcessMetrics(registry);

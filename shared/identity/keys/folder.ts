@@ -20,6 +20,7 @@ import { dirname, join } from "node:path";
 import { type z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { generateLifecycleUid } from "../../core/contract/principals.ts";
+import { deploymentOf } from "../../core/keys/deployment.ts";
 import { type KeyKind, type SigningKey, keyFromSeed, newKey } from "../../core/keys/keys.ts";
 import { KeyFile, LedgerFile, parseSecret, parseUid } from "./daemon-folder.ts";
 import type { DaemonName } from "./daemons.ts";
@@ -37,6 +38,8 @@ export function trustPaths(state: string) {
     spaces: join(state, "spaces"),
     space,
     spaceTrust: (name: string) => join(space(name), "trust"),
+    /** The trust folder of a space whose removal has begun. */
+    removing: (name: string) => join(space(name), "removing"),
     keys: (daemon: DaemonName, name: string) => join(space(name), daemon),
     provisioner: (name: string) => join(space(name), "provisioner"),
     auth: (name: string) => join(space(name), "auth"),
@@ -51,6 +54,18 @@ export function trustPaths(state: string) {
     initialiserLock: join(state, "initialise.lock"),
     commandLock: (name: string) => join(space(name), "cli.lock"),
   } as const;
+}
+
+export const isBeingRemoved = (state: string, space: string): boolean => existsSync(trustPaths(state).removing(space));
+
+/** Keeps a space from being created again among the remains of an earlier one. */
+export function assertNotBeingRemoved(state: string, space: string): void {
+  if (!isBeingRemoved(state, space)) return;
+  const command = deploymentOf() === "compose" ? "deploy/remove-space" : "cotal space remove";
+  throw new CotalError(ErrorCode.FailedPrecondition, `the removal of space ${space} has not finished`, {
+    outcome: Outcome.NotExecuted,
+    next: `complete it with ${command} ${space}`,
+  });
 }
 
 export const ProvisionerFile = {

@@ -86,6 +86,6 @@ function schedulerCounts(pids: readonly number[]) {
 }
 
 /** Resident memory, with each shared page divided among the processes that use it. */
-function proportionalMiB(pid: number): number {
+export function proportionalMiB(pid: number): number {
   return Number(/^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1]) / 1024;
 }

@@ -1,6 +1,6 @@
 /**
  * A second space and a public exchange are added to a project that runs, as the documentation says: by settings and
- * overlays, and one more `docker compose up -d`.
+ * overlays, and one more `docker compose up -d`. A third space is added and removed.
  */
 import { chmodSync, chownSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { newAuthority } from "../../support/http/certificates.ts";
 import { stopAllProcesses, eventually, textsOf } from "../../support/programs/cli.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
-import { checkout, documentedCommand } from "../../support/programs/documented.ts";
+import { blockWith, checkout, documentedCommand } from "../../support/programs/documented.ts";
 import { ask } from "../../support/identity/listeners.ts";
 import { presentBearer } from "../support/presented.ts";
 
@@ -101,6 +101,36 @@ test("an agent of the second space signs in at that space's exchange", async () 
   writeFileSync(join(place.root, "deploy", "personas", "helper.md"), "---\nagent: scripted\n---\n");
   expect(await project.json("spawn", "helper", "--space", "lab")).toMatchObject([{ name: "helper", state: "idle" }]);
   await project.json("despawn", "helper", "--space", "lab");
+});
+
+test("one command removes an added space after naming its work, and leaves every container as it is", async () => {
+  const started = async () => (await project.containers()).map(({ Id, State }) => Id + State.StartedAt).toSorted();
+  const before = await started();
+  const inContainer = (service: string, script: string) => project.compose("exec", "-T", service, "sh", "-c", script);
+  const inNewContainer = (script: string) =>
+    project.compose("run", "--rm", "-T", "--no-deps", "spaces", "sh", "-c", script);
+  const storedAccounts = async () => (await inContainer("broker", "ls /data/store/jetstream | grep -c ^A")).trim();
+  await project.shell("deploy/add-space trial");
+  await project.desk();
+  await project.json("send", "general", "of trial", "--as", "alice", "--space", "trial");
+  await project.json("spawn", "helper", "--space", "trial");
+  const agentHomes = () => inContainer("manager", "ls /managed/.homes");
+  expect([await storedAccounts(), await agentHomes()]).toEqual(["3", expect.stringContaining(".agent")]);
+
+  expect(await project.shell("deploy/remove-space lab --yes 2>&1 || echo refused")).toMatch(/COTAL_SPACES[^]*refused/);
+  expect(await project.shell("deploy/remove-space trial </dev/null 2>&1 || echo refused")).toMatch(
+    /1 agent:\n {2}helper[^]*add --yes\nrefused/,
+  );
+  // An interrupted removal does not keep the deployment from starting.
+  await inNewContainer("cd /state/spaces/trial; mv trust removing");
+  await project.compose("run", "--rm", "-T", "--no-deps", "spaces");
+  const removal = blockWith("operations/deploy.md", "deploy/remove-space trial");
+  expect(await project.shell(removal)).toContain("Removed space trial.");
+
+  expect(await inNewContainer("find /state /keys /desk -name '*trial*'")).toBe("");
+  expect(await inContainer("manager", "find /managed -maxdepth 1 -name trial")).toBe("");
+  expect([await storedAccounts(), await agentHomes(), await started()]).toEqual(["2", "", before]);
+  expect(textsOf(await project.json("history", "general", "--as", "alice", "--space", "lab"))).toEqual(["of lab"]);
 });
 
 /** The certificate served on a local port, verified against the test CA. */

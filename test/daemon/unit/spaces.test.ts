@@ -13,7 +13,9 @@ import {
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { eventually } from "../../support/programs/cli.ts";
 
-type Over = Partial<Pick<SuperviseSpacesOptions<unknown>, "spaces" | "discover" | "renewEvery">>;
+type Over = Partial<
+  Pick<SuperviseSpacesOptions<unknown>, "spaces" | "discover" | "renewEvery" | "isClosed" | "onClosed">
+>;
 
 function keeper(open: (hooks: SpaceHooks, round: number) => Promise<ServedSpace>, over: Over = {}) {
   const lines: Record<string, unknown>[] = [];
@@ -157,4 +159,26 @@ describe("a space that is served", () => {
     expect(spaces.said("Renewal failed; retrying")).toHaveLength(1);
     await spaces.stop();
   });
+});
+
+test("a discovered space is closed and opened again as it is marked, and a named one is always served", async () => {
+  const closed = new Set(["main", "lab"]);
+  const events: string[] = [];
+  const open = ({ space }: SpaceHooks): Promise<ServedSpace> => {
+    events.push(`open ${space}`);
+    return Promise.resolve(served({ close: async () => void events.push(`close ${space}`) }));
+  };
+  const spaces = keeper(open, {
+    spaces: ["main", "*"],
+    discover: () => ["main", "lab", "app"],
+    isClosed: (space) => closed.has(space),
+    onClosed: (space) => events.push(`closed ${space}`),
+  });
+  await expect.poll(() => events).toEqual(["open main", "open app"]);
+  closed.add("app");
+  await expect.poll(() => events.slice(2)).toEqual(["close app", "closed app"]);
+  expect(spaces.check("loop:space:app")).toBeUndefined();
+  closed.clear();
+  await expect.poll(() => events.slice(4)).toEqual(["open lab", "open app"]);
+  await spaces.stop();
 });

@@ -13,6 +13,7 @@ export function systemAdministrator(who: Who): Expected[] {
           "$SYS.REQ.SERVER.PING.VARZ",
           "$SYS.REQ.SERVER.PING.CONNZ",
           "$SYS.REQ.SERVER.PING.STATSZ",
+          "$JS.API.ACCOUNT.PURGE.*",
         ),
       ],
       deny: [],

@@ -1,0 +1,27 @@
+/**
+ * Records when each local space was last used, as the time of the file `run/used-NAME`. The launcher watches these
+ * files, so recording a use also asks it to wake the space (`../stack/sleep.ts`).
+ */
+import { existsSync, statSync, writeFileSync } from "node:fs";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { launcherPaths } from "./state-folder.ts";
+
+/** A weekend is not enough to put a space to sleep. */
+export const SLEEP_AFTER_MS = 3 * 86_400_000;
+
+/** Does nothing unless `cotal up` runs the space from this state directory. Throws if the file cannot be written. */
+export function recordUse(state: string, space: string): void {
+  const { savedSettings, used } = launcherPaths(state);
+  if (existsSync(savedSettings) && existsSync(trustPaths(state).spaceTrust(space)))
+    writeFileSync(used(space), "", { mode: 0o600 });
+}
+
+/** In epoch milliseconds. Undefined if no use is recorded, as for a space of an earlier version. */
+export function lastUsedAt(state: string, space: string): number | undefined {
+  return statSync(launcherPaths(state).used(space), { throwIfNoEntry: false })?.mtimeMs;
+}
+
+/** False if no use is recorded. */
+export function isUnused(state: string, space: string): boolean {
+  return Date.now() - (lastUsedAt(state, space) ?? Infinity) >= SLEEP_AFTER_MS;
+}
