@@ -73,6 +73,7 @@ const LANGUAGE_PACKAGES: Packages = {
   acorn: "*",
   "@sveltejs/acorn-typescript": "*",
   re2js: "*",
+  "lru-cache": ["LRUCache"],
   "node:path": ["posix"],
   zod: "*",
   "node:crypto": ["hash"],
