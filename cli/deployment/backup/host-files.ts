@@ -23,6 +23,7 @@ const OVERLAYS = [
   "broker-tls",
   "cluster",
   "forge",
+  "images",
   "observability",
   "public",
   "second-space",
