@@ -3,6 +3,10 @@ import { endOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { type Setback, setback, setbackForUser } from "./job.ts";
 
+const WORKTREE_HINT =
+  "If they pass in your checkout, they may need a file that Git ignores (list it in .worktreeinclude) or a variable " +
+  "of your shell (list it under the command's env in cotal.yaml). Then start a new task.";
+
 /** Returns what the evidence holds against a change, if anything. The first objection is the one to fix first. */
 export function objectionTo(
   change: Change,
@@ -39,7 +43,11 @@ export function failedTests(
   }
   // If the pull request passes, this revision broke the tests, whatever they did on its base.
   if (tests.failsAsBefore === true && !passedInPullRequest) {
-    return setbackForUser(`the tests fail, as they did before the change (${checkLabel})`, output, change);
+    return setbackForUser(
+      `the tests fail, as they did before the change (${checkLabel})`,
+      `${output}\n\n${WORKTREE_HINT}`,
+      change,
+    );
   }
   return setback(`the tests fail (${checkLabel})`, output, change);
 }

@@ -63,7 +63,9 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
     assert(reason !== "no-changes", detail);
 
     const canLandUnsigned = reason === "unsigned";
-    const problem = canLandUnsigned ? "the commit can only land unsigned" : "landing failed";
+    const problem = canLandUnsigned
+      ? 'the commit could not be signed ("land anyway" lands it unsigned)'
+      : "landing failed";
     const obstacle = setback(problem, [detail, ...conflicts].join("\n"), change);
     const decision = await askAboutSetback(job, obstacle, canLandUnsigned);
     if (decision.kind === "note") return { ...setback("landing failed", detail), note: decision.note };

@@ -59,7 +59,10 @@ export function registerDo(program: Command): void {
     .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
     .addOption(new Option("--reconfigure", "ask again how to set up and test this project").conflicts("check"))
-    .option("--sandbox", "confine the agents and the tests to the task's worktree, so that they need no approvals")
+    .option(
+      "--sandbox",
+      "confine the agents and the tests to the task's worktree, so that they may use tools without asking",
+    )
     .addOption(
       new Option(
         "--permissions <mode>",

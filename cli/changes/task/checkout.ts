@@ -5,6 +5,9 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Output } from "../../core/output/output.ts";
 
+/** Cotal reads these from the checkout, so they take effect without being committed. */
+const READ_FROM_CHECKOUT = [".cotal", "cotal.yaml", ".worktreeinclude", "do.js", "review.js"];
+
 const git = (cwd: string, ...args: string[]): string =>
   spawnSync("git", ["--no-optional-locks", ...args], { cwd, encoding: "utf8" }).stdout?.trim() ?? "";
 
@@ -23,20 +26,8 @@ export function requireBranch(directory: string): string {
 /** Warns before the work starts of what would surprise the user at its end. */
 export function warnOfCheckout(out: Output, directory: string): void {
   // Git would run in each submodule, whose settings an agent may have written.
-  if (
-    git(
-      directory,
-      "status",
-      "--porcelain",
-      "--ignore-submodules=dirty",
-      "--",
-      ".",
-      ":!.cotal",
-      ":!cotal.yaml",
-      ":!do.js",
-      ":!review.js",
-    ) !== ""
-  )
+  const excluded = READ_FROM_CHECKOUT.map((path) => `:!${path}`);
+  if (git(directory, "status", "--porcelain", "--ignore-submodules=dirty", "--", ".", ...excluded) !== "")
     warn(out, "the agents and the tests do not see your uncommitted changes", "commit them if the task needs them");
   if (git(directory, "var", "GIT_AUTHOR_IDENT") === "")
     warn(

@@ -14,7 +14,8 @@ const missingParts = (message: string): string[] =>
   message.split(JOINT).filter((part) => !source.includes(part.trim()));
 
 test("each message that the troubleshooting page quotes is in the source", () => {
-  const messages = blocksOf(readPage("docs/troubleshooting.md")).flatMap(({ text }) => text.split("\n"));
+  const blocks = blocksOf(readPage("docs/troubleshooting.md")).filter(({ language }) => language === "text");
+  const messages = blocks.flatMap(({ text }) => text.split("\n"));
   expect(messages).toContain("port … is taken by another program");
   expect(messages.flatMap(missingParts)).toEqual([]);
 });

@@ -51,7 +51,7 @@ async function sign(git: Git, signer: Signer, args: string[], input: string, aut
   } catch (thrown) {
     if (!(thrown instanceof GitError)) throw thrown;
     throw new CotalError(ErrorCode.Unauthenticated, `cannot sign the commit: ${endOf(thrown.output, 700)}`, {
-      next: "unlock your signing key, as with ssh-add, and repeat the step",
+      next: "check that the key in Git's setting user.signingKey exists and is unlocked, as with ssh-add, and try again",
     });
   }
 }
