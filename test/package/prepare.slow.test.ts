@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { scratchDirectory } from "../compat/release.ts";
 import { commitToRepository, installInEmptyProject } from "../support/programs/installed-package.ts";
-import { newUser, readmeLine } from "./readme.ts";
+import { newUser, installLine } from "./new-user.ts";
 
 function createSource() {
   const source = scratchDirectory();
@@ -32,6 +32,6 @@ test("a global installation builds a clone, and says how to install a git URL", 
   const { home, shell } = await newUser();
   const source = createSource();
   await expect(shell(`npm install --global ${await commitToRepository(source)}`)).rejects.toThrow("npm pack URL");
-  await shell(readmeLine("npm install --global --install-links"), source);
+  await shell(installLine("npm install --global --install-links"), source);
   expect(existsSync(join(home, "global", "lib", BUILT))).toBe(true);
 });
