@@ -44,7 +44,7 @@ function describeEnding({ result, error }: IssueReport, ending: Ending): string 
   if (error === null) return `The task failed.${link}`;
   // The other lines can have test output, and the issue may be public.
   const reason = firstLineOf(asStepError(error).message);
-  if (LEADING_YOU.test(reason)) return `The task has ended: ${reason.replace(LEADING_YOU, "its owner ")}${link}`;
+  if (LEADING_YOU.test(reason)) return `The task has ended: ${reason.replace(LEADING_YOU, "a person ")}${link}`;
   return `The task failed: ${reason}${link}`;
 }
 
