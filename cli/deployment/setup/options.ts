@@ -49,6 +49,7 @@ const SCOPED_VALUE = /^([\w.-]+\/[\w.-]+)=(.*)$/s;
 /** Such as `alice`. */
 const LOGIN = /^[\w.-]{1,64}$/;
 /** A name or an IPv4 address, such as `cotal.example.com`. */
+const PRESETS = [...Object.keys(PROGRAMS), "scripted"];
 const HOST = /^[A-Za-z0-9][A-Za-z0-9.-]*$/;
 /** Such as `python:3.13-bookworm`, or nothing. */
 const IMAGE = /^(?:\w[\w./:@-]*)?$/;
@@ -104,9 +105,8 @@ export const parse = {
     throw new UsageError("the console needs an HTTPS origin", { next: "write it like https://console.example.com" });
   },
   agent: (text: string): string => {
-    const presets = [...Object.keys(PROGRAMS), "scripted"];
-    if (presets.includes(text)) return text;
-    throw new UsageError(`${JSON.stringify(text)} is not an agent`, { next: `use one of ${presets.join(", ")}` });
+    if (PRESETS.includes(text)) return text;
+    throw new UsageError(`${JSON.stringify(text)} is not an agent`, { next: `use one of ${PRESETS.join(", ")}` });
   },
   budget: (text: string): string => {
     argument(() => parseBudget(text));
@@ -153,7 +153,11 @@ export function parseOptions(args: readonly string[]): SetupOptions {
     .option("--token-file <file>", "* the access token of Cotal's account", scoped())
     .option("--admin-token-file <file>", "the access token of the repositories' owner, which is not stored")
     .option("--ca-file <file>", "the forge's private certificate authority")
-    .option("--coder <agent>", `* the coder's program (default: ${DEFAULTS.coder})`, scoped(parse.agent))
+    .option(
+      "--coder <agent>",
+      `* the coder's program: ${PRESETS.join(", ")} (default: ${DEFAULTS.coder})`,
+      scoped(parse.agent),
+    )
     .option("--reviewer <agent>", `* the reviewer's program (default: ${DEFAULTS.reviewer})`, scoped(parse.agent))
     .option("--test <command>", "* the shell command that runs the tests", scoped(parse.test))
     .option("--base-image <image>", "* an image with the project's toolchain", scoped(parse.baseImage))

@@ -2,6 +2,7 @@
 import { type Document, parseDocument } from "yaml";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { PresetName } from "../../../shared/agents/files/persona.ts";
+import { EDIT_OPTION } from "../../../shared/agents/programs/programs.ts";
 import { UsageError } from "../../core/exit.ts";
 
 type Job = "coder" | "reviewer";
@@ -12,6 +13,8 @@ const INSTRUCTIONS: Readonly<Record<Job, string>> = {
 };
 /** The front matter up to its value of `agent`, such as `---\nagent: claude`. */
 const AGENT_FIELD = /^(---\r?\n(?:(?!---).*\r?\n)*?agent:).*/;
+/** The scripted agent edits files only with this line, and another program would reject the option. */
+const SCRIPTED_EDITS = `launchOptions: { ${EDIT_OPTION}: true }`;
 const TESTS = ["commands", "test"];
 
 export const personaFile = (folder: string, job: Job): string => `${folder}/${job}.md`;
@@ -21,8 +24,9 @@ export function withAgent(persona: { file: string; job: Job; text: string | unde
   const { file, job, text } = persona;
   // The coder must not be able to rewrite its reviewer's rules.
   const own = job === "coder" ? "questionTool: true" : "instructionsFrom: base";
-  if (text === undefined) return `---\nagent: ${agent}\npermissions: allow\n${own}\n---\n${INSTRUCTIONS[job]}\n`;
-  if (AGENT_FIELD.test(text)) return text.replace(AGENT_FIELD, `$1 ${agent}`);
+  const fields = job === "coder" && agent === "scripted" ? `${agent}\n${SCRIPTED_EDITS}` : agent;
+  if (text === undefined) return `---\nagent: ${fields}\npermissions: allow\n${own}\n---\n${INSTRUCTIONS[job]}\n`;
+  if (AGENT_FIELD.test(text)) return text.replace(`\n${SCRIPTED_EDITS}`, "").replace(AGENT_FIELD, `$1 ${fields}`);
   throw new UsageError(`--${job} cannot change ${file}, which names no agent`, { next: "edit that file instead" });
 }
 

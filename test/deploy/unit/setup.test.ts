@@ -8,9 +8,10 @@ import { managersOf, saveAnswers } from "../../../cli/deployment/setup/answers.t
 import { addPrograms, applyAnswers, managersOverlay } from "../../../cli/deployment/setup/compose-files.ts";
 import { interview } from "../../../cli/deployment/setup/interview.ts";
 import { parseOptions } from "../../../cli/deployment/setup/options.ts";
-import { presetsOf, withTests } from "../../../cli/deployment/setup/personas.ts";
+import { presetsOf, withAgent, withTests } from "../../../cli/deployment/setup/personas.ts";
 import { NO_TERMINAL, type Questions } from "../../../cli/deployment/setup/questions.ts";
-import { PROGRAMS } from "../../../shared/agents/programs/programs.ts";
+import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { EDIT_OPTION, PROGRAMS } from "../../../shared/agents/programs/programs.ts";
 import { checkoutWith } from "../support.ts";
 
 const FORGE = "https://git.example.com";
@@ -180,4 +181,14 @@ describe("the files", () => {
     expect(["/keys", ...targets(volumes)]).toEqual(targets(first));
     expect(volumes.filter((mount) => !mount.includes("acme-billing"))).toEqual([]);
   });
+});
+
+test("only a scripted coder gets the option with which it edits files", () => {
+  const coder = (agent: string, text?: string) => withAgent({ file: "coder.md", job: "coder", text }, agent);
+  const scripted = coder("scripted");
+  expect(Object.keys(parsePersona(scripted, "coder").persona.launchOptions)).toEqual([EDIT_OPTION]);
+  expect([coder("scripted", scripted), coder("scripted", coder("claude"))]).toEqual([scripted, scripted]);
+  expect(coder("claude", scripted)).toBe(coder("claude"));
+  expect(coder("claude")).not.toContain(EDIT_OPTION);
+  expect(withAgent({ file: "reviewer.md", job: "reviewer", text: undefined }, "scripted")).not.toContain(EDIT_OPTION);
 });
