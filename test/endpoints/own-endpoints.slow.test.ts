@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { publishArtifacts } from "../../services/provisioner/endpoints/artifacts.ts";
+import { createBuiltinPublisher } from "../../services/provisioner/endpoints/builtin-publisher.ts";
 import { commitLogs } from "../support/endpoints/journal.ts";
 import type { SpaceContext } from "../../services/provisioner/context.ts";
 import { register } from "../../services/provisioner/endpoints/register.ts";
@@ -72,6 +73,7 @@ const contextOver = (): SpaceContext => ({
   store,
   writer: createWriter({ nc: store }),
   commits: commitLogs(store),
+  builtins: createBuiltinPublisher({ space: "main", names, store, writer: createWriter({ nc: store }) }),
   settings: {} as SpaceContext["settings"],
   authority: undefined,
   registration: undefined,
