@@ -20,7 +20,7 @@ COMP_WORDS=(cotal "$@") COMP_CWORD=$#
 echo "\${COMPREPLY[*]}"`;
 
 test.each([
-  [["do"], "down doctor do"],
+  [["do"], "do down doctor"],
   [["resto"], "restore"],
   [["help", "resto"], "restore"],
   [["help", "--al"], "--all"],
