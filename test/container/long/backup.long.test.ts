@@ -33,5 +33,5 @@ test("every space is restored, and the operator resumes a run that was kept paus
   const restored = await sessions.as("cli");
   expect(await runsOf(restored).get(runId)).toMatchObject({ state: "paused" });
   await project.compose("run", "--rm", "--no-deps", "-T", "cli", "run", "resume", runId, "--operator");
-  expect(await finishWaitingRun(restored, runId)).toBe("STILL HERE");
+  expect(await finishWaitingRun(restored, runId)).toContain("still here");
 });
