@@ -1,6 +1,7 @@
 /** Signs and verifies webhooks, as Standard Webhooks and GitHub define it. Signatures cover the body's exact bytes. */
-import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import { badRequest } from "../../shared/core/contract/errors.ts";
+import { isSameSecret } from "../../shared/core/keys/same-secret.ts";
 
 export type Scheme = "github" | "standard";
 export type Headers = Readonly<Record<string, string | string[] | undefined>>;
@@ -39,15 +40,10 @@ export function standardHeaders(secret: string, id: string, body: string, now: n
 
 export const headerOf = (headers: Headers, name: string): string => String(headers[name] ?? "");
 
-function isSame(given: string, expected: string): boolean {
-  const [a, b] = [Buffer.from(given), Buffer.from(expected)];
-  return a.length === b.length && timingSafeEqual(a, b);
-}
-
 export function isSigned(scheme: Scheme, secret: string, headers: Headers, body: Uint8Array, now: number): boolean {
   if (scheme === "github") {
     const expected = `sha256=${createHmac("sha256", secret).update(body).digest("hex")}`;
-    return isSame(headerOf(headers, "x-hub-signature-256"), expected);
+    return isSameSecret(headerOf(headers, "x-hub-signature-256"), expected);
   }
   const timestamp = headerOf(headers, "webhook-timestamp");
   if (!/^\d{1,12}$/.test(timestamp) || Math.abs(now / 1000 - Number(timestamp)) > TOLERANCE_SECONDS) return false;
@@ -55,5 +51,5 @@ export function isSigned(scheme: Scheme, secret: string, headers: Headers, body:
   // A sender that is changing its secret sends several signatures.
   return headerOf(headers, "webhook-signature")
     .split(" ")
-    .some((given) => isSame(given, expected));
+    .some((given) => isSameSecret(given, expected));
 }

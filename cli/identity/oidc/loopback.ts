@@ -7,9 +7,9 @@
  *    abort the sign-in.
  * 3. Only the first valid callback is accepted. Its parameters are never echoed in a page.
  */
-import { timingSafeEqual } from "node:crypto";
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isSameSecret } from "../../../shared/core/keys/same-secret.ts";
 
 const HOST = "127.0.0.1";
 const CALLBACK_PATH = "/callback";
@@ -77,12 +77,7 @@ function parseCallback({ method, headers, url = "" }: IncomingMessage, host: str
   if (!URL.canParse(url, base)) return undefined;
   const received = new URL(url, base);
   const [receivedState = "", ...extra] = received.searchParams.getAll("state");
-  return extra.length === 0 && constantTimeEqual(receivedState, state) ? received : undefined;
-}
-
-function constantTimeEqual(received: string, expected: string): boolean {
-  const [a, b] = [Buffer.from(received), Buffer.from(expected)];
-  return a.length === b.length && timingSafeEqual(a, b);
+  return extra.length === 0 && isSameSecret(receivedState, state) ? received : undefined;
 }
 
 function sendPage(response: ServerResponse, status: number, text: string): void {
