@@ -28,6 +28,7 @@ export const TrustCommand = {
   Init: "init",
   Space: "space",
   Work: "work",
+  Clients: "clients",
   Remove: "remove",
   Renew: "renew",
   Revoke: "revoke",

@@ -2,16 +2,19 @@
 import { existsSync } from "node:fs";
 import { z } from "zod";
 import { listIfThere, unlessFailing } from "../../shared/core/files.ts";
+import { PERSON_ACTOR } from "../../shared/identity/contract/people.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { OpenWork, openWorkOf } from "../../shared/spaces/contract/open-work.ts";
 import { SLEEP_VARIABLE } from "../processes/child-env.ts";
-import { TrustCommand, type TrustProgram, startTrust } from "../processes/trust-program.ts";
+import { TrustCommand, type TrustProgram } from "../processes/trust-program.ts";
 import { spareCheckouts, storedWorktrees } from "../state/manager-data.ts";
 import { launcherPaths } from "../state/state-folder.ts";
 import { agentDirectories } from "./managed-agents.ts";
 import { webhookPaths } from "./notifier.ts";
+import { type BackgroundOptions, forEachSpace } from "./renewal.ts";
 
 const WorkReply = z.looseObject({ work: z.array(OpenWork) });
+const ClientsReply = z.looseObject({ actors: z.array(z.string()) });
 
 export const openTriggers = (state: string, space: string): OpenWork[] =>
   openWorkOf("trigger", listIfThere(webhookPaths({ state, space }).triggers));
@@ -37,25 +40,29 @@ export function maySleep(state: string, space: string): boolean {
   return process.env[SLEEP_VARIABLE] !== "off" && unlessFailing(isQuiet) === true;
 }
 
-/** Returns the spaces whose store has no open work. One that cannot be read, as after an upgrade, is left out. */
+/**
+ * The CLI and the SDK record their uses of a space, but other clients do not. The person's own actor does not count,
+ * because the notifier is always connected as that.
+ */
+async function hasClients(trust: TrustProgram, state: string, space: string, server: string): Promise<boolean> {
+  const { actors } = ClientsReply.parse(await trust.run(TrustCommand.Clients, { state, space, server }));
+  return actors.some((actor) => actor !== PERSON_ACTOR);
+}
+
+/** Returns the spaces that have no open work and no clients. One that cannot be examined is left out, with a warning. */
 export async function findIdleSpaces(
-  { state, signal }: { readonly state: string; readonly signal: AbortSignal },
+  options: BackgroundOptions,
   server: string,
   spaces: readonly string[],
 ): Promise<string[]> {
+  const { state } = options;
   const idle: string[] = [];
-  let trust: TrustProgram | undefined;
-  for (const space of spaces) {
-    if (signal.aborted) break;
-    trust ??= startTrust(signal);
-    try {
-      if ((await storedWork(trust, state, space, server)).length === 0) idle.push(space);
-    } catch {
-      // The trust program exits after a failure.
-      await trust.close();
-      trust = undefined;
-    }
-  }
-  await trust?.close();
+  await forEachSpace(options, spaces, {
+    run: async (trust, space) => {
+      const hasWork = (await storedWork(trust, state, space, server)).length > 0;
+      if (!hasWork && !(await hasClients(trust, state, space, server))) idle.push(space);
+    },
+    failure: (space) => `space ${space} stays awake, because it cannot be examined`,
+  });
   return idle;
 }

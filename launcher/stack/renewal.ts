@@ -11,7 +11,7 @@ const CHECK_MS = 3_600_000;
 /** Other commands poll for the trust lock. Without a gap between two spaces, a revocation could wait for all of them. */
 const LOCK_GAP_MS = 30;
 
-type BackgroundOptions = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };
+export type BackgroundOptions = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };
 
 const warnAbout =
   (subject: string, { report, signal }: BackgroundOptions) =>
@@ -20,30 +20,50 @@ const warnAbout =
     if (!signal.aborted) report({ kind: "warning", message: `${subject}: ${message}`, next });
   };
 
-/** Updates the accounts and credentials of these spaces, in order. A failure is a warning, and does not stop the rest. */
-export async function updateSpaces(
+type SpaceTask = {
+  readonly run: (trust: TrustProgram, space: string) => Promise<unknown>;
+  /** The start of the warning if that fails. */
+  readonly failure: (space: string) => string;
+};
+
+/** Runs a task for these spaces, in order. A failure is a warning, and does not stop the rest. */
+export async function forEachSpace(
   options: BackgroundOptions,
-  server: string,
   spaces: readonly string[],
+  { run, failure }: SpaceTask,
   start: (signal: AbortSignal) => TrustProgram = startTrust,
 ): Promise<void> {
-  const { state, signal } = options;
-  // Starting the program costs more than updating a space, so one process serves them all.
+  const { signal } = options;
+  // Starting the program costs more than its work for a space, so one process serves them all.
   let trust: TrustProgram | undefined;
   for (const space of spaces) {
     if (trust !== undefined) await pause(LOCK_GAP_MS, signal);
     if (signal.aborted) break;
     trust ??= start(signal);
     try {
-      await trust.run(TrustCommand.Space, { state, space, server, existing: true });
+      await run(trust, space);
     } catch (thrown) {
-      warnAbout(`space ${space}`, options)(thrown);
+      warnAbout(failure(space), options)(thrown);
       // The program exits after a failure.
       await trust.close();
       trust = undefined;
     }
   }
   await trust?.close();
+}
+
+/** Updates the accounts and credentials of these spaces. */
+export function updateSpaces(
+  options: BackgroundOptions,
+  server: string,
+  spaces: readonly string[],
+  start?: (signal: AbortSignal) => TrustProgram,
+): Promise<void> {
+  const task: SpaceTask = {
+    run: (trust, space) => trust.run(TrustCommand.Space, { state: options.state, space, server, existing: true }),
+    failure: (space) => `space ${space}`,
+  };
+  return forEachSpace(options, spaces, task, start);
 }
 
 export async function renewUntilStopped(options: BackgroundOptions): Promise<void> {

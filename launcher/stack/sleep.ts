@@ -23,13 +23,15 @@ import type { OtherSpaces } from "./record.ts";
 
 /** What the launcher does to a space. Tests replace these. */
 export type SpaceActions = {
-  /** Returns those of the spaces whose store has no open work. A space that cannot be examined is left out. */
+  /** Returns those of the spaces that have no open work and no clients. A space that cannot be examined is left out. */
   readonly findIdle: (spaces: readonly string[]) => Promise<string[]>;
   /** Updates the accounts and credentials, which may have expired or be from an earlier version. Never rejects. */
   readonly update: (spaces: readonly string[]) => Promise<void>;
   /** These two resolve once no daemon, or every daemon, serves the space, or after a time limit. */
   readonly untilClosed: (space: string) => Promise<void>;
   readonly untilServed: (space: string) => Promise<void>;
+  /** Lets a request to the token exchange of a closed space wake it. */
+  readonly listenForClients: (space: string) => Promise<void>;
   readonly publish: (spaces: OtherSpaces) => void;
 };
 
@@ -100,6 +102,10 @@ export function holdOtherSpaces(
     if (isUnused(state, space)) {
       markClosed(state, space);
       writeFileSync(asleepFile(space), "", { mode: 0o600 });
+      actions
+        .untilClosed(space)
+        .then(() => actions.listenForClients(space))
+        .catch(warn);
     } else open([space], true).catch(warn);
   };
 
@@ -151,6 +157,7 @@ export function holdOtherSpaces(
     if (!sleeps) rmSync(asleepFile(space), { force: true });
     markClosed(state, space);
     phases.set(space, sleeps ? "sleeping" : "waiting");
+    actions.listenForClients(space).catch(warn);
   }
   publish();
 

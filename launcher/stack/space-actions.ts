@@ -8,6 +8,7 @@ import { findIdleSpaces } from "./open-work.ts";
 import type { Recorder } from "./recorder.ts";
 import { updateSpaces } from "./renewal.ts";
 import type { SpaceActions } from "./sleep.ts";
+import { wakeListeners } from "./wake-listener.ts";
 
 type Options = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };
 type Checks = readonly HealthCheck[] | undefined;
@@ -46,6 +47,7 @@ export function spaceActions(options: Options, server: string, recorder: Recorde
         (checks = []) => !checks.some(({ name }) => spaceOfCheck(name) === space),
       ),
     untilServed: (space) => untilEachDaemon(space, OPEN_TIMEOUT_MS, (checks = []) => showsServed(checks, space)),
+    listenForClients: wakeListeners(state, signal),
     publish: recorder.otherSpaces,
   };
 }

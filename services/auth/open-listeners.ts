@@ -20,7 +20,12 @@ import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
 import { type ChatEvent, chatRoutes } from "./edge/chat-routes.ts";
 import type { ConnectLimits } from "./edge/connect-limits.ts";
 import { type ExchangeEvent, createExchange } from "./edge/exchange.ts";
-import { exchangeFilePath, newAccessSecret, removeExchangeFile, writeExchangeFile } from "./edge/exchange-file.ts";
+import {
+  exchangeFilePath,
+  newAccessSecret,
+  removeExchangeFile,
+  writeExchangeFile,
+} from "../../shared/identity/keys/exchange-file.ts";
 import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 import {
   type ResponseEvent,

@@ -10,6 +10,7 @@
  *                  [--disk-bytes N] [--connections N]
  *                  [--existing]                               (fail instead of creating a space that was removed)
  * work             --space S --server URL                     list the space's open work
+ * clients          --space S --server URL                     list the actors that are signed in and connected
  * remove           --space S --server URL                     disable the accounts, and delete the data and keys
  * renew                                                       replace every credential file that is due
  * revoke           --space S --server URL --users U,U         revoke users and confirm that they are disconnected
@@ -41,6 +42,7 @@ import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { publishKeyFolders } from "./daemon-trust.ts";
 import { CotalError, ErrorCode, badRequest, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";
 import { USER_NKEY } from "../../shared/core/contract/grammar.ts";
 import { parseCreds } from "../../shared/identity/keys/creds.ts";
@@ -72,6 +74,7 @@ import {
   connectedUsers,
   pushAccount,
   serverFacts,
+  signedInActors,
   withSystemConnection,
 } from "./system-account.ts";
 import { signSpaceAccounts } from "./space-accounts.ts";
@@ -98,6 +101,7 @@ const COMMANDS: Readonly<Record<string, (options: Options) => Promise<object>>> 
   remove: (options) => runLocked(options, remove),
   servers,
   work,
+  clients,
 };
 
 /** A sweep visits the folders of every space, so a process that updates many spaces makes only one. */
@@ -184,6 +188,18 @@ async function work(options: Options): Promise<object> {
   } finally {
     await connection.close();
   }
+}
+
+async function clients(options: Options): Promise<object> {
+  const stateDir = required(options, "state");
+  const name = spaceToken(required(options, "space"));
+  const { trust, front } = await withTrustLock(stateDir, async () => {
+    assertTrust(stateDir, name);
+    return { trust: await ensureBrokerTrust(stateDir), front: ensureSpaceTrust(stateDir, name).keys.front };
+  });
+  const list = (connection: Connection): Promise<string[]> => signedInActors(connection, front.publicKey);
+  const actors = await withSystemConnection(required(options, "server"), trust, list, READ_ONLY_ATTEMPTS);
+  return { kind: "clients", space: name, actors };
 }
 
 function remove(options: Options): Promise<object> {

@@ -1,5 +1,5 @@
 /**
- * The trust program's system-account requests: update an account, read server limits and count connections.
+ * The trust program's system-account requests: update an account, read server limits and list connections.
  *
  * Invariants
  * 1. An update succeeds only if the broker then returns exactly that JWT. The broker's resolver was observed to let a
@@ -16,6 +16,8 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { type ServerLimits, serverLimitProblems } from "../../shared/profiles/size-limits.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { createGather } from "../../shared/core/broker/cluster/gather.ts";
+import { type ListedConnection, pageOf } from "../../shared/core/broker/cluster/connection-pages.ts";
+import { parseDotForm } from "../../shared/core/contract/principals.ts";
 import { listBrokerServers } from "../../shared/core/broker/cluster/servers.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
 import { type BrokerTrust, systemCredential, trustedKeys } from "./broker-trust.ts";
@@ -191,39 +193,39 @@ export async function assertServers(connection: Connection): Promise<readonly Se
   return facts;
 }
 
-const Connz = z.looseObject({
-  server: z.looseObject({ id: z.string() }),
-  data: z.looseObject({
-    total: z.number(),
-    connections: z.array(
-      z.looseObject({ cid: z.number(), nkey: z.string().optional(), authorized_user: z.string().optional() }),
-    ),
-  }),
-});
-
-/** Counts these users' connections. Throws `unavailable` unless every server lists all of its connections. */
-export async function connectedUsers(connection: Connection, users: readonly string[]): Promise<number> {
+/** Lists the connections of all accounts, or of one. Throws `unavailable` unless every server lists all of them. */
+async function listConnections(connection: Connection, account?: string): Promise<ListedConnection[]> {
   const { servers, gap } = await listBrokerServers(createGather(connection));
   if (gap !== undefined) throw unconfirmed(gap);
   const unanswered = new Set(servers.map(({ id }) => id));
-  const wanted = new Set(users);
-  const body = JSON.stringify({ auth: true, limit: 65_536 });
+  const body = JSON.stringify({ auth: true, limit: 65_536, acc: account });
   const options = { strategy: "count", maxMessages: servers.length, maxWait: 3000 } as const;
-  let found = 0;
+  const pages: ListedConnection[][] = [];
   for await (const answer of await connection.nc.requestMany(sys.ping("CONNZ"), body, options)) {
-    const { server, data } = Connz.parse(answer.json());
+    const { server, data } = pageOf(answer);
     if (data.total > data.connections.length) throw unconfirmed("a server did not list all of its connections");
     unanswered.delete(server.id);
-    for (const live of data.connections) {
-      if (wanted.has(live.nkey ?? "") || wanted.has(live.authorized_user ?? "")) found += 1;
-    }
+    pages.push(data.connections);
   }
   if (unanswered.size > 0) throw unconfirmed("a server did not list its connections");
-  return found;
+  return pages.flat();
+}
+
+/** Counts these users' connections. */
+export async function connectedUsers(connection: Connection, users: readonly string[]): Promise<number> {
+  const wanted = new Set(users);
+  const connections = await listConnections(connection);
+  return connections.filter((each) => wanted.has(each.nkey ?? "") || wanted.has(each.authorized_user ?? "")).length;
+}
+
+/** Names the actors that have signed in to an account and are still connected. A daemon has a JWT of its own instead. */
+export async function signedInActors(connection: Connection, account: string): Promise<string[]> {
+  const signedIn = (await listConnections(connection, account)).filter(({ jwt }) => jwt === undefined);
+  return [...new Set(signedIn.flatMap((each) => parseDotForm(each.authorized_user ?? "")?.actor ?? []))];
 }
 
 function unconfirmed(why: string): CotalError {
-  return new CotalError(ErrorCode.Unavailable, `cannot confirm that the revoked users are disconnected: ${why}`, {
-    next: "run the command again once every server is running; those that replied already reject the keys",
+  return new CotalError(ErrorCode.Unavailable, `cannot confirm who is still connected: ${why}`, {
+    next: "run the command again once every server is running; those that replied already reject any revoked keys",
   });
 }

@@ -57,7 +57,7 @@ test("A.07 a cluster loses nothing during the rolling restarts", async () => {
   const revoke = () => cluster.trust("revoke", "--space", "main", "--users", newKey("user").publicKey, ...server);
   await revoke();
   cluster.brokers[2]?.freeze();
-  await expect(revoke()).rejects.toThrow("cannot confirm that the revoked users are disconnected");
+  await expect(revoke()).rejects.toThrow("cannot confirm who is still connected");
   cluster.brokers[2]?.thaw();
 });
 

@@ -14,10 +14,12 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connect, jwtAuthenticator, tokenAuthenticator } from "@nats-io/transport-node";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { healthChecks, spaceOfCheck } from "../../launcher/processes/readyz.ts";
 import { TrustCommand, runTrust } from "../../launcher/processes/trust-program.ts";
+import { findIdleSpaces } from "../../launcher/stack/open-work.ts";
 import { runningStack } from "../../launcher/stack/record.ts";
 import { SLEEP_AFTER_MS, isUnused } from "../../launcher/state/space-use.ts";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
@@ -113,6 +115,42 @@ test("an unused space sleeps, status says so without waking it, and a command wa
   expect([sleeping(), (await daemonsOf("lab")).length]).toEqual([[], 5]);
 });
 
+/** Does what `docs/guides/build-a-client.md` says. It reads the exchange's file once, and uses nothing else of Cotal. */
+function otherClient() {
+  const { url, capability } = JSON.parse(readFileSync(launcherPaths(local.state).exchangeFile("lab"), "utf8"));
+  const post = (path: string, body: object, more = {}): Promise<Response> => {
+    const headers = { "content-type": "application/json", "x-cotal-capability": capability, ...more };
+    return fetch(url + path, { method: "POST", headers, body: JSON.stringify(body) });
+  };
+  const connectAs = async (actor: string) => {
+    const { idToken } = await (await post("/dev/token", {})).json();
+    const { sentinel, bearer } = await (await post("/exchange", { space: "lab", actor, idToken })).json();
+    const authenticator = [jwtAuthenticator(sentinel), tokenAuthenticator(bearer)];
+    return connect({ servers: local.url, authenticator, name: "otherclient", inboxPrefix: "_INBOX_otherclient" });
+  };
+  return { post, connectAs };
+}
+
+test("a client without the SDK wakes a space through the token exchange, and keeps it awake while it is connected", async () => {
+  await json(lab, "actor", "grant", "gopher", "--publish", "general");
+  await expectToFallAsleep();
+  await expect.poll(() => existsSync(launcherPaths(local.state).exchangeFile("lab")), POLL).toBe(true);
+  const { post, connectAs } = otherClient();
+  expect([(await post("/", {})).status, (await post("/dev/token", {}, { origin: "null" })).status]).toEqual([404, 404]);
+  expect(sleeping()).toEqual(["lab"]);
+
+  const connection = await connectAs("gopher");
+  expect([sleeping(), (await daemonsOf("lab")).length]).toEqual([[], 5]);
+  expect((await post("/dev/token", {}, { "x-cotal-capability": "wrong" })).status).toBe(401);
+
+  const warnings: object[] = [];
+  const options = { state: local.state, report: (each) => warnings.push(each), signal: new AbortController().signal };
+  expect(await findIdleSpaces(options, local.url, ["lab"])).toEqual([]);
+  await connection.close();
+  expect(await findIdleSpaces(options, local.url, ["missing", "lab"])).toEqual(["lab"]);
+  expect(warnings).toMatchObject([{ message: expect.stringContaining("space missing stays awake") }]);
+});
+
 describe("a sleeping space", { tags: "long" }, () => {
   const secret = join(root, "notes.secret");
   const startAndWaitFor = async (text: string, ...args: string[]): Promise<void> => {
@@ -131,6 +169,15 @@ describe("a sleeping space", { tags: "long" }, () => {
     ["cotal doctor", () => json(lab, "doctor")],
     ["signedIn", () => sendFromProgram('signedIn({ actor: "scout", state })', "signed in")],
     ["withSecret", () => sendFromProgram(`withSecret(${JSON.stringify(secret)}, { state })`, "secret")],
+    [
+      "a client without the SDK, after a restart",
+      async () => {
+        await json(app, "down");
+        expect(existsSync(launcherPaths(local.state).exchangeFile("lab"))).toBe(false);
+        await up(app);
+        await (await otherClient().connectAs("gopher")).close();
+      },
+    ],
     [
       "cotal console",
       async () => {

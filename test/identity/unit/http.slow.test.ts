@@ -10,7 +10,7 @@ import {
   newAccessSecret,
   removeExchangeFile,
   writeExchangeFile,
-} from "../../../services/auth/edge/exchange-file.ts";
+} from "../../../shared/identity/keys/exchange-file.ts";
 import {
   type OpenListener,
   type HttpRoute,

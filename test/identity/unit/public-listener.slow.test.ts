@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type PeerCertificate, connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { newAccessSecret } from "../../../services/auth/edge/exchange-file.ts";
+import { newAccessSecret } from "../../../shared/identity/keys/exchange-file.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { DevToken, ExchangeHeader, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind, VIEWS, View } from "../../../shared/endpoints/contract/wire/views.ts";

@@ -51,6 +51,7 @@ function startLauncher(findIdle: SpaceActions["findIdle"] = async (spaces) => [.
     update: async (spaces) => void seen.updated.push(...spaces),
     untilClosed: async () => undefined,
     untilServed: async () => undefined,
+    listenForClients: async () => undefined,
     publish: (spaces) => (seen.record = spaces),
   });
   const expectSleeping = async (...sleeping: string[]): Promise<void> => {

@@ -23,6 +23,7 @@ const ConnzResponse = z.looseObject({
     connections: z.array(
       z.looseObject({
         cid: z.number(),
+        nkey: z.string().optional(),
         authorized_user: z.string().optional(),
         jwt: z.string().optional(),
         start: z.string().optional(),

@@ -8,10 +8,10 @@
  */
 import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
-import { tryReadFile } from "../../../shared/core/files.ts";
-import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
-import type { LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
-import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
+import { tryReadFile } from "../../core/files.ts";
+import { isObject, parseJson } from "../../core/contract/json.ts";
+import type { LocalExchangeFile } from "../contract/exchange.ts";
+import { writePrivateInSharedFolder } from "./folder.ts";
 
 /** Generates 256 random bits, encoded for use in an HTTP header. */
 export function newAccessSecret(): string {
