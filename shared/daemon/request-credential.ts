@@ -2,10 +2,12 @@
  * Obtains and renews the credentials of a daemon that has no signing keys. It asks for them with the "requester"
  * credential in its key folder. `issue-credential.ts` is the other side.
  *
- * Invariant: every request reads the requester credential again and uses a connection of its own, so it works after a
- * key rotation and after the daemon's other credentials have expired.
+ * Invariant: every request has a connection of its own, for which it reads the requester credential again. So it works
+ * after a key rotation, and after the daemon's other credentials have expired.
  */
 import { randomBytes } from "node:crypto";
+import type { z } from "zod";
+import type { Connection } from "../core/broker/connection/connect.ts";
 import { DaemonCredentialAnswer, type DaemonCredentialArgs } from "../identity/contract/managed-identities.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
 import { generateNonce } from "../core/contract/principals.ts";
@@ -21,6 +23,7 @@ import type { AuthCommand } from "../endpoints/client/builtin-digests.ts";
 const DEADLINE_MS = 5_000;
 
 type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch" | "endpoint">;
+type Issued = z.infer<typeof DaemonCredentialAnswer> & { readonly renewAt: number };
 
 export function createRequester(scope: SpaceScope) {
   const { space, users, lifeSeconds = limitLifetime(CredentialLifetime.Host) } = scope;
@@ -28,18 +31,43 @@ export function createRequester(scope: SpaceScope) {
   const { file, requester } = readKeys();
   const me = { principal: requester.view.principal, uid: requester.view.uid };
 
-  const send = async (args: DaemonCredentialArgs, deadlineMs = DEADLINE_MS) => {
+  const connect = (): Promise<Connection> => {
     const { jwt, sign, view } = readKeys().requester;
     const login = { authenticator: { jwt: () => jwt, sign }, inboxPrefix: inboxPrefix(view.uid, view.inboxNonce) };
-    const connection = await scope.connectForTask("requester", login);
+    return scope.connectForTask("requester", login);
+  };
+
+  const send = async (connection: Connection, args: DaemonCredentialArgs, deadlineMs: number): Promise<Issued> => {
+    const call = daemonCalls(connection, space, me);
+    const { endpoint } = LEDGER_WRITERS[file.mode];
+    const { data } = await call(endpoint, "daemon-credential" satisfies AuthCommand, args, { deadlineMs });
+    const issued = DaemonCredentialAnswer.parse(data);
+    return { ...issued, renewAt: Date.now() + (issued.lifeSeconds * 1000) / 2 };
+  };
+
+  const sendOnce = async (args: DaemonCredentialArgs): Promise<Issued> => {
+    const connection = await connect();
     try {
-      const call = daemonCalls(connection, space, me);
-      const { endpoint } = LEDGER_WRITERS[file.mode];
-      const { data } = await call(endpoint, "daemon-credential" satisfies AuthCommand, args, { deadlineMs });
-      const issued = DaemonCredentialAnswer.parse(data);
-      return { ...issued, renewAt: Date.now() + (issued.lifeSeconds * 1000) / 2 };
+      return await send(connection, args, DEADLINE_MS);
     } finally {
       await connection.close();
+    }
+  };
+
+  /** The attempts share a connection, because a login costs the broker far more than a request that nobody answers. */
+  const sendUntilAnswered = async (args: DaemonCredentialArgs): Promise<Issued> => {
+    let connection: Connection | undefined;
+    const attempt = async (deadlineMs: number): Promise<Issued> => {
+      if (connection?.isUp() !== true) {
+        await connection?.close();
+        connection = await connect();
+      }
+      return send(connection, args, deadlineMs);
+    };
+    try {
+      return await waitFor(scope, ledgerWriterWait(file.mode), attempt);
+    } finally {
+      await connection?.close();
     }
   };
 
@@ -51,12 +79,10 @@ export function createRequester(scope: SpaceScope) {
     const { publicKey: userKey, sign } = users.of(space, request.account);
     const inboxNonce = generateNonce(randomBytes);
     const args = { ...request, userKey, inboxNonce, ...(renew ? { lifeSeconds } : {}) };
-    let issued = await users.recordOrDiscard(space, () =>
-      waitFor(scope, ledgerWriterWait(file.mode), (deadlineMs) => send(args, deadlineMs)),
-    );
+    let issued = await users.recordOrDiscard(space, () => sendUntilAnswered(args));
     const { epoch } = issued;
     const renewIfDue = async (): Promise<void> => {
-      if (Date.now() >= issued.renewAt) issued = await send({ ...args, epoch });
+      if (Date.now() >= issued.renewAt) issued = await sendOnce({ ...args, epoch });
     };
     if (renew) scope.onRenew(renewIfDue);
     return { epoch, authenticator: { jwt: () => issued.jwt, sign }, inboxPrefix: inboxPrefix(me.uid, inboxNonce) };
