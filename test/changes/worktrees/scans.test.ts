@@ -1,8 +1,9 @@
 /** In a large repository, a task's time is mostly that of the Git commands that look at every file. */
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { listIgnored } from "../../../services/manager/changes/worktrees/extra-files.ts";
-import { git, writeFiles } from "../../support/changes/repository.ts";
+import { commitFiles, git, writeFiles } from "../../support/changes/repository.ts";
 import { checkedProject } from "../support/checked-project.ts";
 
 const SCANNING = new Set(["status", "add", "commit", "checkout", "clean", "cherry-pick", "rebase", "diff-files"]);
@@ -30,6 +31,32 @@ test("the steps of a task scan a tree at most 15 times", async () => {
   });
   expect(scans.slice(15)).toEqual([]);
   expect(scans).toContain("status");
+});
+
+test("Git is asked only once about two commit ids, and each time about a branch", async () => {
+  const { repository, worktrees } = checkedProject("true", {});
+  const runner = worktrees.tools.git;
+  const first = git(repository, "rev-parse", "HEAD");
+  commitFiles(repository, { "b.txt": "" });
+  const second = git(repository, "rev-parse", "HEAD");
+  const run = vi.spyOn(runner, "program");
+  const changedUpTo = async (end) => (await runner.changedFiles(repository, first, end)).map(({ path }) => path);
+
+  expect([await changedUpTo(second), await changedUpTo("main")]).toEqual([["b.txt"], ["b.txt"]]);
+  commitFiles(repository, { "c.txt": "" });
+  expect([await changedUpTo(second), await changedUpTo("main")]).toEqual([["b.txt"], ["b.txt", "c.txt"]]);
+  expect(run).toHaveBeenCalledTimes(3);
+});
+
+test("a shallow clone's commit is found to be an ancestor once the clone has the commits between", async () => {
+  const { repository, worktrees } = checkedProject("true", {});
+  const first = git(repository, "rev-parse", "HEAD");
+  commitFiles(repository, { "b.txt": "" });
+  const second = git(repository, "rev-parse", "HEAD");
+  writeFiles(repository, { ".git/shallow": `${second}\n` });
+  expect(await worktrees.tools.git.isAncestor(repository, first, second)).toBe(false);
+  rmSync(join(repository, ".git/shallow"));
+  expect(await worktrees.tools.git.isAncestor(repository, first, second)).toBe(true);
 });
 
 test("an edit that a flag hides from a scan is not tested", async () => {

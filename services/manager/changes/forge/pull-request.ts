@@ -117,7 +117,7 @@ async function rememberTitle(
   const { title, pushed } = worktrees.recordAt(record.path).published ?? {};
   if (newTitle !== undefined) savePublished(worktrees, record, { title: newTitle });
   else if (title === undefined && pushed !== undefined) {
-    const message = await worktrees.tools.git.messages(record.repository, "-1", pushed.as);
+    const message = await worktrees.tools.git.messageOf(record.repository, pushed.as);
     savePublished(worktrees, record, { title: titleOf(message) });
   }
 }

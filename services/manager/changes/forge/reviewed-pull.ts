@@ -59,7 +59,7 @@ async function baseOf(
 ): Promise<string> {
   const earlierTip =
     pull.merged_at === "" ? undefined : await git.commitOf(repository, pull.merge_base || pull.base.sha);
-  const base = await git.query(repository, ["merge-base", earlierTip ?? tip, commit]);
+  const base = await git.mergeBase(repository, earlierTip ?? tip, commit);
   if (base !== undefined) return base;
   const problem = `${pull.html_url} has no commit in common with ${pull.base.ref}`;
   throw refusal(problem, "if this clone is shallow, run git fetch --unshallow");

@@ -1,5 +1,6 @@
 /** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
 import { statSync } from "node:fs";
+import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 import { OLD_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
@@ -66,6 +67,13 @@ export const withWorktreeList = pLimit(1);
 
 /** The output of `git version`, by the program's path and the time of its installation. */
 const versions = new Map<string, string>();
+
+/** What `aboutCommits` has read, by directory and arguments. Each step of a task asks the same about its change. */
+const commitFacts = new LRUCache<string, string>({
+  maxSize: 4_000_000,
+  sizeCalculation: (output, key) => output.length + key.length,
+  ttl: 1_800_000,
+});
 
 export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile" | "onStdout" | "isReadOnly"> & {
   /** Runs the repository's hooks. In a worktree, also use the wrappers of `../worktrees/hooks.ts`. */
@@ -136,6 +144,23 @@ export class Git {
     return this.#git(cwd, args, { isQuery: true });
   }
 
+  /**
+   * For a command whose output depends only on `commits`. If those are complete ids, it runs once. An exit with 1 is not
+   * remembered, because a shallow clone may yet get the commits that it lacks.
+   */
+  async aboutCommits(
+    cwd: string,
+    commits: readonly string[],
+    args: readonly string[],
+    options: Pick<GitOptions, "isQuery"> = {},
+  ): Promise<string | undefined> {
+    if (!commits.every((commit) => OBJECT_ID.test(commit))) return this.#git(cwd, args, options);
+    const key = JSON.stringify([cwd, ...args]);
+    const output = commitFacts.get(key) ?? (await this.#git(cwd, args, options));
+    commitFacts.set(key, output, { noUpdateTTL: true });
+    return output;
+  }
+
   /** Returns `undefined` if there is no such commit. */
   commitOf(cwd: string, revision: string): Promise<string | undefined> {
     return this.query(cwd, ["rev-parse", "--quiet", "--verify", `${revision}^{commit}`]);
@@ -175,7 +200,8 @@ export class Git {
 
   /** Lists the files that differ between two commits. Without `--find-renames`, a renamed file is deleted and added. */
   async changedFiles(cwd: string, from: string, to: string, ...options: string[]): Promise<ChangedFile[]> {
-    return parseChangedFiles(await this.run(cwd, ["diff-tree", "-r", "--raw", "-z", ...options, from, to]));
+    const args = ["diff-tree", "-r", "--raw", "-z", ...options, from, to];
+    return parseChangedFiles((await this.aboutCommits(cwd, [from, to], args)) ?? "");
   }
 
   /** Lists the files that differ between a commit and the index. */
@@ -200,7 +226,8 @@ export class Git {
   }
 
   async lineCounts(cwd: string, from: string, to: string): Promise<LineCounts[]> {
-    return parseLineCounts(await this.run(cwd, ["diff-tree", "-r", "--numstat", "-z", from, to]));
+    const args = ["diff-tree", "-r", "--numstat", "-z", from, to];
+    return parseLineCounts((await this.aboutCommits(cwd, [from, to], args)) ?? "");
   }
 
   /** Lists the paths that have unresolved conflicts. */
@@ -240,8 +267,13 @@ export class Git {
     return parseCommit(await this.run(cwd, ["cat-file", "commit", commit]));
   }
 
-  treeOf(cwd: string, commit: string): Promise<string> {
-    return this.run(cwd, ["rev-parse", "--verify", `${commit}^{tree}`]);
+  async treeOf(cwd: string, commit: string): Promise<string> {
+    return (await this.aboutCommits(cwd, [commit], ["rev-parse", "--verify", `${commit}^{tree}`])) ?? "";
+  }
+
+  async messageOf(cwd: string, commit: string): Promise<string> {
+    const args = ["log", "--no-show-signature", "--format=%B", "-1", commit, "--"];
+    return ((await this.aboutCommits(cwd, [commit], args)) ?? "").trimEnd();
   }
 
   /** Returns the messages of the commits that `git log` selects with these arguments. */
@@ -249,8 +281,20 @@ export class Git {
     return (await this.run(cwd, ["log", "--no-show-signature", "--format=%B", ...selection, "--"])).trimEnd();
   }
 
+  /** Returns the subjects of a commit and of those before it, without merges. */
+  async subjects(cwd: string, commit: string, count: number): Promise<string[]> {
+    const args = ["log", "-z", "--no-show-signature", "--no-merges", `-${count}`, "--format=%s", commit, "--"];
+    return splitFields((await this.aboutCommits(cwd, [commit], args)) ?? "");
+  }
+
   async isAncestor(cwd: string, ancestor: string, commit: string): Promise<boolean> {
-    return (await this.query(cwd, ["merge-base", "--is-ancestor", ancestor, commit])) !== undefined;
+    const args = ["merge-base", "--is-ancestor", ancestor, commit];
+    return (await this.aboutCommits(cwd, [ancestor, commit], args, { isQuery: true })) !== undefined;
+  }
+
+  /** Finds the newest ancestor of the first commit that is also an ancestor of one of the others. */
+  mergeBase(cwd: string, ...commits: string[]): Promise<string | undefined> {
+    return this.aboutCommits(cwd, commits, ["merge-base", ...commits], { isQuery: true });
   }
 
   /** Returns the settings with which Git can commit, even if the user has configured no identity. */

@@ -129,7 +129,7 @@ export function moveOnto(
   // The files are about to be replaced, so even the edits since the last scan must be saved.
   git.recent.forget();
   return worktrees.temporarily(record, commit, async () => {
-    const [settings, message] = await Promise.all([git.identity(path), git.messages(repository, "-1", commit)]);
+    const [settings, message] = await Promise.all([git.identity(path), git.messageOf(repository, commit)]);
     const work = await git.run(path, ["commit-tree", "-p", base, `${commit}^{tree}`], { settings, input: message });
     await restoreCheckout(git, record, tip);
     const pick = { settings: [...settings, "rerere.enabled=false"], isQuery: true };

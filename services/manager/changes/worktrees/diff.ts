@@ -16,7 +16,7 @@ import type { TeamCommand } from "../../../../shared/agents/files/team-commands.
 import type { Git } from "../processes/git.ts";
 import { type Producer, readTextRange } from "../processes/stream-text.ts";
 import type { WorktreeRecord } from "./records.ts";
-import type { Worktrees } from "./worktrees.ts";
+import { type Worktrees, targetTip } from "./worktrees.ts";
 import { commitFiles } from "./add-files.ts";
 import { packObjects } from "./checkouts.ts";
 import { commitAsOne, commitStaged, mergeHeadOf, moveOnto, resetTo } from "./commit.ts";
@@ -37,6 +37,7 @@ const MAX_PATH_BYTES = 100_000;
 const MAX_IGNORED_BYTES = 10_000;
 const MAX_FINDING_BYTES = 10_000;
 const MAX_MESSAGE_CHARACTERS = 16_384;
+const RECENT_SUBJECTS = 10;
 
 /** As JSON, a character takes up to six bytes of a reply. */
 export const PATCH_CHARACTERS = 40_000;
@@ -204,11 +205,10 @@ function recordEvidence(
 /** Returns the commit at which the unlanded work begins. `heads` are the parents of the next commit. */
 export async function baseOf(git: Git, record: WorktreeRecord, heads: readonly string[]): Promise<string> {
   const { repository, branch, target, start, landed } = record;
-  const newest = await git.tipOf(repository, target);
+  const newest = await targetTip(git, record);
   const first = newest === start ? start : await git.commitOf(repository, start);
-  // With several commits, Git finds the newest ancestor of the first that is also an ancestor of one of the others.
   const common = async (commit: string | undefined): Promise<string | undefined> =>
-    commit === undefined || heads.includes(commit) ? commit : git.query(repository, ["merge-base", commit, ...heads]);
+    commit === undefined || heads.includes(commit) ? commit : git.mergeBase(repository, commit, ...heads);
   const merged = await common(newest);
   const kept = first === newest ? merged : await common(first);
   const refuse = (problem: string, next: string): Error => notExecuted(ErrorCode.FailedPrecondition, problem, next);
@@ -274,9 +274,9 @@ async function evidenceOf(
   const { base, commit, conflicts } = committed;
   const [found, subjects, tree, message] = await Promise.all([
     findInChange(git, record, committed, tests?.command),
-    git.list(repository, ["log", "-z", "--no-show-signature", "--no-merges", "-10", "--format=%s", base, "--"]),
+    git.subjects(repository, base, RECENT_SUBJECTS),
     git.treeOf(repository, commit),
-    base === commit ? undefined : git.messages(repository, "-1", commit),
+    base === commit ? undefined : git.messageOf(repository, commit),
   ]);
   const all: Evidence["findings"] = [
     ...found,

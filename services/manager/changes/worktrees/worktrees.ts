@@ -17,7 +17,7 @@ import type { DiffArgs, RemovedWorktree } from "../../../../shared/changes/contr
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
 import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, restoreCheckout } from "./checkouts.ts";
-import { withWorktreeList } from "../processes/git.ts";
+import { type Git, withWorktreeList } from "../processes/git.ts";
 import { listIgnored, moveFiles } from "./extra-files.ts";
 import { wrapHooks } from "./hooks.ts";
 import { newestOf } from "../forge/fetch.ts";
@@ -49,6 +49,10 @@ const UNPREPARED = {
 };
 
 const isCheckedOut = ({ path }: Worktree): boolean => existsSync(join(path, ".git"));
+
+/** The newest commit of the branch on which a worktree's work lands. The parts of a step share the result. */
+export const targetTip = (git: Git, { repository, path, target }: WorktreeRecord): Promise<string | undefined> =>
+  git.recent.read(path, `target ${target}`, () => git.tipOf(repository, target));
 
 function assertSeparable({ name, branch }: Worktree): void {
   if (hasOwnDirectory(branch)) return;
@@ -306,12 +310,13 @@ export class Worktrees {
   }
 
   /** Counts the commits of the target branch that `commit` lacks. */
-  async countBehind({ repository, target }: WorktreeRecord, commit: string): Promise<number> {
+  async countBehind(record: WorktreeRecord, commit: string): Promise<number> {
     const { git } = this.tools;
-    const tip = await git.tipOf(repository, target);
-    return tip === undefined || tip === commit
-      ? 0
-      : Number(await git.run(repository, ["rev-list", "--count", `${commit}..${tip}`]));
+    const tip = await targetTip(git, record);
+    if (tip === undefined || tip === commit) return 0;
+    return Number(
+      await git.aboutCommits(record.repository, [commit, tip], ["rev-list", "--count", `${commit}..${tip}`]),
+    );
   }
 
   async #ensure(worktree: Worktree, creator: Creator, signal?: AbortSignal): Promise<WorktreeRecord> {
@@ -395,7 +400,7 @@ export class Worktrees {
     return {
       target,
       tracksRemote,
-      start: tip === undefined ? head : ((await git.query(repository, ["merge-base", head, tip])) ?? tip),
+      start: tip === undefined ? head : ((await git.mergeBase(repository, head, tip)) ?? tip),
     };
   }
 
