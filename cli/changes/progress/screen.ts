@@ -8,7 +8,7 @@
  */
 import { pause } from "../../../shared/core/async/wait.ts";
 import type { Output } from "../../core/output/output.ts";
-import { hasKeyboard } from "../../workflows/run/keyboard.ts";
+import { hasKeyboard, noteKey, noteListening } from "../../workflows/run/keyboard.ts";
 
 const [WRAP_OFF, WRAP_ON] = ["\u001b[?7l", "\u001b[?7h"];
 const eraseLinesAbove = (count: number): string => (count === 0 ? "" : `\u001b[${count}F\u001b[J`);
@@ -64,6 +64,7 @@ export class Screen {
     if (!this.#isLive) return;
     if (!this.#isListening) process.stdin.setRawMode(true).on("data", this.#onData).resume();
     this.#isListening = true;
+    noteListening();
     // Lines that have scrolled out of the window could not be erased.
     const lines = all.slice(-this.rows);
     const text = lines.map((line) => `${line}\n`).join("");
@@ -99,6 +100,7 @@ export class Screen {
 
   /** In raw mode, the terminal sends no signals for Ctrl-C and Ctrl-Z. */
   readonly #onData = (data: Buffer): void => {
+    noteKey();
     const text = data.toString();
     if (text.includes(CTRL_C) || text === CTRL_Z) {
       this.release();

@@ -12,6 +12,18 @@ const QUIET_MS = 300;
 const CTRL_C = "\u0003";
 const CTRL_D = "\u0004";
 
+/** Since when no key has been pressed, as far as another reader of the keyboard knows. */
+let quietSince: number | undefined;
+
+/** A reader that calls these two saves the next question its wait for a quiet keyboard. */
+export function noteListening(): void {
+  quietSince ??= performance.now();
+}
+
+export function noteKey(): void {
+  quietSince = undefined;
+}
+
 /** False for a background job, which the system would stop if it used the keyboard. */
 export function hasKeyboard(): boolean {
   if (!process.stdin.isTTY || !process.stdout.isTTY) return false;
@@ -33,7 +45,8 @@ export function readKey(question: string, keys: readonly string[], signal: Abort
   if (signal.aborted) return Promise.resolve(undefined);
   return new Promise((resolve) => {
     let isShown = false;
-    let lastKeyAt = performance.now();
+    let lastKeyAt = quietSince ?? performance.now();
+    quietSince = undefined;
     // `setImmediate` lets waiting input be read first, if the process was too busy to read it earlier.
     const timer = setInterval(() => setImmediate(showIfQuiet), QUIET_MS / 6);
     const showIfQuiet = (): void => {
@@ -65,6 +78,7 @@ export function readKey(question: string, keys: readonly string[], signal: Abort
 
 /** Resolves with undefined after Ctrl-D or once `signal` aborts. */
 export function readLine(question: string, signal: AbortSignal): Promise<string | undefined> {
+  quietSince = undefined;
   const lines = createInterface({ input: process.stdin, output: process.stdout, signal });
   return new Promise((resolve) => {
     let answer: string | undefined;
