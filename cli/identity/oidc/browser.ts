@@ -11,7 +11,14 @@ import { safeAddress } from "./address.ts";
 import { providerResponseError } from "./errors.ts";
 import { checkIdToken, providerKeys } from "./id-token.ts";
 import { listenForCallback } from "./loopback.ts";
-import { type Provider, type Tokens, callProvider, scopeParameters, tokensOf } from "./provider.ts";
+import {
+  type Provider,
+  type Tokens,
+  callProvider,
+  loginWithoutBrowser,
+  scopeParameters,
+  tokensOf,
+} from "./provider.ts";
 
 export type BrowserSignIn = {
   /** Displays the sign-in URL, which contains no secret. */
@@ -34,7 +41,7 @@ export async function signInByBrowser(provider: Provider, { show, waitMs }: Brow
     });
     if (safeAddress(signInUrl.href) === undefined) throw providerResponseError(host, "its sign-in page is not https");
     show(signInUrl);
-    const callback = await withTimeout(loopback.answer, waitMs, () => timeoutError(waitMs));
+    const callback = await withTimeout(loopback.answer, waitMs, () => timeoutError(provider, waitMs));
     const response = await callProvider(
       host,
       () =>
@@ -55,9 +62,9 @@ export async function signInByBrowser(provider: Provider, { show, waitMs }: Brow
   }
 }
 
-function timeoutError(waitMs: number): CotalError {
+function timeoutError(provider: Provider, waitMs: number): CotalError {
   return new CotalError(ErrorCode.DeadlineExceeded, `sign-in was not completed within ${Math.round(waitMs / 1000)} s`, {
     outcome: Outcome.NotExecuted,
-    next: "try again and open the URL in a browser on this machine, or use cotal login --device",
+    next: `try again and open the URL in a browser on this machine, or use ${loginWithoutBrowser(provider)}`,
   });
 }

@@ -10,7 +10,7 @@ import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/cor
 import { safeAddress } from "./address.ts";
 import { providerResponseError } from "./errors.ts";
 import { checkIdToken, providerKeys } from "./id-token.ts";
-import { type Provider, type Tokens, callProvider, scopeParameters, tokensOf } from "./provider.ts";
+import { type Provider, type Tokens, callProvider, offersDeviceSignIn, scopeParameters, tokensOf } from "./provider.ts";
 
 export type DeviceSignIn = {
   /** Displays the verification URL and the code to enter there. */
@@ -24,7 +24,7 @@ const RETRY_DELAY_MS = 5000;
 
 export async function signInByDevice(provider: Provider, { show, waitMs }: DeviceSignIn): Promise<Tokens> {
   const { config, host } = provider;
-  if (config.serverMetadata().device_authorization_endpoint === undefined) throw unsupportedError(host);
+  if (!offersDeviceSignIn(provider)) throw unsupportedError(host);
   const device = await callProvider(host, () => oidc.initiateDeviceAuthorization(config, scopeParameters(provider)));
   const page = safeAddress(device.verification_uri);
   if (page === undefined) throw providerResponseError(host, "its verification page is not https");

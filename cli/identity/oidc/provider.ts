@@ -112,3 +112,10 @@ async function boundedFetch(address: string, options: RequestInit | oidc.CustomF
   if (!response.ok || !isObject(json) || json["verification_url"] === undefined) return response;
   return Response.json({ verification_uri: json["verification_url"], ...json });
 }
+
+export const offersDeviceSignIn = ({ config }: Provider): boolean =>
+  config.serverMetadata().device_authorization_endpoint !== undefined;
+
+/** The command for a machine without a browser. Gitea, for example, has no device sign-in. */
+export const loginWithoutBrowser = (provider: Provider): string =>
+  offersDeviceSignIn(provider) ? "cotal login --device" : "cotal login --token-file FILE";
