@@ -190,10 +190,11 @@ function describeDiff(name: string, { evidence, files }: Change): StepText | und
   if (tests?.after !== undefined) return describeTests(label, tests.after);
   if (tests !== undefined) return describeTests(`${label} before the change`, tests.before);
   if (name === "rebase") {
-    const moved = "Moved the work onto the newest commit";
+    // The work may have been there already.
+    const text = "The work is now based on the newest commit";
     return conflicts.length === 0
-      ? { state: "info", text: moved }
-      : { state: "warning", text: `${moved}, with conflicts`, detail: lastLines(conflicts.join("\n")) };
+      ? { state: "info", text }
+      : { state: "warning", text: `${text}, with conflicts`, detail: lastLines(conflicts.join("\n")) };
   }
   if (name !== "change") return undefined;
   if (refusal !== undefined)
