@@ -44,7 +44,8 @@ export function verifyReceipt(text: string, anchor: Anchor | undefined, expected
   const check = { what: "the receipt", space, ...signer, names: [endpoint], at: ts / 1000 };
   verifyArtifact(receipt, anchor, { ...check, role: "receipts" });
   if (requireSuccess && !receipt.outcome.ok) {
-    throw artifactRefused("mismatch", `the receipt is genuine, but its goal ended with ${receipt.outcome.code}`);
+    const message = `the receipt is genuine, but its goal ended with ${receipt.outcome.code}`;
+    throw artifactRefused("mismatch", message, "do not treat the work as done or paid for");
   }
   if (args !== undefined && canonicalDigest(args) !== receipt.argsDigest) {
     throw artifactRefused("mismatch", "the receipt is for other arguments");

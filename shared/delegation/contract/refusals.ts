@@ -25,11 +25,11 @@ const REASONS = {
 /** Why a signed artifact was refused. */
 export type RefusalReason = keyof typeof REASONS;
 
-export function artifactRefused(reason: RefusalReason, message: string): CotalError {
-  const [code, next] = REASONS[reason];
+export function artifactRefused(reason: RefusalReason, message: string, advice?: string): CotalError {
+  const [code, usualAdvice] = REASONS[reason];
   return new CotalError(code, message, {
     outcome: Outcome.NotExecuted,
-    next,
+    next: advice ?? usualAdvice,
     details: [{ kind: DETAIL_KIND, reason }],
   });
 }
