@@ -1,8 +1,10 @@
 /** Describes what removing a space would end, and which unlanded work it would leave behind. */
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { startTrust } from "../../launcher/processes/trust-program.ts";
 import { openTriggers, storedWork } from "../../launcher/stack/open-work.ts";
-import { storedWorktrees } from "../../launcher/state/manager-data.ts";
+import { type StoredWorktree, storedWorktrees } from "../../launcher/state/manager-data.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { isBeingRemoved } from "../../shared/identity/keys/folder.ts";
 import type { OpenWork } from "../../shared/spaces/contract/open-work.ts";
@@ -20,6 +22,9 @@ const NOUNS: Readonly<Record<OpenWork["kind"], string>> = {
   manager: "remote manager",
 };
 
+/** The exit code of `git rev-parse --quiet --verify`. Any other failure leaves the question open. */
+const NO_SUCH_BRANCH = 1;
+
 type Location = { readonly state: string; readonly space: string; readonly server: string };
 
 /** `operatorState` has the space's triggers. In a container, that is not the directory with the keys. */
@@ -28,7 +33,7 @@ export async function printOpenWork(out: Output, { state, space, server }: Locat
   const trust = startTrust();
   try {
     const work = [...(await storedWork(trust, state, space, server)), ...openTriggers(operatorState, space)];
-    if (work.length === 0) out.lines(`Space ${space} has no agents, unfinished runs or other open work.`);
+    if (work.length === 0) out.lines(`Nothing is running or waiting in space ${space}.`);
     for (const { kind, count, names } of work) {
       const more = count > names.length ? [`  and ${count - names.length} more`] : [];
       const listed = names.map((name) => `  ${oneLine(name)}`);
@@ -50,15 +55,30 @@ export async function printOpenWork(out: Output, { state, space, server }: Locat
 export function printUnlandedWork(out: Output, data: string): void {
   try {
     const worktrees = storedWorktrees(data);
-    if (worktrees.length > 0) out.lines("Work that may not have landed. These branches and directories are kept:");
-    for (const { branch, repository, run, path: recorded } of worktrees) {
+    const withBranch = worktrees.filter(mayHaveBranch);
+    const onlyFiles = worktrees.filter((each) => !withBranch.includes(each) && existsSync(each.path));
+
+    if (withBranch.length > 0) out.lines("Work that may not have landed. These branches and directories are kept:");
+    for (const { branch, repository, run, path: recorded } of withBranch) {
       const path = existsSync(recorded) ? recorded : undefined;
       const lines = [`  ${oneLine(branch)} in ${oneLine(repository)}`, ...(path ? [`    ${oneLine(path)}`] : [])];
       out.item({ kind: "unlanded-work", branch, repository, run, path }, ...lines);
     }
+    if (onlyFiles.length > 0)
+      out.lines("Work whose branch or repository is gone. These directories are kept, and may be its only copy:");
+    for (const { repository, run, path } of onlyFiles)
+      out.item({ kind: "unlanded-work", repository, run, path }, `  ${oneLine(path)}`);
   } catch (thrown) {
     warnOfUnknown(out, "unlanded work", thrown);
   }
+}
+
+/** False if the user has deleted the branch, or has deleted or moved its repository. */
+function mayHaveBranch({ repository, branch }: StoredWorktree): boolean {
+  // The directory of a manager's clone has no `.git`.
+  if (![".git", "HEAD"].some((name) => existsSync(join(repository, name)))) return false;
+  const args = ["rev-parse", "--quiet", "--verify", `refs/heads/${branch}`];
+  return spawnSync("git", args, { cwd: repository, stdio: "ignore" }).status !== NO_SUCH_BRANCH;
 }
 
 /** A damaged space can still be removed, but must not look as if it had no work. */

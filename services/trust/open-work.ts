@@ -8,13 +8,14 @@ import { z } from "zod";
 import { NameRow } from "../../shared/agents/rows.ts";
 import { goalLines } from "../../shared/backup/goals.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { approvalId } from "../../shared/checkpoints/client/approvals.ts";
 import { CheckpointStatus, PrunedCheckpoint } from "../../shared/checkpoints/rows.ts";
 import { isPruned } from "../../shared/core/broker/storage/stored-headers.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { kvKeyOf } from "../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
-import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { EndpointName, endpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { RegistrationSpec } from "../../shared/endpoints/rows/instances.ts";
 import { recordFilter } from "../../shared/endpoints/rows/record-kinds.ts";
 import { AuthorityRow, isInForce } from "../../shared/identity/rows/authorities.ts";
@@ -62,7 +63,7 @@ export async function readOpenWork(nc: NatsConnection, space: string): Promise<O
   );
   const checkpointRow = CheckpointStatus.or(PrunedCheckpoint);
   const approvals = await openRows(bucket.records, recordFilter("cp", "status"), checkpointRow, (row, key) =>
-    "state" in row && row.state === "waiting" ? checkpointToken(key) : undefined,
+    "state" in row && row.state === "waiting" ? approvalIdOf(key) : undefined,
   );
   const endpoints = await openRows(bucket.records, recordFilter("svc", "spec"), RegistrationSpec, ({ endpoint }) =>
     BUILT_IN_ENDPOINTS.includes(endpoint) ? undefined : endpoint,
@@ -80,8 +81,11 @@ export async function readOpenWork(nc: NatsConnection, space: string): Promise<O
   ];
 }
 
-/** The key is `cp.ENDPOINT.TOKEN.status`. */
-const checkpointToken = (key: string): string => key.split(".")[2] ?? key;
+/** The id that `cotal approvals` shows. The key is `cp.ENDPOINT.TOKEN.status`. */
+function approvalIdOf(key: string): string {
+  const [, endpoint = "", token = ""] = key.split(".");
+  return approvalId({ endpoint: endpointName(endpoint), token });
+}
 
 /** Names the accepted actions and pool items that have no result yet. */
 async function openActions(nc: NatsConnection, space: string): Promise<string[]> {

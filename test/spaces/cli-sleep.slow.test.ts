@@ -111,6 +111,9 @@ test("an unused space sleeps, status says so without waking it, and a command wa
     { space: "lab", status: "sleeping", project: lab },
     { space: "main", status: "awake", project: app },
   ]);
+  renameSync(lab, `${lab}-moved`);
+  const listed = await json(app, "space", "list").finally(() => renameSync(`${lab}-moved`, lab));
+  expect(listed.map((each) => each["projectMissing"])).toEqual([true, undefined]);
   expect(await history()).toEqual(["before"]);
   expect([sleeping(), (await daemonsOf("lab")).length]).toEqual([[], 5]);
 });
@@ -282,7 +285,9 @@ describe("a sleeping space", { tags: "long" }, () => {
     writeFiles(root, { "ask.js": 'await checkpoint("go", "Go on?");' });
     await json(app, "run", "start", join(root, "ask.js"), "--detach", "--space", "served");
     await expect.poll(() => json(app, "approvals", "--space", "served"), POLL).toHaveLength(1);
+    const [approval] = await json(app, "approvals", "--space", "served");
     const items = await json(app, "space", "remove", "served", "--yes");
+    expect(items.find(({ work }) => work === "approval")?.["names"]).toEqual([approval["id"]]);
     expect(items.flatMap(({ work }) => work ?? [])).toEqual(["run", "approval", "service"]);
   });
 });

@@ -1,4 +1,5 @@
 /** `cotal space list`: shows the spaces of the state directory, without waking any. */
+import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { runningStack, stateOfSpace } from "../../../launcher/stack/record.ts";
 import { projectOf } from "../../../launcher/state/project-spaces.ts";
@@ -30,8 +31,11 @@ async function listSpaces({ options, out }: Invocation<object>): Promise<void> {
     const served = stack === undefined ? "stopped" : stateOfSpace(stack, space);
     const status = removing.includes(space) ? "removing" : served;
     const [project, usedAt] = [projectOf(state, space)?.directory, lastUsedAt(state, space)];
-    out.item({ kind: "local-space", ...withIsoTimestamps({ space, status, project, usedAt }, "usedAt") });
-    return [space, status, usedAt === undefined ? "-" : ago(Date.now(), usedAt), oneLine(project ?? "-")];
+    const isMissing = project !== undefined && !existsSync(project);
+    const fields = { space, status, project, ...(isMissing && { projectMissing: true }), usedAt };
+    out.item({ kind: "local-space", ...withIsoTimestamps(fields, "usedAt") });
+    const directory = `${oneLine(project ?? "-")}${isMissing ? " (missing)" : ""}`;
+    return [space, status, usedAt === undefined ? "-" : ago(Date.now(), usedAt), directory];
   });
   const header = ["space", "status", "last used", "project"];
   out.lines(...(rows.length === 0 ? [`No spaces in ${state}.`] : tableWithHeader(header, rows)));
