@@ -26,6 +26,7 @@ import { ExchangeHeader, LocalExchangeFile } from "../../shared/identity/contrac
 import { isClosed } from "../../shared/identity/keys/closed-spaces.ts";
 import { newAccessSecret, removeExchangeFile, writeExchangeFile } from "../../shared/identity/keys/exchange-file.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { LOOPBACK, launcherPaths } from "../state/state-folder.ts";
 import { wakeSpace } from "./wake.ts";
 
@@ -44,7 +45,8 @@ export function wakeListeners(state: string, signal: AbortSignal): (space: strin
     }
   });
   return async (space) => {
-    if (signal.aborted) return;
+    // Only a space with sign-in has a token exchange.
+    if (signal.aborted || storedAuthMode(state, space) !== "user") return;
     const { server, capability } = listeners.get(space) ?? startListener({ state, space });
     listeners.set(space, { server, capability });
     if (!server.listening) await once(server, "listening");

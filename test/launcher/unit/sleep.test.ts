@@ -5,9 +5,10 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { OtherSpaces } from "../../../launcher/stack/record.ts";
 import { type SpaceActions, forgetSleep, holdOtherSpaces } from "../../../launcher/stack/sleep.ts";
+import { wakeListeners } from "../../../launcher/stack/wake-listener.ts";
 import { SLEEP_AFTER_MS, recordUse } from "../../../launcher/state/space-use.ts";
 import { launcherPaths, prepareState, writeSavedSettings } from "../../../launcher/state/state-folder.ts";
-import { isClosed } from "../../../shared/identity/keys/closed-spaces.ts";
+import { isClosed, markClosed } from "../../../shared/identity/keys/closed-spaces.ts";
 import { trustPaths, writePrivate } from "../../../shared/identity/keys/folder.ts";
 
 let state: string;
@@ -106,6 +107,18 @@ test("a space whose examination fails is opened", async () => {
   addUnusedSpace("lab");
   await startLauncher(() => Promise.reject(new Error("no broker"))).expectSleeping();
   expect(isServed("lab")).toBe(true);
+});
+
+test("a closed space gets an exchange's file only if it has sign-in, and until the launcher stops", async () => {
+  const spaces = ["closed", "served", "static"];
+  for (const space of spaces) addSpace(space, space === "static" ? "static" : "user");
+  for (const space of ["closed", "served"]) mkdirSync(trustPaths(state).keys("auth", space), { recursive: true });
+  for (const space of ["closed", "static"]) markClosed(state, space);
+  const withFile = (): string[] => spaces.filter((space) => existsSync(launcherPaths(state).exchangeFile(space)));
+  await Promise.all(spaces.map(wakeListeners(state, stopping.signal)));
+  expect(withFile()).toEqual(["closed"]);
+  stopping.abort();
+  expect(withFile()).toEqual([]);
 });
 
 const inSpace = (path: string, text = ""): void => writePrivate(join(trustPaths(state).space("lab"), path), text);
