@@ -22,7 +22,7 @@ const NOUNS: Readonly<Record<OpenWork["kind"], string>> = {
   manager: "remote manager",
 };
 
-/** The exit code of `git rev-parse --quiet --verify`. Any other failure leaves the question open. */
+/** The exit code of `git rev-parse --quiet --verify`. */
 const NO_SUCH_BRANCH = 1;
 
 type Location = { readonly state: string; readonly space: string; readonly server: string };
@@ -55,7 +55,7 @@ export async function printOpenWork(out: Output, { state, space, server }: Locat
 export function printUnlandedWork(out: Output, data: string): void {
   try {
     const worktrees = storedWorktrees(data);
-    const withBranch = worktrees.filter(mayHaveBranch);
+    const withBranch = worktrees.filter((each) => mayHaveBranch(out, each));
     const onlyFiles = worktrees.filter((each) => !withBranch.includes(each) && existsSync(each.path));
 
     if (withBranch.length > 0) out.lines("Work that may not have landed. These branches and directories are kept:");
@@ -73,12 +73,17 @@ export function printUnlandedWork(out: Output, data: string): void {
   }
 }
 
-/** False if the user has deleted the branch, or has deleted or moved its repository. */
-function mayHaveBranch({ repository, branch }: StoredWorktree): boolean {
+/** False if the user has deleted the branch, or has deleted or moved its repository. Warns if Git cannot tell. */
+function mayHaveBranch(out: Output, { repository, branch }: StoredWorktree): boolean {
   // The directory of a manager's clone has no `.git`.
   if (![".git", "HEAD"].some((name) => existsSync(join(repository, name)))) return false;
   const args = ["rev-parse", "--quiet", "--verify", `refs/heads/${branch}`];
-  return spawnSync("git", args, { cwd: repository, stdio: "ignore" }).status !== NO_SUCH_BRANCH;
+  const { status } = spawnSync("git", args, { cwd: repository, stdio: "ignore" });
+  if (status !== 0 && status !== NO_SUCH_BRANCH) {
+    const message = `cannot tell whether the branch ${branch} still exists: Git cannot read ${repository}`;
+    out.item({ kind: "unknown-work", message }, oneLine(`Warning: ${message}`));
+  }
+  return status !== NO_SUCH_BRANCH;
 }
 
 /** A damaged space can still be removed, but must not look as if it had no work. */

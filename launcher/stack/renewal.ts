@@ -1,4 +1,4 @@
-/** Runs the trust program in the background, so that no credential file expires while `cotal up` is running. */
+/** Runs the trust program in the background of `cotal up`: for several spaces in turn, and to renew credential files. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { pause } from "../../shared/core/async/wait.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";

@@ -5,7 +5,8 @@
  * Invariants
  * 1. The exchange's file is written only while the space is closed, so the auth service always writes it last.
  * 2. The auth service decides every request. It gets its own access secret only from a caller that had the one in the file.
- * 3. A listener stays open until the launcher stops, because a client may use one address for several requests.
+ * 3. A listener stays open until the launcher stops, because a client may use one address for several requests. Its
+ *    access secret therefore outlives those of the auth service.
  */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -28,9 +29,9 @@ import { newAccessSecret, removeExchangeFile, writeExchangeFile } from "../../sh
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { LOOPBACK, launcherPaths } from "../state/state-folder.ts";
+import type { SpaceLocation } from "./notifier.ts";
 import { wakeSpace } from "./wake.ts";
 
-type SpaceLocation = { readonly state: string; readonly space: string };
 type Listener = { readonly server: Server; readonly capability: string };
 
 /** Returns a function that puts the address of a closed space's listener in the exchange's file. */
@@ -60,7 +61,7 @@ export function wakeListeners(state: string, signal: AbortSignal): (space: strin
 function startListener(location: SpaceLocation): Listener {
   const capability = newAccessSecret();
   const server = createServer((request, response) => {
-    // Neither a web page nor an editor that probes this machine's ports may wake a space.
+    // Editors probe this machine's ports at `/`, and the auth service refuses any request with an `Origin`.
     if (request.url === "/" || request.headers.origin !== undefined) return void response.writeHead(404).end();
     wakeAndForward(location, capability, request, response).catch((thrown: unknown) => refuse(response, thrown));
   });

@@ -24,6 +24,8 @@ test("a branch is called kept only while it and its repository exist", () => {
   expect(report()).toEqual(onlyFiles);
   git(repository, "branch", "cotal/fix");
   expect(report()).toEqual([expect.stringContaining("are kept"), `cotal/fix in ${repository}`, path]);
+  writeFiles(repository, { ".git/HEAD": "damaged" });
+  expect(report()[0]).toContain("Warning: cannot tell whether the branch cotal/fix still exists");
   rmSync(repository, { recursive: true });
   expect(report()).toEqual(onlyFiles);
   rmSync(path, { recursive: true });
